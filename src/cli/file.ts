@@ -111,6 +111,26 @@ export function addFileCommand(program: Command): void {
     .action((from: string, to: string, _: object, command: Command) =>
       run(command, (client, context) => move(client, context, from, to)),
     );
+  add('cp', {
+    summary: 'copy a file without transferring its content',
+    details: [
+      'The copy has the content and type of one version. An existing name gets a new version, unless it has that content. Prints "id<tab>name".',
+    ],
+    examples: ['cairn file cp report.pdf archive/', 'cairn file cp report.pdf old.pdf --file-version 2'],
+  })
+    .argument('<from>', fileHelp)
+    .argument('<to>', 'name of the copy, or a folder that ends in /')
+    .option('--file-version <number>', 'copy this version (default: latest)')
+    .option('--fail-if-exists', 'fail if the name is taken')
+    .action((from: string, to: string, flags: FileFlags, command: Command) =>
+      run(command, async (client, context) => {
+        const { file_id: id, file_name: source, version } = await infoOf(client, from, flags);
+        const name = to.endsWith('/') ? folderPrefix(to) + posix.basename(source) : to;
+        const ifExists = flags.failIfExists ? 'fail' : undefined;
+        const copy = await client.copy(id, name, { version, ifExists, signal: context.signal });
+        show(context, copy, `${copy.file_id}\t${formatPath(name)}`);
+      }),
+    );
   add('snapshot', {
     summary: 'store a folder as the next version of a named tree',
     details: [

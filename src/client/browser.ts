@@ -8,5 +8,6 @@ export { FileClient, type FileClientOptions } from './browser/browser-file-clien
 export { connect } from './browser/connect.js';
 export type { BrowserOptions as ConnectOptions } from './browser/fetch-caller.js';
 export { type FileToStore, type StoreFilesOptions, storeFiles } from './browser/store-files.js';
+export { type LinkUploadOptions, uploadToLink } from './browser/upload-to-link.js';
 export type { FileDetails, FileEntry } from './files/file-shapes.js';
 export type { ManagingClient as BlobClient } from './managing-client.js';

@@ -13,6 +13,7 @@ export type { StoredStat } from './blob-inventory.js';
 export type { PutOptions, PutResult } from './blob-writer.js';
 export type { PutItem, PutSummary } from './blobs/put-many.js';
 export type { StoredTree } from './blobs/stored-tree.js';
+export { type LinkUploadOptions, uploadToLink } from './browser/upload-to-link.js';
 export type { RestoreCacheOptions, RestoredCache } from './cache/restore-cache.js';
 export type { SaveCacheOptions, SavedCache } from './cache/save-cache.js';
 export { CairnClient } from './cairn-client.js';

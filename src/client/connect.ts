@@ -3,6 +3,7 @@
 import { CairnClient } from './cairn-client.js';
 import { openNodeTransport } from './node-transport.js';
 import type { ConnectOptions } from './transport/connect-options.js';
+import { withSharedToken } from './transport/token-source.js';
 
 /**
  * Creates a client for `http://HOST:PORT` (or https), optionally with a path prefix. With several addresses, it fails
@@ -10,5 +11,5 @@ import type { ConnectOptions } from './transport/connect-options.js';
  * invalid address, or a user without a password.
  */
 export function connect(urls: string | readonly string[], options: ConnectOptions = {}): CairnClient {
-  return new CairnClient(openNodeTransport(urls, options));
+  return new CairnClient(openNodeTransport(urls, withSharedToken(options)));
 }

@@ -9,8 +9,14 @@ export interface LinkedSignal {
   release(): void;
 }
 
+const closedMessage = 'the client is closed';
+
+export function isClosedError(error: unknown): boolean {
+  return error instanceof CairnError && error.message === closedMessage;
+}
+
 export function closedError(cause?: unknown): CairnError {
-  return new CairnError('canceled', 'the client is closed', { cause });
+  return new CairnError('canceled', closedMessage, { cause });
 }
 
 export class PendingCalls {

@@ -124,9 +124,11 @@ describe('the server', () => {
     const others = Object.entries(paths).flatMap(([path, methods]) =>
       Object.entries(methods).flatMap(([method, { description }]) => (method === 'get' || description ? [] : [path])),
     );
-    expect(others.filter((path) => !/(download|digests|upload_id\}|maintenance|recovery\/start)$/.test(path))).toEqual(
-      [],
-    );
+    expect(
+      others.filter(
+        (path) => !/(download|digests|upload_id\}|session|uploads\/check|maintenance|recovery\/start)$/.test(path),
+      ),
+    ).toEqual([]);
   });
 });
 

@@ -32,6 +32,7 @@ const rights: Record<string, Record<string, readonly string[]>> = {
   'token of team-b': { 'team-b': everything },
   'reading token of team-a': { 'team-a': ['read'], 'team-b': everything },
   'reader with a grant': { '*': ['read'], 'team-a': ['write'] },
+  'short writing token of team-a': { 'team-a': ['write'] },
   anonymous: {},
 };
 
@@ -49,6 +50,11 @@ describe.each([0, 1])('with %i workers', (workers) => {
     await root.client.put(Buffer.from(content));
     await root.client.put(treeNode);
     await (await root.client.access()).setNamespace({ namespace: 'open', isPublic: true });
+    const backend = await (await teams.add('app', ['writer'])).client.accounts();
+    const short = await backend.createToken({
+      grants: [{ namespace: 'team-a', operations: ['write'] }],
+      seconds: 3600,
+    });
     callers = {
       writer: await teams.add('writer', ['writer']),
       reader: await teams.add('reader', ['reader']),
@@ -56,6 +62,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
       'token of team-b': await teams.scoped(rights['token of team-b']!),
       'reading token of team-a': await teams.scoped(rights['reading token of team-a']!),
       'reader with a grant': await teams.add('bo', ['reader'], [{ namespace: 'team-a', operations: ['write'] }]),
+      'short writing token of team-a': teams.as(short.token),
       anonymous: teams.as(undefined),
     };
   });
@@ -124,6 +131,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
     const needsCredentials =
       rule.endsWith('/CreateLink') ||
       rulesThat((each) => each === 'read:report' || each === 'read:metrics').includes(rule);
+    const enough = rulesThat((each) => each === 'resume:name').includes(rule) ? ['read', 'write'] : [operation];
     const [outcomes, expected]: [string[], string[]] = [[], []];
     for (const [start, owner] of Object.entries(owners)) {
       // Trees and pins refuse such names.
@@ -131,11 +139,12 @@ describe.each([0, 1])('with %i workers', (workers) => {
       const isLookAlike = start !== 'team-a/x' && start !== 'open/x';
       for (const caller of isLookAlike ? ['account of team-a'] : Object.keys(rights)) {
         const name = `${start}${++count}`;
-        const has = (namespace = '') => rights[caller]![namespace]?.includes(operation) === true;
+        const has = (namespace = '') => enough.some((each) => rights[caller]![namespace]?.includes(each));
         const isOpen = owner === 'open' && operation === 'read' && !(caller === 'anonymous' && needsCredentials);
         const id = await create(teams.root, name);
         if (await attempt(callers[caller]!, name, id)) outcomes.push(`${caller}: ${name}`);
-        if (has('*') || has(owner) || isOpen) expected.push(`${caller}: ${name}`);
+        const lacksRead = caller.startsWith('short writing') && /\/(folders\/snapshot|objects\/batch)$/.test(rule);
+        if (((has('*') || has(owner)) && !lacksRead) || isOpen) expected.push(`${caller}: ${name}`);
         if (rule.includes('/api/v1/uploads') || rule.includes('/tus')) await abortUploads();
       }
     }

@@ -84,7 +84,7 @@ describe('a server', () => {
     expect(toJson(ListResponseSchema, listed.value as ListResponse, { useProtoFieldName: true })).toEqual({
       ...list,
       total: `${list.total}`,
-      files: [{ ...list.files[0], file_size: '3000000', version: '1' }],
+      files: [{ ...list.files[0], file_size: '3000000', version: '1', content_type: undefined }],
     });
     const { chunks } = await overHttp(`/api/v1/files/${fileId}/chunks`);
     expect(outcome.value.chunks.map(({ chunkId, digest, checksum }) => [chunkId, digest, checksum])).toEqual(

@@ -156,6 +156,14 @@ function documentSuite(path: string): void {
     expect(missing).toEqual([]);
   });
 
+  it('describes forms, headers, files by name and upload links', async () => {
+    const { paths } = JSON.parse(`${(await ask('h1', `${server.url}/api/v1/openapi.json`)).body}`);
+    const namesOf = ({ parameters }: { parameters: { name: string }[] }) => parameters.map(({ name }) => name);
+    expect(paths['/api/v1/files'].post.requestBody.content['multipart/form-data'].schema.required).toEqual(['file']);
+    expect(namesOf(paths['/files/{name}'].get)).toEqual(expect.arrayContaining(['name', 'version', 'disposition']));
+    expect(namesOf(paths['/links/upload/{token}'].put)).toContain('idempotency-key');
+  });
+
   it('returns 404 for the literal ids in the examples', async () => {
     const json = { 'content-type': 'application/json' };
     const strangers = [

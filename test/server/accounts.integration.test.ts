@@ -102,7 +102,8 @@ describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
         if (status !== 401) open.push(`${method} ${path} ${status}`);
       }
     }
-    expect(open).toEqual(['get /api/v1/openapi.json 200']);
+    // A link is its own credential, and its refusal is no challenge.
+    expect(open.filter((line) => !/ \/links\/upload\/.* 40[03]$/.test(line))).toEqual(['get /api/v1/openapi.json 200']);
   });
 
   it('marks responses as private for shared caches', async () => {

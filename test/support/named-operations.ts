@@ -282,6 +282,16 @@ const rows: readonly Row[] = [
   route('POST /api/v1/folders/snapshot', 'write', aFolder, { prefix: '{name}/', tree_name: '{name}' }),
   route('POST /api/v1/folders/open', 'write', nothing, { tree: hashHex(tree), prefix: '{name}/' }),
   route('POST /api/v1/uploads', 'write', nothing, session('{name}', 5)),
+  route('POST /api/v1/uploads/check', 'write', nothing, session('{name}', 5)),
+  [
+    'cairn.v1.AccessService/CreateLink',
+    'write',
+    nothing,
+    (caller, name) =>
+      allowed(
+        caller.rpc(AccessService).createLink({ target: { case: 'uploadFile', value: { name } }, expiresIn: 60n }),
+      ),
+  ],
   listing('GET /api/v1/uploads', anUpload, () => '?page_size=100'),
   route('GET /api/v1/uploads/{upload_id}', 'read', anUpload),
   route('GET /api/v1/uploads/{upload_id}/chunks', 'read', anUpload),

@@ -92,7 +92,7 @@ export interface Teams {
   /** Creates an account, and returns a caller with an unrestricted token of it. */
   add(name: string, roles: readonly RoleName[], grants?: readonly GrantInfo[]): Promise<TeamCaller>;
   /** A caller with a new token of `root` that has only these grants. */
-  scoped(grants: Readonly<Record<string, readonly string[]>>): Promise<TeamCaller>;
+  scoped(grants: Readonly<Record<string, readonly string[]>>, seconds?: number): Promise<TeamCaller>;
   close(): Promise<void>;
 }
 
@@ -117,9 +117,9 @@ export async function startTeams(data: string, settings: Partial<ServerConfig> =
       await accounts.addAccount({ name, roles, grants });
       return as((await accounts.createToken({ account: name })).token);
     },
-    async scoped(byNamespace) {
+    async scoped(byNamespace, seconds) {
       const grants = Object.entries(byNamespace).map(([namespace, operations]) => ({ namespace, operations }));
-      return as((await accounts.createToken({ grants })).token);
+      return as((await accounts.createToken({ grants, seconds })).token);
     },
     async close() {
       for (const caller of callers) caller.close();

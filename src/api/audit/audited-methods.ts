@@ -22,9 +22,13 @@ const auditedMethods: Readonly<Record<string, Audited>> = {
   'AccountService/RotateSigningKey': ['account', ['overlap_seconds']],
   'AccessService/SetNamespace': [
     'account',
-    ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes', 'logs_writes'],
+    ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes', 'logs_writes', 'max_age_seconds'],
   ],
-  'AccessService/CreateLink': ['link', ['blob', 'file', 'tree', 'tree_name', 'upload'], ['expires_at_ms']],
+  'AccessService/CreateLink': [
+    'link',
+    ['blob', 'file', 'tree', 'tree_name', 'upload', 'upload_file'],
+    ['expires_at_ms'],
+  ],
   'BlobService/Delete': ['delete', ['hashes', 'force', 'callers']],
   'TreeService/DeleteNamedTree': ['delete', ['name']],
   'TreeService/PruneNamedTree': ['delete', ['name', 'dry_run']],
@@ -63,7 +67,7 @@ export function auditMarkOf(method: DescMethod, request: Message, response?: Mes
 }
 
 function linkCredential({ path }: CreateLinkResponse): string {
-  return `link:${tokenId(path.split('/')[1]!)}`;
+  return `link:${tokenId(path.split('/').find((segment) => segment.includes('.'))!)}`;
 }
 
 function pick(schema: DescMessage, message: Message, names: readonly string[]): object {

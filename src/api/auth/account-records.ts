@@ -3,7 +3,7 @@
 //   auth/key                    the signing key, and earlier ones that are still valid
 //   auth/account/NAME           an account
 //   auth/login/NAME/ID          a login: the family of tokens issued for one password check
-//   auth/token/NAME/ID          a long-lived token
+//   auth/token/NAME/ID          a token. The IDs of short tokens follow the others, in the order of their expiry
 //   auth/child/NAME/KIND/ID/NAME2/ID2   token ID2 of NAME2 is revoked with this login or token of NAME
 
 import { type Static, Type } from '@sinclair/typebox';
@@ -97,6 +97,23 @@ export function tokenKey(name: string, id = ''): Uint8Array {
   return textKey(`auth/token/${name}/${id}`);
 }
 
+/** Follows the hex digits of all other IDs. */
+export const shortIdStart = 's';
+
+/** How the ID of a short token begins. `expiresAt` is in Unix milliseconds. */
+export function shortIdPrefix(expiresAt: number): string {
+  return (
+    shortIdStart +
+    Math.floor(expiresAt / 1000)
+      .toString(16)
+      .padStart(9, '0')
+  );
+}
+
+export function isShortToken({ id }: Pick<Session, 'id'>): boolean {
+  return id.startsWith(shortIdStart);
+}
+
 /** A login or a token, with its account. */
 export interface Credential extends Session {
   readonly name: string;
@@ -129,6 +146,12 @@ export function linkOfKey(key: Uint8Array): { readonly parent: Credential; reado
     parent: { name, kind: kind === 'login' ? kind : 'token', id },
     child: { name: childName, kind: 'token', id: childId },
   };
+}
+
+/** The ID of the short token whose record, or link from its parent, has this key. */
+export function shortIdOfKey(key: Uint8Array): string | undefined {
+  const id = /^auth\/(?:token|child)\/.*\/(\w+)$/.exec(Buffer.from(key).toString())?.[1];
+  return id !== undefined && isShortToken({ id }) ? id : undefined;
 }
 
 /** Whether a token is a saved login of `cairn login` or the web UI. In every release, only its label shows that. */

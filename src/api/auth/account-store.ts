@@ -7,7 +7,7 @@ import { accessLimits } from '../../base/limits/access.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { absent, prefixRange, present, unchanged } from '../../meta/keys.js';
-import type { KeyValue, Operation as KvOperation, KvStore, Txn } from '../../meta/kv.js';
+import type { KeyRange, KeyValue, Operation as KvOperation, KvStore, Txn } from '../../meta/kv.js';
 import {
   type AccountRecord,
   accountKey,
@@ -21,6 +21,8 @@ import {
   isSavedLogin,
   keyRest,
   loginKey,
+  shortIdPrefix,
+  shortIdStart,
   type TokenRecord,
   tokenKey,
   tokenRecord,
@@ -31,7 +33,12 @@ import { revokeDescendants } from './revoke-descendants.js';
 
 const accountsCountMax = 10_000;
 export const emailCharactersMax = 254;
+/** Short tokens do not count. */
 export const tokensPerAccountCountMax = 256;
+/** The part of an account's remaining short tokens that one server creates before it counts them again. */
+const shortTokensUncountedShare = 1 / 8;
+/** Expired tokens that the creation of one token deletes. Each takes up to two operations, and so does the new one. */
+const expiredTokensDeletedCountMax = metadataLimits.kvOperationsCountMax / 2 - 1;
 /** Attempts at an account update that conflicts with concurrent updates. */
 const accountChangeAttemptsCountMax = 8;
 
@@ -50,6 +57,8 @@ export interface NewToken extends Pick<TokenRecord, 'grants' | 'isLimited' | 'pa
   readonly operations: readonly Operation[];
   /** Milliseconds since the Unix epoch; undefined if the token never expires. */
   readonly expiresAt: number | undefined;
+  /** Counts the token against the limit of short tokens. It must expire. */
+  readonly isShort?: boolean;
 }
 
 export interface NewAccount {
@@ -69,6 +78,9 @@ export interface AccountStoreDeps {
 }
 
 export class AccountStore {
+  /** By account: the short tokens that this server may create before it counts them again. */
+  readonly #shortAllowances = new Map<string, number>();
+
   constructor(private readonly deps: AccountStoreDeps) {}
 
   async isEmpty(): Promise<boolean> {
@@ -144,6 +156,7 @@ export class AccountStore {
       });
       return succeeded;
     });
+    this.#shortAllowances.delete(name);
     await revokeDescendants(this.deps, name);
   }
 
@@ -204,7 +217,7 @@ export class AccountStore {
       });
       return succeeded;
     });
-    for (const token of (await this.tokens(name)).filter(isSavedLogin)) {
+    for (const token of (await this.#lastingTokens(name)).filter(isSavedLogin)) {
       await this.#change(name, { success: deletionOf(name, token) });
     }
     await revokeDescendants(this.deps, name);
@@ -212,28 +225,29 @@ export class AccountStore {
 
   /**
    * Also deletes expired tokens. Throws `not_found` for an unknown account, `no_space` above
-   * `tokensPerAccountCountMax`, and `conflict` if the parent was revoked.
+   * `tokensPerAccountCountMax` or `shortTokensPerAccountCountMax`, and `conflict` if the parent was revoked.
    */
-  async createToken(name: string, { label, operations, expiresAt, ...origin }: NewToken): Promise<LongLivedToken> {
+  async createToken(
+    name: string,
+    { label, operations, expiresAt, isShort, ...origin }: NewToken,
+  ): Promise<LongLivedToken> {
     if (label.length > accessLimits.tokenLabelCharactersMax)
       throw new CairnError('invalid_argument', 'the label is too long');
     const { item } = await this.#required(name);
     const now = this.deps.clock.now();
-    const earlier = await this.tokens(name);
-    const expired = earlier.filter((token) => token.expiresAt !== undefined && token.expiresAt <= now);
-    if (earlier.length - expired.length >= tokensPerAccountCountMax) {
-      throw new CairnError('no_space', `${name} has ${tokensPerAccountCountMax} tokens: revoke some first`);
-    }
-    const id = uniqueName(this.deps.random);
+    const expired = await (isShort ? this.#admitShort(name, now) : this.#admitLasting(name, now));
+    const prefix = isShort ? shortIdPrefix(expiresAt!) : '';
+    const id = prefix + uniqueName(this.deps.random).slice(prefix.length);
     const record = { version: 1 as const, label, operations: [...operations], createdAt: now, ...origin };
     const { parent } = origin;
     const whole = expiresAt === undefined ? record : { ...record, expiresAt };
-    const { succeeded } = await this.#change(name, {
+    // Neither a new token nor an expired one is in any cache, so this is no change to report.
+    const { succeeded } = await this.deps.kv.txn({
       compares: [unchanged(item.key, item), ...(parent ? [present(credentialKey(parent))] : [])],
       success: [
         { kind: 'put', key: tokenKey(name, id), value: encodeRecord(tokenRecord, whole) },
         ...(parent ? [{ kind: 'put', key: childKey(parent, name, id), value: new Uint8Array() } as const] : []),
-        ...expired.slice(0, metadataLimits.kvOperationsCountMax / 2 - 1).flatMap((token) => deletionOf(name, token)),
+        ...expired.slice(0, expiredTokensDeletedCountMax).flatMap((token) => deletionOf(name, token)),
       ],
     });
     if (!succeeded)
@@ -241,15 +255,58 @@ export class AccountStore {
     return { ...whole, id };
   }
 
+  /** Throws at the limit. Returns the expired tokens. */
+  async #admitLasting(name: string, now: number): Promise<LongLivedToken[]> {
+    const earlier = await this.#lastingTokens(name);
+    const expired = earlier.filter((token) => token.expiresAt !== undefined && token.expiresAt <= now);
+    if (earlier.length - expired.length < tokensPerAccountCountMax) return expired;
+    const advice = 'revoke some first, or create scoped tokens that last at most a day';
+    throw new CairnError('no_space', `${name} has ${tokensPerAccountCountMax} tokens: ${advice}`);
+  }
+
+  /** Like `#admitLasting`, in amortized constant time. */
+  async #admitShort(name: string, now: number): Promise<LongLivedToken[]> {
+    const firstAlive = tokenKey(name, shortIdPrefix(now + 1000));
+    let allowance = this.#shortAllowances.get(name) ?? 0;
+    if (allowance === 0) {
+      const count = await this.deps.kv.count({ ...prefixRange(tokenKey(name)), start: firstAlive });
+      allowance = Math.ceil((accessLimits.shortTokensPerAccountCountMax - count) * shortTokensUncountedShare);
+      if (allowance <= 0) throw new CairnError('no_space', `${name} has ${count} short tokens: shorten their lifetime`);
+    }
+    this.#shortAllowances.set(name, allowance - 1);
+    return this.#tokensIn(name, { start: tokenKey(name, shortIdStart), end: firstAlive }, expiredTokensDeletedCountMax);
+  }
+
   async token(name: string, id: string): Promise<LongLivedToken | undefined> {
     const item = await this.deps.kv.get(tokenKey(name, id));
     return item && { ...decodeRecord(tokenRecord, item.value), id };
   }
 
-  /** Includes expired tokens. */
-  async tokens(name: string): Promise<LongLivedToken[]> {
+  /** One page, by ID. Includes expired tokens. */
+  tokens(name: string, { after = '', limit = tokensPerAccountCountMax } = {}): Promise<LongLivedToken[]> {
+    return this.#tokensIn(name, { ...prefixRange(tokenKey(name)), start: tokenKey(name, `${after}\0`) }, limit);
+  }
+
+  async *allTokens(name: string): AsyncGenerator<LongLivedToken> {
+    for (
+      let page = await this.tokens(name);
+      page.length > 0;
+      page = await this.tokens(name, { after: page.at(-1)!.id })
+    )
+      yield* page;
+  }
+
+  countTokens(name: string): Promise<number> {
+    return this.deps.kv.count(prefixRange(tokenKey(name)));
+  }
+
+  #lastingTokens(name: string): Promise<LongLivedToken[]> {
+    return this.#tokensIn(name, { start: tokenKey(name), end: tokenKey(name, shortIdStart) }, tokensPerAccountCountMax);
+  }
+
+  async #tokensIn(name: string, range: KeyRange, limit: number): Promise<LongLivedToken[]> {
     const prefix = tokenKey(name);
-    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: tokensPerAccountCountMax });
+    const { items } = await this.deps.kv.range(range, { limit });
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 

@@ -11,7 +11,14 @@ import type { Random } from '../../base/random.js';
 import { accountsPrefix, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
-import { accountOfKey, accountPrefix, type Credential, credentialOfKey } from './account-records.js';
+import {
+  accountOfKey,
+  accountPrefix,
+  type Credential,
+  credentialOfKey,
+  shortIdOfKey,
+  shortIdPrefix,
+} from './account-records.js';
 import { AccountStore } from './account-store.js';
 import { Authenticator } from './authenticator.js';
 import { type Authorizer, createAuthorizer } from './authorizer.js';
@@ -205,12 +212,21 @@ async function follow(
       await follower.beginning(items.length > 0);
       const options = { from: revision + 1, signal, endsWhenCutOff: true };
       for await (const { events } of kv.watch(prefixRange(accountsPrefix), options)) {
+        const changed = new Set<string | undefined>();
         for (const event of events) {
-          const name = accountOfKey(event.kind === 'put' ? event.item.key : event.key);
+          const key = event.kind === 'put' ? event.item.key : event.key;
+          const shortId = shortIdOfKey(key);
+          // Short tokens come and expire all the time, which must not empty the caches.
+          if (shortId !== undefined && (event.kind === 'put' || shortId < shortIdPrefix(clock.now() + 1000))) continue;
+          changed.add(accountOfKey(key));
+          // For a batch of short tokens, the sweep of their parent covers their descendants.
+          const isInBatch = shortId !== undefined && events.length > 2;
+          const ended = event.kind === 'put' || isInBatch ? undefined : credentialOfKey(key);
+          if (ended !== undefined) follower.ended(ended);
+        }
+        for (const name of changed) {
           if (name !== undefined) follower.changed(name);
           else await follower.keyChanged();
-          const ended = event.kind === 'put' ? undefined : credentialOfKey(event.key);
-          if (ended !== undefined) follower.ended(ended);
         }
       }
     } catch (error) {

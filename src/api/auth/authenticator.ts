@@ -14,6 +14,7 @@ import { boundedMap } from '../../base/memory/bounded-map.js';
 import { covers, matchedNamespace, type NamespaceSettings } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
+import { type Credential, isShortToken } from './account-records.js';
 import type { Account, AccountStore, LongLivedToken } from './account-store.js';
 import { type Caller, parseAuthorization } from './credentials.js';
 import { allows, commonGrants, type Grant, ownRights } from './grants.js';
@@ -240,7 +241,14 @@ export class Authenticator {
     const until = record?.expiresAt ?? Number.POSITIVE_INFINITY;
     const credential = `${session.kind}:${session.id}`;
     if (account === undefined || record === undefined || until <= clock.now()) throw ended({ name, credential });
+    // Deleting the many short tokens of a revoked parent takes a while.
+    if (token?.parent && isShortToken(token) && !(await this.#exists(token.parent))) throw ended({ name, credential });
     return { principal: { ...principalOf(account, session, token), credential }, until };
+  }
+
+  async #exists({ name, kind, id }: Credential): Promise<boolean> {
+    const { accountStore, logins } = this.deps;
+    return (await (kind === 'login' ? logins.get(name, id) : accountStore.token(name, id))) !== undefined;
   }
 
   /**
@@ -325,8 +333,11 @@ function withNamespaces(principal: Principal, all: readonly NamespaceSettings[])
   const isConcerned = (settings: NamespaceSettings) =>
     principal.operations.size > 0 ||
     grants.some(({ namespace }) => covers(namespace, settings.namespace) || matchedNamespace(settings, namespace));
+  // Responses to callers with credentials never have a lifetime.
+  const isCached = (each: NamespaceSettings) => each.isPublic && each.maxAgeSeconds && isAnonymous(principal);
   const settings = all.filter(
-    (each) => (each.fallback || each.isWriteOnce || each.quotaBytes || each.logsWrites) && isConcerned(each),
+    (each) =>
+      (each.fallback || each.isWriteOnce || each.quotaBytes || each.logsWrites || isCached(each)) && isConcerned(each),
   );
   const { grants: _grants, settings: _settings, ...rest } = principal;
   return { ...rest, ...(grants.length > 0 && { grants }), ...(settings.length > 0 && { settings }) };

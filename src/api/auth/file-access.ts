@@ -9,7 +9,7 @@ import type { UploadSessions } from '../../names/file/session/upload-sessions.js
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
 import type { Condition } from '../../names/file/version-adder.js';
 import { allows, type DataOperation } from './grants.js';
-import { authorizeName, needsName, type Principal } from './principal.js';
+import { authorizeName, needsName, operationOf, type Permission, type Principal } from './principal.js';
 
 /** Returns the same check as a precondition, or undefined if the caller's rights do not depend on the name. */
 export async function authorizeFile(
@@ -43,13 +43,16 @@ export async function openFileAs(
 export async function authorizeUpload(
   uploads: Pick<UploadSessions, 'nameOf'>,
   principal: Principal,
-  operation: DataOperation,
+  need: Permission,
   uploadId: string,
 ): Promise<void> {
+  const operation = operationOf(need) as DataOperation;
   if (!needsName(principal, operation)) return;
   const missing = () => noSuchUpload(uploadId);
   const name = await uploads.nameOf(uploadId);
   if (name === undefined) throw missing();
+  // A writer cannot list sessions, so it knows only the IDs of its own.
+  if (need === 'resume:name' && allows(principal, 'write', name)) return;
   authorizeFound(principal, operation, name, missing);
 }
 

@@ -3,6 +3,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorSubject, errorCode } from '../../base/errors.js';
+import { accessLimits } from '../../base/limits/access.js';
 import { covers } from '../../base/names/namespace.js';
 import type { Accounts } from './accounts.js';
 import { type Grant, isGranted, ownRights } from './grants.js';
@@ -26,15 +27,33 @@ export const linkSecondsMax = 30 * 24 * 3600;
 export type LinkTarget =
   | { readonly kind: 'blob'; readonly hash: string; readonly urlName?: string }
   | { readonly kind: 'tree'; readonly hash: string; readonly name?: string; readonly version?: number }
-  | { readonly kind: 'file'; readonly fileId: string; readonly version: number; readonly urlName?: string }
-  | { readonly kind: 'upload'; readonly hash: string; readonly size: number };
+  | {
+      readonly kind: 'file';
+      readonly fileId: string;
+      readonly version: number;
+      readonly urlName?: string;
+      readonly inline?: true | undefined;
+      readonly downloadAs?: string | undefined;
+    }
+  | { readonly kind: 'upload'; readonly hash: string; readonly size: number }
+  | FileUploadTarget;
+
+export interface FileUploadTarget {
+  readonly kind: 'uploadFile';
+  readonly name: string;
+  readonly bytesMax: number;
+  /** Undefined for any type. */
+  readonly contentType: string | undefined;
+  readonly overwrite: boolean;
+}
 
 interface LinkData extends Pick<Principal, 'session' | 'accountStamp' | 'issuerStamp' | 'job' | 'grants'> {
   readonly target: LinkTarget;
+  /** Browsers may cache the responses until the link ends. */
+  readonly isStable?: true | undefined;
 }
 
-interface OpenLink {
-  readonly target: LinkTarget;
+interface OpenLink extends Pick<LinkData, 'target' | 'isStable'> {
   /** With its current rights. */
   readonly maker: Principal;
   /** When the link, its signing key or its maker's credentials expire, in Unix milliseconds. */
@@ -49,38 +68,58 @@ export interface LinksDeps {
 export const endedLink = "the link has ended with its maker's credentials or rights";
 
 export function permissionOfLink({ kind }: Pick<LinkTarget, 'kind'>): Permission {
-  return kind === 'upload' ? 'write:blob' : 'read:blob';
+  return kind === 'upload' ? 'write:blob' : kind === 'uploadFile' ? 'write:name' : 'read:blob';
 }
 
 export class Links {
   constructor(private readonly deps: LinksDeps) {}
 
-  /** `expiresAt` is in Unix milliseconds. Throws `invalid_argument` for an invalid lifetime. */
+  /**
+   * `expiresAt` is in Unix milliseconds. With `stableSeconds`, the link is the one of the start of the current period of that
+   * length. Throws `invalid_argument` for an invalid lifetime.
+   */
   async sign(
     maker: Principal,
     target: LinkTarget,
     seconds: number,
     targetName?: string,
+    stableSeconds = 0,
   ): Promise<{ token: string; expiresAt: number }> {
     if (!(seconds > 0 && seconds <= linkSecondsMax)) {
       const days = linkSecondsMax / (24 * 3600);
       throw new CairnError('invalid_argument', `the lifetime of a link must be from 1 second to ${days} days`);
     }
+    const operation = target.kind === 'upload' ? 'cache' : target.kind === 'uploadFile' ? 'write' : 'read';
+    if (stableSeconds > 0 && operation !== 'read')
+      throw new CairnError('invalid_argument', 'an upload link cannot be stable');
+    if (stableSeconds >= seconds) {
+      const rule = 'its lifetime counts from the start of the period, and must be longer';
+      throw new CairnError(
+        'invalid_argument',
+        `a link of ${seconds} s cannot be stable for ${stableSeconds} s: ${rule}`,
+      );
+    }
+    const now = this.deps.clock.now() / 1000;
+    const periodStart = stableSeconds > 0 ? Math.floor(now / stableSeconds) * stableSeconds : undefined;
     const { name, session, accountStamp, issuerStamp, job } = maker;
     // A login outlives its access token.
     const last = (session?.kind === 'login' ? undefined : maker.expiresAt) ?? Number.POSITIVE_INFINITY;
-    const expiresAt = Math.min(Math.ceil(this.deps.clock.now() / 1000) + seconds, Math.floor(last / 1000));
+    const expiresAt = Math.min((periodStart ?? Math.ceil(now)) + seconds, Math.floor(last / 1000));
     const isEnough = (grant: Grant) =>
-      isGranted(grant, target.kind === 'upload' ? 'cache' : 'read') &&
-      covers(grant.namespace, targetName ?? grant.namespace);
+      isGranted(grant, operation) && covers(grant.namespace, targetName ?? grant.namespace);
     const data: LinkData = {
       target,
       session,
+      isStable: stableSeconds > 0 || undefined,
       ...(accountStamp && { accountStamp }),
       // An OIDC caller has no record, so the link carries the one grant that it needs.
       ...(issuerStamp && { issuerStamp, job, grants: ownRights(maker).grants.filter(isEnough).slice(0, 1) }),
     };
-    const token = await this.deps.accounts.signed.sign({ kind: 'link', name, id: '', turn: 0, expiresAt, data });
+    const kind = target.kind === 'uploadFile' ? 'upload' : 'link';
+    const token = await this.deps.accounts.signed.sign({ kind, name, id: '', turn: 0, expiresAt, data }, periodStart);
+    if (token.length > accessLimits.credentialCharactersMax) {
+      throw new CairnError('too_large', 'the link would be too long: choose a shorter name');
+    }
     return { token, expiresAt: 1000 * expiresAt };
   }
 
@@ -93,8 +132,8 @@ export class Links {
     let reason = 'the link is invalid or has expired';
     let subject: ErrorSubject | undefined;
     try {
-      const { name, data, expiresAt } = await accounts.signed.verify(token, ['link']);
-      const { target, ...credentials } = data as LinkData;
+      const { name, data, expiresAt } = await accounts.signed.verify(token, ['link', 'upload']);
+      const { target, isStable, ...credentials } = data as LinkData;
       const credential = credentialOf('link', '', token);
       reason = endedLink;
       subject = subjectOf({ name, credential });
@@ -102,8 +141,9 @@ export class Links {
       const maker = accounts.exist() ? await accounts.authenticator.reauthenticate(signer) : unrestrictedPrincipal;
       authorize(maker, permissionOfLink(target));
       if (target.kind === 'tree' && target.name !== undefined) authorizeName(maker, 'read', target.name);
+      if (target.kind === 'uploadFile') authorizeName(maker, 'write', target.name);
       const validUntil = Math.min(signer.expiresAt, maker.expiresAt ?? signer.expiresAt);
-      return { target, maker: { ...maker, credential }, validUntil };
+      return { target, isStable, maker: { ...maker, credential }, validUntil };
     } catch (cause) {
       if (!['unauthenticated', 'permission_denied'].includes(errorCode(cause))) throw cause;
       throw new CairnError('permission_denied', reason, { cause, subject: subject ?? (cause as CairnError).subject });

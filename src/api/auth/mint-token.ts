@@ -6,7 +6,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { type Credential, isSavedLogin } from './account-records.js';
+import { type Credential, isSavedLogin, isShortToken } from './account-records.js';
 import type { LongLivedToken } from './account-store.js';
 import type { Accounts } from './accounts.js';
 import {
@@ -29,6 +29,8 @@ import { type Operation, operations, operationsOf, type Principal } from './prin
 export const freshLoginSeconds = 3600;
 /** Longest lifetime of a long-lived token that has an expiry: a hundred years. */
 const lastingTokenSecondsMax = 100 * 365 * 24 * 3600;
+/** Longest lifetime of a short token: a scoped one of which an application has one for each visitor. */
+const shortTokenSecondsMax = 24 * 3600;
 
 export interface TokenRequest {
   /** Makes the token scoped. A grant without operations gets those that the account and the creator have. */
@@ -65,13 +67,17 @@ export async function mintToken(
   const origin = await originOf({ accountStore, logins }, clock.now(), creator);
   const last = 'parent' in origin ? Math.min(wanted, Math.floor(origin.expiresAt / 1000)) : wanted;
   const expiresAt = last === Number.POSITIVE_INFINITY ? undefined : last;
+  // One visitor must not be able to use up the short tokens of all others.
+  const isByVisitor = creator.session !== undefined && isShortToken(creator.session);
+  const endsWithPassword = !('parent' in origin) && isSavedLogin({ label });
   const token = await accountStore.createToken(name, {
+    isShort: scope !== undefined && seconds > 0 && seconds <= shortTokenSecondsMax && !isByVisitor && !endsWithPassword,
     label,
     operations: rights.operations,
     expiresAt: expiresAt && expiresAt * 1000,
     ...(grants.length > 0 && { grants }),
     ...(isLimited && { isLimited }),
-    ...('parent' in origin ? { parent: origin.parent } : isSavedLogin({ label }) && origin),
+    ...('parent' in origin ? { parent: origin.parent } : endsWithPassword && origin),
   });
   const kind = rights.operations.length === 0 ? 'scoped' : 'token';
   return { text: await signed.sign({ kind, name, id: token.id, turn: 0, expiresAt }), token };

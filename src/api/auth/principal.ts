@@ -37,10 +37,12 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
  * - `:name` reaches names. Its handler must call `authorizeName` for each, or list only what `namespacesOf` allows.
  * - `:report` is like `:name`, but is expensive or open-ended, so it needs credentials even for a public namespace.
  * - `:metrics` is like `:report`, but needs no metadata.
+ *
+ * `resume:name` is like `read:name`, but also admits writers, which need the offsets of their uploads.
  */
 export type Permission =
   | Operation
-  | `${DataOperation}:name`
+  | `${DataOperation | 'resume'}:name`
   | `${'read' | 'write'}:blob`
   | `read:${'report' | 'metrics'}`
   | 'account'
@@ -110,6 +112,7 @@ export function operationsOf(held: readonly Role[]): Operation[] {
 const operationsOfPermissions = {
   'read:blob': 'read',
   'read:name': 'read',
+  'resume:name': 'read',
   'read:report': 'read',
   'read:metrics': 'read',
   'write:blob': 'write',
@@ -138,6 +141,7 @@ export function authorize(principal: Principal, permission: Permission): void {
   if (operation === 'account') return;
   const isGranted = allowsAnywhere(principal, operation === 'write' ? 'cache' : (operation as DataOperation));
   if (isGranted && isForNamespaces(permission)) return;
+  if (permission === 'resume:name' && allowsAnywhere(principal, 'write')) return;
   throw refusal(principal, operation, isGranted ? ' for the whole store' : '');
 }
 

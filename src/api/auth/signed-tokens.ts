@@ -13,8 +13,9 @@ import type { SigningKeys } from './signing-keys.js';
 /**
  * `access` and `refresh` belong to a login, `token` is a long-lived token, and `node` identifies a node. `scoped` is a
  * `token` with only grants, which 0.2.0 rejects as an unknown kind. `exchanged` was created with an OIDC token.
+ * `upload` is a `link` that uploads a file, which 0.5.0 rejects as an unknown kind.
  */
-export type TokenKind = 'access' | 'refresh' | 'token' | 'scoped' | 'node' | 'link' | 'exchanged';
+export type TokenKind = 'access' | 'refresh' | 'token' | 'scoped' | 'node' | 'link' | 'upload' | 'exchanged';
 
 export interface TokenClaims {
   readonly kind: TokenKind;
@@ -51,7 +52,9 @@ export function tokenFormOf(text: string): 'own' | 'foreign' | undefined {
 /** See `Writer.credential`. `id` is that of the claims. */
 export function credentialOf(kind: TokenKind, id: string, text: string): string {
   if (kind === 'access' || kind === 'refresh') return `login:${id}`;
-  return kind === 'token' || kind === 'scoped' ? `token:${id}` : `${kind}:${tokenId(text)}`;
+  return kind === 'token' || kind === 'scoped'
+    ? `token:${id}`
+    : `${kind === 'upload' ? 'link' : kind}:${tokenId(text)}`;
 }
 
 export class SignedTokens {
@@ -67,13 +70,14 @@ export class SignedTokens {
     this.#keys = keys;
   }
 
-  async sign({ kind, name, id, turn, expiresAt, data, origin }: TokenClaims): Promise<string> {
+  /** The same claims and `issuedAt`, in Unix seconds, give the same token. */
+  async sign({ kind, name, id, turn, expiresAt, data, origin }: TokenClaims, issuedAt?: number): Promise<string> {
     const { current } = await this.#presentKeys();
     const jwt = new SignJWT({ kind, sid: id, data, origin, ...(kind === 'refresh' && { turn }) })
       .setProtectedHeader({ alg: algorithm, typ: 'JWT' })
       .setIssuer(issuer)
       .setSubject(name)
-      .setIssuedAt(Math.floor(this.#clock.now() / 1000));
+      .setIssuedAt(issuedAt ?? Math.floor(this.#clock.now() / 1000));
     return (expiresAt === undefined ? jwt : jwt.setExpirationTime(expiresAt)).sign(current);
   }
 

@@ -249,5 +249,6 @@ function clientLeft(): CairnError {
 
 /** The errors of the file API have the LumeoFS format, whichever layer produces them. */
 function hasNumberedErrors({ method, path }: Exchange): boolean {
-  return path.startsWith('/api/') || (path.startsWith('/files/') && (method === 'PUT' || method === 'DELETE'));
+  if (path.startsWith('/api/') || path.startsWith('/links/upload/')) return true;
+  return path.startsWith('/files/') && (method === 'PUT' || method === 'DELETE');
 }

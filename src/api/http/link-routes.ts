@@ -6,10 +6,13 @@
 // | GET, HEAD `/links/TOKEN/NAME` | reads the link's blob or file, under any name but that of a side file, or under none |
 // | GET, HEAD `/links/TOKEN/PATH`, `/links/TOKEN.tar` | reads the link's tree, as under `/trees` |
 // | PUT `/links/TOKEN` | stores the blob of an upload link |
+//
+// The links that upload files are in `upload-link-routes.ts`.
 
 import { unescape as decodeLeniently } from 'node:querystring';
 import { hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { FileInfo } from '../../names/file/file-info.js';
 import type { FileService } from '../../names/file/file-service.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { Authorizer } from '../auth/authorizer.js';
@@ -23,12 +26,13 @@ import { linkErrorPage } from './link-error-page.js';
 import { passivePage } from './passive-page.js';
 import { openBlobRange, serveBlob } from './read-blob.js';
 import { declaredBytes } from './request-body.js';
-import type { HttpResponse } from './response.js';
+import type { HttpResponse, ResponseHeaders } from './response.js';
 import type { Route, RouteHandler, RouteMethod } from './router.js';
 import type { ContentRequest, OpenContent, RangeRequest } from './short-range.js';
+import { type FileView, storedView } from './stored-view.js';
 import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive, type TreeLink } from './trees/serve-tree.js';
 import { isRclone, wantsHtml } from './trees/tree-index.js';
-import { downloadFile, fileContent } from './v1/download-file.js';
+import { dispositionOf, downloadFile, fileContent } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
 
 export interface LinkRoutesDeps extends ServeTreeDeps, WriteBlobDeps {
@@ -43,9 +47,8 @@ export function withoutLink(path: string): string {
   return path.replace(/eyJ[\w.-]{40,}/g, 'TOKEN');
 }
 
-/** A cached response would outlive the link. */
+/** A cached response would outlive the link's revocation, which only the maker of a stable link accepts. */
 const linkHeaders = { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' };
-const treeHeaders = { ...passivePage, ...linkHeaders };
 const blobView = { contentType: 'application/octet-stream', headers: linkHeaders, size: undefined };
 
 export function linkRoutes(deps: LinkRoutesDeps): Route[] {
@@ -55,9 +58,9 @@ export function linkRoutes(deps: LinkRoutesDeps): Route[] {
     async (exchange, token, path) => {
       if (exchange.method !== 'PUT' && wantsHtml(exchange) && !isRclone(exchange))
         exchange.describeError = linkErrorPage;
-      const target = await admit(deps, exchange, token);
+      const { target, caching } = await admit(deps, exchange, token);
       const { headers, ...response } = await serve(exchange, target, token, restOf(path));
-      return { ...response, headers: { ...headers, ...linkHeaders } };
+      return { ...response, headers: { ...headers, ...caching } };
     };
   // The handlers authorize with the link.
   const reads: RouteMethod = {
@@ -81,12 +84,18 @@ function restOf(path: string | undefined): string {
   return path === undefined ? '' : `/${path}`;
 }
 
-/** Makes the link's maker the caller. */
-async function admit(deps: LinkRoutesDeps, request: ContentRequest, token: string): Promise<LinkTarget> {
-  const { target, maker } = await deps.links.open(token);
+/** Makes the link's maker the caller. `caching` has the headers for each of its responses. */
+async function admit(
+  deps: LinkRoutesDeps,
+  request: ContentRequest,
+  token: string,
+): Promise<{ readonly target: LinkTarget; readonly caching: ResponseHeaders }> {
+  const { target, maker, isStable, validUntil } = await deps.links.open(token);
   request.admitted(deps.authorizer, maker, permissionOfLink(target));
   if (target.kind === 'tree') await refuseDeletedTree(deps, target);
-  return target;
+  if (!isStable) return { target, caching: linkHeaders };
+  const seconds = Math.max(0, Math.floor((validUntil - request.clock.now()) / 1000));
+  return { target, caching: { ...linkHeaders, 'cache-control': `private, max-age=${seconds}, immutable` } };
 }
 
 /** A name that was deleted and used again has the same version numbers, so the hash must match too. */
@@ -116,12 +125,14 @@ async function read(
       return serveBlob(deps, exchange, parseHash(target.hash), blobView);
     case 'file': {
       const file = await openFile(deps, exchange, target);
-      return downloadFile(exchange, deps.random, file, contentTypeOf(file.info.name));
+      const { contentType, headers } = viewOf(target, file.info);
+      return downloadFile(exchange, deps.random, file, contentType, headers);
     }
     case 'tree':
       if (path === '') return { status: 308, headers: { location: `./${token}/` } };
       return serveTree(deps, exchange, target.hash, path, treeLink(target, token));
     case 'upload':
+    case 'uploadFile':
       throw new CairnError('permission_denied', 'this link only uploads: use PUT');
   }
 }
@@ -133,20 +144,22 @@ async function openRange(
   token: string,
   path: string | undefined,
 ): Promise<OpenContent | undefined> {
-  const target = await admit(deps, request, token);
+  const { target, caching } = await admit(deps, request, token);
   const rest = restOf(path);
   // The general handler knows the user agent.
   if (namesSideFile(target, rest, true)) return undefined;
   switch (target.kind) {
     case 'blob':
-      return openBlobRange(deps.store, request, parseHash(target.hash), blobView);
+      return openBlobRange(deps.store, request, parseHash(target.hash), { ...blobView, headers: caching });
     case 'file': {
       const source = await openFile(deps, request, target);
-      return { content: fileContent(request, source.info, contentTypeOf(source.info.name), linkHeaders), source };
+      const { contentType, headers } = viewOf(target, source.info);
+      return { content: fileContent(request, source.info, contentType, { ...headers, ...caching }), source };
     }
     case 'tree':
-      return openTreeRange(deps, request, target.hash, rest, treeLink(target, token));
+      return openTreeRange(deps, request, target.hash, rest, treeLink(target, token, caching));
     case 'upload':
+    case 'uploadFile':
       return undefined;
   }
 }
@@ -167,12 +180,26 @@ async function openFile(
   return file;
 }
 
-function treeLink({ name }: LinkTarget & { kind: 'tree' }, token: string): TreeLink {
-  return { token, name, headers: treeHeaders };
+function viewOf({ inline, downloadAs }: LinkTarget & { kind: 'file' }, info: FileInfo): FileView {
+  if (inline) return storedView(info, dispositionOf(info, 'inline'));
+  if (downloadAs !== undefined) return storedView(info, dispositionOf({ name: downloadAs }));
+  return { contentType: contentTypeOf(info.name), headers: {} };
+}
+
+function treeLink(
+  { name }: LinkTarget & { kind: 'tree' },
+  token: string,
+  caching: ResponseHeaders = linkHeaders,
+): TreeLink {
+  return { token, name, headers: { ...passivePage, ...caching } };
 }
 
 async function write(deps: LinkRoutesDeps, exchange: Exchange, target: LinkTarget): Promise<HttpResponse> {
-  if (target.kind !== 'upload') throw new CairnError('permission_denied', 'this link only reads');
+  if (target.kind !== 'upload')
+    throw new CairnError(
+      'permission_denied',
+      target.kind === 'uploadFile' ? 'this link uploads no blob' : 'this link only reads',
+    );
   if (isEncoded(exchange) || declaredBytes(exchange) !== target.size) {
     throw new CairnError(
       'invalid_argument',

@@ -1,27 +1,28 @@
 // PUT and DELETE under /files. They do what the form and the deletion by id do, and respond in the same format.
 
-import { Type } from '@sinclair/typebox';
+import { type TSchema, Type } from '@sinclair/typebox';
 import type { BlobSource } from '../../base/store/blob-store.js';
+import type { StoredFile } from '../../names/file/file-info.js';
 import { checkFileName } from '../../names/file/file-name.js';
 import type { FileService } from '../../names/file/file-service.js';
+import type { UploadOptions } from '../../names/file/pending-version.js';
 import { authorizeName } from '../auth/principal.js';
 import { blobTag } from './conditions.js';
 import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
 import { declaredBytes, takeBufferedBody } from './request-body.js';
 import { jsonResponse } from './response.js';
-import type { Route } from './router.js';
-import { apiRoute, envelopeOf, routerRows } from './v1/api-route.js';
+import { type ApiRoute, apiRoute, envelopeOf } from './v1/api-route.js';
 import { invalidParameter } from './v1/check-shape.js';
-import { storedFileData } from './v1/file-shapes.js';
-import { uploadOptions } from './v1/file-upload-route.js';
+import { storedFile, storedFileData } from './v1/file-shapes.js';
+import { uploadHeaders, uploadOptions } from './v1/file-upload-route.js';
 import { ifExistsQuery } from './v1/schemas.js';
 import { timedPart } from './v1/timed-part.js';
 import { whenFile } from './v1/when-file.js';
 
 export type NamedFileWriter = Pick<FileService, 'upload' | 'deleteByName'>;
 
-export function namedFileWrites(files: NamedFileWriter): Route['methods'] {
+export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
   const put = apiRoute({
     method: 'PUT',
     path: '/files/{name...}',
@@ -32,18 +33,17 @@ export function namedFileWrites(files: NamedFileWriter): Route['methods'] {
     query: Type.Object(ifExistsQuery),
     takes: 'application/octet-stream',
     gives: 'application/json',
+    headers: uploadHeaders,
+    data: storedFile as TSchema,
     async handle(call) {
       const { exchange } = call;
       const name = authorizedName(exchange, 'write', call.path('name'));
       const contentType = exchange.header('content-type') || undefined;
       refuseOtherThanContent(exchange, contentType);
       const expectedSize = isEncoded(exchange) ? undefined : declaredBytes(exchange);
-      const options = { contentType, expectedSize, ...uploadOptions(call) };
-      const upload = (source: BlobSource) => files.upload(name, source, options);
       // Node's parser delivers a body that has arrived with its head only after the handler has begun.
       await Promise.resolve();
-      const whole = takeBufferedBody(exchange, expectedSize);
-      const file = await (whole ? upload(whole) : timedPart(exchange, (body) => upload(body())));
+      const file = await storeBody(files, exchange, name, { contentType, expectedSize, ...uploadOptions(call) });
       const headers = { 'cache-control': 'no-store', etag: blobTag(file.manifest) };
       return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(storedFileData(file)), headers);
     },
@@ -60,7 +60,18 @@ export function namedFileWrites(files: NamedFileWriter): Route['methods'] {
       await files.deleteByName(authorizedName(exchange, 'delete', path('name')), whenFile(checkTag));
     },
   });
-  return routerRows([put, remove])[0]!.methods;
+  return [put, remove];
+}
+
+export function storeBody(
+  files: Pick<FileService, 'upload'>,
+  exchange: Exchange,
+  name: string,
+  options: UploadOptions,
+): Promise<StoredFile> {
+  const upload = (source: BlobSource) => files.upload(name, source, options);
+  const whole = takeBufferedBody(exchange, options.expectedSize);
+  return whole ? upload(whole) : timedPart(exchange, (body) => upload(body()));
 }
 
 function authorizedName({ path, principal }: Exchange, operation: 'write' | 'delete', name: string): string {
@@ -71,7 +82,7 @@ function authorizedName({ path, principal }: Exchange, operation: 'write' | 'del
 }
 
 /** Such a body would replace the file with something that the client did not mean to store. */
-function refuseOtherThanContent(exchange: Exchange, contentType = ''): void {
+export function refuseOtherThanContent(exchange: Exchange, contentType = ''): void {
   if (exchange.header('content-range') !== undefined) {
     throw invalidParameter('content-range', 'is not supported: send the whole file, or use an upload session');
   }

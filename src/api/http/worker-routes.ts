@@ -3,9 +3,10 @@
 import type { NodeRequest } from '../common/request-listener.js';
 import { changeConditions } from './conditions.js';
 
-const content = /^\/(blobs([/?]|$)|(trees|links)\/)/;
+const content = /^\/(blobs([/?]|$)|trees\/|links\/(?!upload\/))/;
 const fileRead = /^\/(files\/|api\/v1\/files\/f_[0-9a-f]{16}(\?|$))/;
-const fileChange = /^((PUT|DELETE) \/files\/|(POST \/api\/v1\/files(\/batch)?|PUT \/api\/v1\/uploads\/\w+)(\?|$))/;
+const fileChange =
+  /^((PUT|DELETE) \/files\/|PUT \/links\/upload\/|(POST \/api\/v1\/files(\/batch)?|PUT \/api\/v1\/uploads\/\w+)(\?|$))/;
 
 export function isWorkerRoute({ method, url = '', headers }: NodeRequest, isTracing: boolean): boolean {
   if (content.test(url)) return true;

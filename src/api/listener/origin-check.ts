@@ -2,7 +2,7 @@
 // in a local browser can reach it. On other addresses, browsers add ambient credentials: client certificates and saved
 // passwords. A cross-site request is recognized by Origin, or by Sec-Fetch-Site if it has none (an embedded image); DNS
 // rebinding is recognized by Host. Clients other than browsers pass. Any page may embed a signed link, since its URL is
-// the credential.
+// the credential, and a public file, which needs none.
 
 import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/network/loopback.js';
@@ -14,6 +14,8 @@ export interface OriginCheckDeps {
   readonly allowedHosts: readonly string[];
   /** The configured CORS origins; `*` for all. */
   readonly corsOrigins: readonly string[];
+  /** Whether a request without an `Authorization` header can read only public namespaces. */
+  readonly needsAuthorization?: () => boolean;
 }
 
 /** Returns a `permission_denied` error, or undefined if the request passes. */
@@ -21,10 +23,10 @@ export type OriginCheck = (request: CheckedRequest) => CairnError | undefined;
 
 type CheckedRequest = Pick<NodeRequest, 'headers'> & Partial<Pick<NodeRequest, 'method' | 'url'>>;
 
-export function loopbackOriginCheck({ allowedHosts, corsOrigins }: OriginCheckDeps): OriginCheck {
+export function loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorization }: OriginCheckDeps): OriginCheck {
   const ours = new Set(allowedHosts.map((host) => host.toLowerCase()));
   const isGood = cachedHostCheck((host) => isOurs(hostName(host), ours));
-  const refuseForeign = originCheck(corsOrigins);
+  const refuseForeign = originCheck(corsOrigins, needsAuthorization);
 
   return (request) => {
     const { headers } = request;
@@ -58,7 +60,7 @@ export function exposedOriginCheck({ corsOrigins, requestsClientCertificates }: 
 }
 
 /** Refuses origins other than the configured ones and the server's own, which `host` names. */
-function originCheck(corsOrigins: readonly string[]) {
+function originCheck(corsOrigins: readonly string[], needsAuthorization = () => false) {
   const allowsEveryOrigin = corsOrigins.includes('*');
   return ({ headers, method, url }: CheckedRequest, host: string): CairnError | undefined => {
     const { origin } = headers;
@@ -67,6 +69,8 @@ function originCheck(corsOrigins: readonly string[]) {
       const site = headers['sec-fetch-site'];
       const embedded = (site === 'cross-site' || site === 'same-site') && headers['sec-fetch-mode'] !== 'navigate';
       if (!embedded || (method === 'GET' && url?.startsWith('/links/'))) return undefined;
+      const isPublic = headers.authorization === undefined && needsAuthorization();
+      if (isPublic && method === 'GET' && url?.startsWith('/files/')) return undefined;
       const advice =
         "embed a signed link, or give the element the attribute crossorigin and pass the page's origin to --cors-origin";
       return new CairnError('permission_denied', `cross-site requests are not allowed: ${advice}`);

@@ -2,6 +2,8 @@
 
 export const accessLimits = {
   tokenLabelCharactersMax: 128,
+  /** Unexpired short tokens of one account. Each takes two rows of the metadata. */
+  shortTokensPerAccountCountMax: 250_000,
   issuerResponseBytesMax: 256 * 1024,
   /** Redeemed transport tokens remembered to prevent replay. Each is forgotten after one token lifetime. */
   spentTokensCountMax: 65_536,

@@ -18,6 +18,8 @@ export interface NamespaceSettings {
   readonly isWriteOnce?: boolean | undefined;
   /** Callers without credentials may read. */
   readonly isPublic?: boolean | undefined;
+  /** How long browsers and proxies may cache the files of a public namespace. */
+  readonly maxAgeSeconds?: number | undefined;
   /** The audit log gets a line for each write. */
   readonly logsWrites?: boolean | undefined;
   /** In logical bytes. */
@@ -61,6 +63,8 @@ export interface WriteRules {
   charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T>;
   /** Returns an empty reservation, or undefined if the name has no quota. */
   reserve(name: string): QuotaReservation | undefined;
+  /** Reports that bytes of this name no longer count, so that the next write can use them. */
+  onFreed?(name: string): void;
   /** Throws `too_large` for a file or tree that would only displace a whole cache. Undefined without such a bound. */
   readonly checkSize?: ((bytes: number) => void) | undefined;
 }

@@ -6,6 +6,7 @@ import { covers, matchedNamespace, withoutGateway } from '../../base/names/names
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { parseDuration } from '../command/duration.js';
 import { addCommand } from '../command/help.js';
 import { count, formatBytes } from '../terminal/format.js';
 
@@ -14,6 +15,7 @@ interface SetFlags {
   readonly fallback?: string | false;
   readonly writeOnce?: boolean;
   readonly public?: boolean;
+  readonly maxAge?: number | false;
   readonly logWrites?: boolean;
   readonly quota?: number | false;
 }
@@ -51,6 +53,12 @@ export function addNamespaceCommand(program: Command): void {
     .option('--public', 'let anyone read the namespace, and any blob by its digest, without credentials')
     .option('--no-public', 'require credentials again')
     .option(
+      '--max-age <time>',
+      'let browsers and proxies cache the files of a public namespace this long, such as 1h',
+      parseDuration,
+    )
+    .option('--no-max-age', 'make them ask the server each time')
+    .option(
       '--quota <size>',
       'limit the logical bytes, such as 200GiB; the least recently used cache keys are deleted to fit',
       parseQuota,
@@ -67,12 +75,13 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
     isWriteOnce: flags.writeOnce,
     quotaBytes: flags.quota === false ? 0 : flags.quota,
     isPublic: flags.public,
+    maxAgeSeconds: flags.maxAge === false ? 0 : flags.maxAge,
     logsWrites: flags.logWrites,
   };
   if (Object.values(changes).every((value) => value === undefined)) {
     throw new CairnError(
       'invalid_argument',
-      'name a setting: --fallback, --write-once, --public, --quota or --log-writes',
+      'name a setting: --fallback, --write-once, --public, --max-age, --quota or --log-writes',
     );
   }
   const access = await context.client.access();
@@ -82,7 +91,8 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
     context.log(`if you mean the keys that \`cairn cache\` lists as ${namespace}: their namespace is ${own}`);
   }
   // Listing may scan the cache keys, and only turning a setting off can have less effect than it seems to.
-  if (![flags.fallback, flags.writeOnce, flags.public, flags.quota, flags.logWrites].includes(false)) return;
+  if (![flags.fallback, flags.writeOnce, flags.public, flags.maxAge, flags.quota, flags.logWrites].includes(false))
+    return;
   for (const other of await access.namespaces(context)) {
     if (other.namespace === namespace) continue;
     if (matchedNamespace(other, namespace)) context.log(`still in effect from ${other.namespace}: ${describe(other)}`);
@@ -118,6 +128,7 @@ function describe(info: NamespaceInfo): string {
     fallback && `falls back to ${fallback}`,
     isWriteOnce && 'write-once',
     isPublic && 'public',
+    info.maxAgeSeconds && `max age ${info.maxAgeSeconds} s`,
     info.logsWrites && 'logs writes',
   ];
   return settings.filter(Boolean).join(', ') || 'no settings';

@@ -1,6 +1,7 @@
 // Finds out which blobs the server is missing.
 
 import type { Digest } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { envelopeHeadBytes, withFlag2 } from '../../base/network/envelope.js';
 import type { Call } from '../transport/blob-connection.js';
@@ -45,4 +46,12 @@ export async function negotiate(
 
 function repeats(response: Uint8Array, query: Uint8Array): boolean {
   return response.length === query.length && response.every((byte, i) => byte === query[i]);
+}
+
+/** Handles the failure of a lookup before an upload. A caller that may only write cannot ask, so it sends everything. */
+export function allIfDenied(digests: Digest[]): (error: unknown) => Digest[] {
+  return (error) => {
+    if (errorCode(error) === 'permission_denied') return digests;
+    throw error;
+  };
 }

@@ -20,6 +20,7 @@ import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } fro
 import { failingAsSource, fatalTransferCodes, sourceError, toCairnError } from '../transport/error-codes.js';
 import { TransferGroup } from '../transport/transfer-group.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
+import { allIfDenied } from './negotiate.js';
 
 /** Blobs and bytes per batch that `putMany` takes from its source. A batch is full when it reaches either. */
 export const putBatchCountMax = 4096;
@@ -150,10 +151,8 @@ class Put<Item extends PutItem, Pack extends PutPack> {
 
   /** Resolves when every upload of the group has been started. */
   async #putGroup(group: readonly Item[]): Promise<void> {
-    const wanted = await this.calls.missing(
-      group.map((item) => item.digest),
-      this.#signal,
-    );
+    const digests = group.map((item) => item.digest);
+    const wanted = await this.calls.missing(digests, this.#signal).catch(allIfDenied(digests));
     for (const digest of wanted) this.options.onMissing?.(digest);
     const missing = new Set(wanted.map(digestKey));
     const duplicates = new Map<string, Item[]>();

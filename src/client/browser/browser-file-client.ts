@@ -43,7 +43,7 @@ export class FileClient extends BasicFileClient {
   async upload(name: string, content: ContentInput, given: UploadFileOptions = {}): Promise<UploadedFile> {
     this.checkUpload(given);
     const isBlob = content instanceof Blob;
-    const options = isBlob ? { contentType: content.type || undefined, ...given } : given;
+    const options = { keepOnCancel: false, contentType: isBlob ? content.type : undefined, ...given };
     if (isBlob && content.size > clientLimits.smallFileBytesMax)
       return this.uploadStream(name, content.size, content, options);
     const source = sourceArgument(content, 'content');

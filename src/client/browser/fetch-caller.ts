@@ -14,6 +14,7 @@ import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf, urlOf } from '../transport/address.js';
 import { Attempts } from '../transport/attempts.js';
 import { authorizationOf, type Credentials, type Timeouts } from '../transport/connect-options.js';
+import { type TokenSource, tokenSourceOf } from '../transport/token-source.js';
 
 /** Slowest upload that a browser client tolerates. It cannot see progress, so this sets the whole timeout. */
 const browserBytesPerSecondMin = 4 * kib;
@@ -41,6 +42,7 @@ export class FetchCaller implements FileCalls {
   readonly url: string;
   readonly #attempts: Attempts<Address>;
   readonly #headers: Readonly<Record<string, string>>;
+  readonly #tokens: TokenSource | undefined;
   readonly #idleMilliseconds: number;
   readonly #clock: Clock;
   readonly #closed = new AbortController();
@@ -55,6 +57,7 @@ export class FetchCaller implements FileCalls {
     this.url = urlOf(addressOf(urls[0]!));
     const authorization = authorizationOf(options);
     this.#headers = { ...options.headers, ...(authorization !== undefined && { authorization }) };
+    this.#tokens = tokenSourceOf(options);
     this.#idleMilliseconds = options.timeoutMilliseconds ?? clientLimits.clientSilenceMilliseconds;
     this.#clock = clock;
   }
@@ -85,7 +88,15 @@ export class FetchCaller implements FileCalls {
     this.#closed.abort();
   }
 
-  async #attempt(address: Address, { method, path, headers, body, signal }: HttpCall<Body>): Promise<FetchResponse> {
+  #attempt(address: Address, call: HttpCall<Body>): Promise<FetchResponse> {
+    if (this.#tokens === undefined) return this.#send(address, call);
+    return this.#tokens.authorized(
+      (authorization) => this.#send(address, { ...call, headers: { authorization, ...call.headers } }),
+      { isRepeatable: () => true, signal: call.signal, wasClosed: this.pending.begin() },
+    );
+  }
+
+  async #send(address: Address, { method, path, headers, body, signal }: HttpCall<Body>): Promise<FetchResponse> {
     const over = new AbortController();
     const signals = [over.signal, this.#closed.signal, ...(signal === undefined ? [] : [signal])];
     /** Awaits `promise` with an idle timeout, and converts its error. */

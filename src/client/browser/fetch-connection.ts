@@ -8,7 +8,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import { envelopeHeadBytes } from '../../base/network/envelope.js';
 import { batchWrite } from '../blobs/batch.js';
 import { asCollectable, packBlobs } from '../blobs/blob-pack.js';
-import { negotiate } from '../blobs/negotiate.js';
+import { allIfDenied, negotiate } from '../blobs/negotiate.js';
 import { refuseForeignContent } from '../files/checked-download.js';
 import { classifyResponse, extractRange, rangeHeader } from '../files/requested-range.js';
 import type { StreamCalls } from '../grpc/connect-transport.js';
@@ -50,7 +50,8 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
         return outcome!;
       }
       // `fetch` sees the response only after sending the whole body, so check first whether the blob exists.
-      if ((await negotiate(call, [digest], { signal, copiesMin })).length === 0) return true;
+      if ((await negotiate(call, [digest], { signal, copiesMin }).catch(allIfDenied([digest]))).length === 0)
+        return true;
       const isRereadable = source instanceof Uint8Array || source instanceof Blob;
       const body = isRereadable ? source : new Blob(await allOf(source));
       const path = pathOf(digest);

@@ -3,7 +3,7 @@
 
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
-import { type CairnError, withMessage } from '../../base/errors.js';
+import { type CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
@@ -104,6 +104,7 @@ async function storeRound<File extends FileToStore>(
   async function* items(): AsyncGenerator<UploadItem<File>> {
     for await (const file of all) {
       const upload: FileUpload<File> = { file, left: 1, root: undefined, error: undefined };
+      await refuseOverQuota(files, file, signal);
       try {
         for await (const item of itemsOf(upload)) {
           upload.left += 1;
@@ -132,6 +133,23 @@ async function storeRound<File extends FileToStore>(
     release();
   }
   return incomplete;
+}
+
+/** Chunks have no name, so the server would refuse the file only after all of them. A small file is not worth the request. */
+async function refuseOverQuota(
+  files: FileClient,
+  { name, content }: FileToStore,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  if (!(content?.size > clientLimits.smallFileBytesMax)) return;
+  try {
+    await files.checkQuota(name, content.size, { signal });
+  } catch (error) {
+    // The later steps report all other errors.
+    if (errorCode(error) !== 'no_space') return;
+    // An unchanged file needs no space.
+    if ((await files.find(name).catch(() => undefined))?.file_size !== content.size) throw error;
+  }
 }
 
 /** All clients of a page share the browser's six connections to a server, and each may use two of them for holds. */

@@ -15,6 +15,7 @@ import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
 import { DirectRoute } from './direct-route.js';
 import { type DirectUploadDeps, directUpload, type NewVersionOptions } from './direct-upload.js';
+import { type CancelOptions, discardOnCancel } from './discard-on-cancel.js';
 import type {
   CursorQuery,
   FileDetails,
@@ -34,11 +35,16 @@ import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
 import type { UploadSession } from './upload-session.js';
 
-export interface UploadFileOptions extends ReuseOptions, NewVersionOptions {
+export interface UploadFileOptions extends ReuseOptions, NewVersionOptions, CancelOptions {
   /** In Node: stored content that resembles this one, as a base for a delta in addition to the latest version. */
   readonly like?: BaseInput | undefined;
-  /** Called with the total number of durable bytes whenever it increases. */
+  /** Called with the total number of durable bytes: about every second during a session, and at the end. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
+}
+
+export interface CopyFileOptions extends Pick<UploadFileOptions, 'contentType' | 'ifExists' | 'ifMatch' | 'signal'> {
+  /** The version of the source; by default the latest. The other options concern the copy. */
+  readonly version?: number | undefined;
 }
 
 export interface DeleteFileOptions extends MatchOptions {
@@ -122,11 +128,12 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   ): Promise<UploadedFile> {
     const pieces = piecesArgument(content, 'content');
     this.checkUpload(options);
-    return this.#resume(
-      await this.createUploadSession(name, size, { ...options, ifMatch: undefined }),
-      pieces,
-      options,
-    );
+    return discardOnCancel({ keepOnCancel: true, ...options }, async (own) => {
+      const session = await own((signal) =>
+        this.createUploadSession(name, size, { ...options, ifMatch: undefined, signal }),
+      );
+      return this.#resume(session, pieces, options);
+    });
   }
 
   /** Throws `invalid_argument` for options that an upload cannot obey. */
@@ -160,10 +167,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     { onProgress, ifMatch, signal }: UploadFileOptions,
   ): Promise<UploadedFile> {
     const parts = new PartBuffer(clientLimits.filePartBytes);
-    const send = async (part: Uint8Array) => {
-      await session.uploadChunk(part, signal);
-      onProgress?.(session.uploadedSize);
-    };
+    const send = (part: Uint8Array) => session.uploadChunk(part, signal, onProgress);
     for await (const piece of content) for (const part of parts.add(piece)) await send(part);
     const last = parts.rest();
     if (last.length > 0) await send(last);
@@ -196,7 +200,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       file_name: stringArgument(name, 'name'),
       file_size: size,
       chunk_size: chunkSize,
-      content_type: contentType,
+      content_type: contentType || undefined,
       if_exists: ifExists,
       sender,
     };
@@ -228,13 +232,33 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     const request = {
       file_name: stringArgument(name, 'name'),
       manifest,
-      content_type: contentType,
+      content_type: contentType || undefined,
       if_exists: ifExists,
     };
     const call = post('/api/v1/files/stored', request, ifMatch);
     const stored = await this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: ifMatch === undefined, signal });
     this.#deps.onChange?.(stored.file_id);
     return stored;
+  }
+
+  /**
+   * Gives `newName` the content and type of one version of a file, without transferring or storing it again. Adds no version if
+   * `newName` has that content already.
+   */
+  async copy(file: string, newName: string, { version, ...options }: CopyFileOptions = {}): Promise<FileDetails> {
+    stringArgument(newName, 'newName');
+    const { manifest, content_type: type } = await unlessCanceled(this.info(file, { version }), options.signal);
+    if (manifest === undefined)
+      throw new CairnError('unimplemented', 'this server is too old to copy files', { reason: 'old_server' });
+    return this.addStored(newName, manifest, { ...options, contentType: options.contentType ?? type ?? undefined });
+  }
+
+  /** Throws `no_space` if a file of this size would exceed a quota now. Reserves nothing. Servers before 0.6.0 accept any size. */
+  async checkQuota(name: string, size: number, { signal }: Cancelable = {}): Promise<void> {
+    const call = post('/api/v1/uploads/check', { file_name: stringArgument(name, 'name'), file_size: size });
+    await this.#deps.calls.data({ ...call, isIdempotent: true, signal }).catch((error: unknown) => {
+      if (errorCode(error) !== 'unimplemented') throw error;
+    });
   }
 
   /** Returns one page of incomplete uploads. */

@@ -31,13 +31,13 @@ const probesInRowCountMax = 3;
  * Returns the function that sizes the parts of one session. Parts are short while the link is probed. Compressed parts stay
  * within what a server decompresses at any ratio.
  */
-export function partSizer(link: Link): (readyBytes: number) => number {
+export function partSizer(link: Link): (readyBytes: number, wantedBytes?: number) => number {
   let probesCount = 0;
-  return (readyBytes) => {
+  return (readyBytes, wantedBytes = readyBytes) => {
     if (!probesParts(link)) probesCount = 0;
     else if (readyBytes > 2 * transferLimits.linkProbePartBytes && probesCount++ < probesInRowCountMax)
       return transferLimits.linkProbePartBytes;
-    return link.compressesRequests ? Math.min(readyBytes, callLimits.decodedBodyBytesFree) : readyBytes;
+    return link.compressesRequests ? Math.min(wantedBytes, callLimits.decodedBodyBytesFree) : wantedBytes;
   };
 }
 

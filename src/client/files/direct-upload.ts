@@ -43,9 +43,9 @@ export async function directUpload(
   body: Uint8Array,
   { contentType, ifExists, ifMatch, copiesMin, signal }: NewVersionOptions,
 ): Promise<UploadedFile | undefined> {
-  if (contentType !== undefined && !fitsHeader(contentType)) return undefined;
+  if (contentType && !fitsHeader(contentType)) return undefined;
   const headers: Record<string, string | number> = { 'idempotency-key': key, ...matchHeader(ifMatch) };
-  if (contentType !== undefined) headers['content-type'] = contentType;
+  if (contentType) headers['content-type'] = contentType;
   if (copiesMin !== undefined) headers['cairn-copies'] = copiesMin;
   if (checksumOf !== undefined) headers['cairn-checksum'] = checksumOf(body);
   const sent = (await prepare?.({ body, headers })) ?? { body, headers };

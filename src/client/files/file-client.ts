@@ -16,6 +16,7 @@ import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType 
 import type { ContentInput } from '../content-argument.js';
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
 import { totalTraffic } from '../transport/link.js';
+import { withSharedToken } from '../transport/token-source.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, uploadForm } from './batch.js';
 import { gzipped, partSizer } from './compressed-body.js';
@@ -77,10 +78,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 
   /** Throws `invalid_argument` for an invalid address. */
   constructor(
-    { enableCache = false, cacheSize = fileCacheCountDefault, delta = true, ...options }: FileClientOptions,
+    { enableCache = false, cacheSize = fileCacheCountDefault, delta = true, ...given }: FileClientOptions,
     clock: Clock = systemClock,
     random: Random = systemRandom,
   ) {
+    const options = withSharedToken(given);
     const usesGzip = options.compression === true;
     const caller = new HttpCaller(
       {
@@ -147,7 +149,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   /** `upload` for the path of a regular file. Throws `invalid_argument` if it is unreadable. */
   async uploadFile(name: string, path: string, options: UploadFileOptions = {}): Promise<UploadedFile> {
     this.checkUpload(options);
-    return this.#uploads.uploadPath(stringArgument(name, 'name'), path, options);
+    return this.#uploads.uploadPath(stringArgument(name, 'name'), path, { keepOnCancel: true, ...options });
   }
 
   /** `upload` for content that can be reread from any offset. Sends a delta or uses a session, whatever the size. */
@@ -159,7 +161,11 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   ): Promise<UploadedFile> {
     if (typeof read !== 'function') throw wrongType('read', 'a function', read);
     this.checkUpload(options);
-    return this.#uploads.resumable(stringArgument(name, 'name'), { size, read, isCostly: true }, options);
+    return this.#uploads.resumable(
+      stringArgument(name, 'name'),
+      { size, read, isCostly: true },
+      { keepOnCancel: true, ...options },
+    );
   }
 
   /**

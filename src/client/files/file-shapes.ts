@@ -9,6 +9,8 @@ export interface FileEntry {
   /** When the first version was created, in RFC 3339 format. `modified_at` is the time of this version. */
   readonly created_at: string;
   readonly modified_at: string;
+  /** Null if the upload gave none. Absent from the result of `upload`, and from the listings of servers before 0.6.0. */
+  readonly content_type?: string | null;
 }
 
 export interface FileDetails extends FileEntry {

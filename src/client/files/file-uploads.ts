@@ -1,6 +1,6 @@
 // The uploads of the file client for Node. The size selects the route: one request, or else a delta or a session.
 
-import { unlessCanceled } from '../../base/async/interruptible.js';
+import { throwIfCanceled, unlessCanceled } from '../../base/async/interruptible.js';
 import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { fileLimits } from '../../base/limits/file.js';
@@ -12,6 +12,7 @@ import { pathArgument } from '../local/path-argument.js';
 import { withSpooled } from '../local/spool.js';
 import type { PendingCalls } from '../pending-calls.js';
 import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
+import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
 import type { FileDeltas } from './file-deltas.js';
 import type { UploadedFile } from './file-shapes.js';
 import { firstBytes, type ReadFrom, type ResumableSession } from './resumable-session.js';
@@ -78,20 +79,30 @@ export class FileUploads {
         : await this.deps.pending.run(options.signal, () => gather(content, size));
     return this.deps.uploadSmall(name, bytes, options, async () => {
       if (size > clientLimits.batchedBlobBytesMax) return this.resumable(name, source, options);
-      const session = await this.#createSession(name, size, options);
-      session.verifyAgainst(inMemory(bytes).read);
-      return this.deps.files.resume(session, bytes, options);
+      return discardOnCancel(options, async (own) => {
+        const session = await this.#createSession(name, size, options, own);
+        session.verifyAgainst(inMemory(bytes).read);
+        return this.deps.files.resume(session, bytes, options);
+      });
     });
   }
 
   resumable(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
+    const contentType = options.contentType || undefined;
     // Neither the content nor the search for a session observes the signal.
-    return this.deps.pending.run(options.signal, (signal) =>
-      unlessCanceled(this.#deltaOrSession(name, source, { ...options, signal }), signal),
+    return discardOnCancel(options, (own) =>
+      this.deps.pending.run(options.signal, (signal) =>
+        unlessCanceled(this.#deltaOrSession(name, source, { ...options, contentType, signal }, own), signal),
+      ),
     );
   }
 
-  async #deltaOrSession(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
+  async #deltaOrSession(
+    name: string,
+    source: Rereadable,
+    options: UploadFileOptions,
+    own: OwnSession,
+  ): Promise<UploadedFile> {
     const { files, usesGzip } = this.deps;
     const { size, read, isInMemory = false } = source;
     // Started early, so that looking for an earlier version adds no round trip to a first upload.
@@ -108,8 +119,9 @@ export class FileUploads {
       acceptsType: (type) => (type === undefined ? !isInMemory : type === (options.contentType ?? null)),
       read,
       list: () => listed.pop() ?? this.#listSessions(),
-      create: () => this.#createSession(name, size, options),
+      create: () => this.#createSession(name, size, options, own),
       send: async (session) => {
+        await own(async () => session);
         if (!source.isCostly) session.verifyAgainst(read);
         if (!isInMemory || session.uploadedSize > 0) options.onProgress?.(session.uploadedSize);
         // Gzip needs each part in memory.
@@ -120,8 +132,9 @@ export class FileUploads {
     });
   }
 
-  #createSession(name: string, size: number, options: UploadFileOptions): Promise<ResumableSession> {
-    return this.deps.files.createUploadSession(name, size, { ...options, ifMatch: undefined });
+  #createSession(name: string, size: number, options: UploadFileOptions, own: OwnSession): Promise<ResumableSession> {
+    throwIfCanceled(options.signal);
+    return own((signal) => this.deps.files.createUploadSession(name, size, { ...options, ifMatch: undefined, signal }));
   }
 
   #listSessions(): Promise<ResumableSession[]> {

@@ -39,7 +39,7 @@ export function formOf(files: readonly NamedContent[], random: Random): Form {
   return { contentType: `multipart/form-data; boundary=${boundary}`, body: body() };
 }
 
-function headOf({ name, contentType = 'application/octet-stream' }: NamedContent): string {
+function headOf({ name, contentType = '' }: NamedContent): string {
   if (Buffer.from(name).toString() !== name) {
     throw new CairnError('invalid_argument', `the name ${JSON.stringify(name)} is not valid Unicode`);
   }
@@ -54,7 +54,7 @@ function headOf({ name, contentType = 'application/octet-stream' }: NamedContent
   }
   return [
     `Content-Disposition: form-data; name="file"; ${fileNameParameter(name)}`,
-    `Content-Type: ${contentType}`,
+    `Content-Type: ${contentType || 'application/octet-stream'}`,
     // Signals that `%22` in the name is literal, not a browser's escape for a quote.
     'Content-Transfer-Encoding: binary',
   ].join('\r\n');

@@ -39,10 +39,12 @@ export interface FileCalls {
 /** Whether the call may be sent again after this failure. */
 export function mayRetry({ body, isIdempotent }: HttpCall<StreamedBody | Blob>, failure: CairnError): boolean {
   if (failedToConnect(failure)) return true;
-  const isRepeatable =
-    body === undefined || body instanceof Uint8Array || body instanceof Blob || typeof body === 'function';
-  if (!isRepeatable) return false;
+  if (!isRepeatable(body)) return false;
   return needsOtherServer(failure) || (isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
+}
+
+export function isRepeatable(body: StreamedBody | Blob | undefined): boolean {
+  return body === undefined || body instanceof Uint8Array || body instanceof Blob || typeof body === 'function';
 }
 
 export type SentBody = { readonly body: Uint8Array } & Pick<HttpCall, 'headers'>;

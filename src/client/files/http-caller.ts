@@ -24,9 +24,10 @@ import { connectionFailure } from '../transport/connection-failure.js';
 import { isIntercepted } from '../transport/is-intercepted.js';
 import { Link } from '../transport/link.js';
 import { openProxyRoute, withProxy } from '../transport/proxy.js';
+import { type TokenSource, tokenSourceOf } from '../transport/token-source.js';
 import { decompressedBody } from './adaptive-body.js';
 import { sendPart } from './compressed-body.js';
-import { type FileCalls, type HttpCall, mayRetry, type StreamedBody } from './http-call.js';
+import { type FileCalls, type HttpCall, isRepeatable, mayRetry, type StreamedBody } from './http-call.js';
 import { allowDirectReads, bodyOf, withOwnBuffers } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
 import { responseError } from './response-error.js';
@@ -63,6 +64,7 @@ export class HttpCaller implements FileCalls {
   readonly #options: HttpCallerOptions;
   readonly #attempts: Attempts<Address>;
   readonly #authorization: string | undefined;
+  readonly #tokens: TokenSource | undefined;
   readonly #pool: Pool;
   readonly #secondPool: Pool;
 
@@ -74,6 +76,7 @@ export class HttpCaller implements FileCalls {
     const addresses = options.addresses.map((url) => withProxy({ ...addressOf(url), hasClientCertificate }));
     this.#attempts = new Attempts(addresses, options, clock, random);
     this.#authorization = authorizationOf(options);
+    this.#tokens = tokenSourceOf(options);
     this.#pool = createPool(addresses, options);
     this.#secondPool = createPool(addresses, options);
   }
@@ -113,7 +116,16 @@ export class HttpCaller implements FileCalls {
     }
   }
 
-  async #attempt(address: Address, call: Call): Promise<HttpResponse> {
+  #attempt(address: Address, call: Call): Promise<HttpResponse> {
+    if (this.#tokens === undefined) return this.#send(address, call, this.#authorization);
+    return this.#tokens.authorized((authorization) => this.#send(address, call, authorization), {
+      isRepeatable: () => isRepeatable(call.body),
+      signal: call.signal,
+      wasClosed: this.pending.begin(),
+    });
+  }
+
+  async #send(address: Address, call: Call, authorization: string | undefined): Promise<HttpResponse> {
     const { method, path, headers, body, takesAnyStatus, signal } = call;
     const { origin, host, isTls, prefix } = address;
     const pool = call.servesDownload ? this.#secondPool : this.#pool;
@@ -122,7 +134,7 @@ export class HttpCaller implements FileCalls {
       timeout: this.#options.connectTimeoutMilliseconds,
       headers: {
         ...headers,
-        ...(this.#authorization !== undefined && { authorization: this.#authorization }),
+        ...(authorization !== undefined && { authorization }),
         ...(body instanceof Uint8Array && { 'content-length': body.length }),
       },
       ...(signal && { signal }),

@@ -9,7 +9,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import { mib } from '../../base/units.js';
 import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { UploadFileOptions } from './basic-file-client.js';
-import type { NumberedPage, ReceivedChunk, SessionState, UploadedFile } from './file-shapes.js';
+import type { SessionState, UploadedFile } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
 import type { MatchOptions } from './if-match.js';
 import { octets, UploadSession, type UploadSessionDeps } from './upload-session.js';
@@ -48,7 +48,10 @@ export class ResumableSession extends UploadSession {
     let [partBytes, partBytesMax] = [clientLimits.filePartBytes, filePartBytesMax];
     while (this.uploadedSize < this.fileSize) {
       const begun = this.#clock.monotonic();
-      const length = this.nextPartBytes(Math.min(partBytes, this.fileSize - this.uploadedSize));
+      const length = this.nextPartBytes(
+        Math.min(partBytes, this.fileSize - this.uploadedSize),
+        onProgress !== undefined,
+      );
       try {
         await this.#sendFrom(read, length, signal);
       } catch (error) {
@@ -114,7 +117,7 @@ export class ResumableSession extends UploadSession {
 
   /** Returns the size of the uploaded chunks, or undefined unless the content begins with them. */
   async #compare(content: ContentInput, signal?: AbortSignal): Promise<number | undefined> {
-    const chunks = this.#chunks();
+    const chunks = this.receivedChunks();
     let chunk = await chunks.next();
     let sha256 = createHash('sha256');
     let [at, left] = [0, chunk.value?.size ?? 0];
@@ -135,19 +138,6 @@ export class ResumableSession extends UploadSession {
       if (chunk.done) break;
     }
     return chunk.done ? at : undefined;
-  }
-
-  async *#chunks(): AsyncGenerator<ReceivedChunk, undefined> {
-    for (let page = 1; ; page++) {
-      const path = `/api/v1/uploads/${this.uploadId}/chunks?page=${page}`;
-      const found = await this.#calls.data<NumberedPage & { readonly chunks: readonly ReceivedChunk[] }>({
-        method: 'GET',
-        path,
-        isIdempotent: true,
-      });
-      yield* found.chunks;
-      if (page * found.page_size >= found.total) return undefined;
-    }
   }
 }
 

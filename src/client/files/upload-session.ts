@@ -2,13 +2,14 @@
 // step is safe to retry. Each object sends with a unique sender id, which the server records, so the object can
 // recognize its own writes and never appends after another sender's.
 
-import { parseTime } from '../../base/clock.js';
+import { type Clock, parseTime, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { kib } from '../../base/units.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
-import type { SessionState, UploadedFile } from './file-shapes.js';
-import type { FileCalls, HttpCall, SentBody } from './http-call.js';
+import type { NumberedPage, ReceivedChunk, SessionState, UploadedFile } from './file-shapes.js';
+import { type FileCalls, getCall, type HttpCall, type SentBody } from './http-call.js';
 import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
 
 /** The request for a part, without its headers and body. */
@@ -16,22 +17,35 @@ export type PutCall = Omit<HttpCall, 'headers' | 'body'>;
 
 export const octets = { 'content-type': 'application/octet-stream' };
 
+/** Progress is known only between parts. For a caller that wants it, each part is sized to take this long. */
+const progressMilliseconds = 1000;
+/** The size of the first such part, and the least, below which latency would dominate. */
+const pacedPartBytesFirst = 128 * kib;
+const pacedPartBytesMin = 32 * kib;
+
 export interface UploadSessionDeps {
+  /** The session's path, if its ID does not give it. */
+  readonly path?: string | undefined;
+  readonly clock?: Pick<Clock, 'monotonic'>;
   readonly calls: FileCalls;
   readonly sender: string;
   /** Transforms each part before it is sent, for example to compress it. */
   readonly prepare?: ((sent: SentBody) => Promise<SentBody>) | undefined;
-  /** Returns how many of the bytes that are ready should go into the next part. By default, all. */
-  readonly nextPartBytes?: ((readyBytes: number) => number) | undefined;
+  /** Returns how many of the bytes that are ready should go into the next part. By default, `wantedBytes`. */
+  readonly nextPartBytes?: ((readyBytes: number, wantedBytes: number) => number) | undefined;
 }
 
 export class UploadSession {
   readonly #deps: UploadSessionDeps;
   #state: SessionState;
+  readonly #path: string;
+  /** What the link carries in `progressMilliseconds`, going by the last part. */
+  #pacedBytes = pacedPartBytesFirst;
 
   constructor(deps: UploadSessionDeps, state: SessionState) {
     this.#deps = deps;
     this.#state = state;
+    this.#path = deps.path ?? `/api/v1/uploads/${state.upload_id}`;
   }
 
   /** The last known state of the session. */
@@ -77,23 +91,26 @@ export class UploadSession {
   }
 
   /** Appends bytes of any length. Throws `conflict` if another sender has written since the last known state. */
-  async uploadChunk(chunk: BytesInput, signal?: AbortSignal): Promise<void> {
+  async uploadChunk(chunk: BytesInput, signal?: AbortSignal, onProgress?: (bytes: number) => void): Promise<void> {
     const bytes = bytesArgument(chunk, 'bytes');
     const { calls, prepare } = this.#deps;
     for (let at = 0; at < bytes.length; ) {
-      const part = bytes.subarray(at, at + this.nextPartBytes(bytes.length - at));
+      const part = bytes.subarray(at, at + this.nextPartBytes(bytes.length - at, onProgress !== undefined));
       at += part.length;
       const put = async (start: number, call: PutCall) => {
         const sent = { body: part.subarray(start), headers: octets };
         return calls.data<SessionState>({ ...call, ...(prepare === undefined ? sent : await prepare(sent)) });
       };
       await this.sendPart(part.length, put, signal);
+      onProgress?.(this.uploadedSize);
     }
   }
 
-  protected nextPartBytes(readyBytes: number): number {
+  protected nextPartBytes(readyBytes: number, isPaced: boolean): number {
     const allowedBytes = Math.min(readyBytes, this.#state.chunk_size ?? readyBytes);
-    return this.#deps.nextPartBytes?.(allowedBytes) ?? allowedBytes;
+    // Parts of equal size, because a short rest would make the link look slow.
+    const wantedBytes = isPaced ? Math.ceil(allowedBytes / Math.ceil(allowedBytes / this.#pacedBytes)) : allowedBytes;
+    return this.#deps.nextPartBytes?.(allowedBytes, wantedBytes) ?? wantedBytes;
   }
 
   /**
@@ -106,10 +123,12 @@ export class UploadSession {
     signal: AbortSignal | undefined,
   ): Promise<void> {
     const end = this.uploadedSize + size;
+    const { clock = systemClock } = this.#deps;
+    const begun = clock.monotonic();
     for (let stalls = 0; this.uploadedSize < end; ) {
       const at = this.uploadedSize;
       try {
-        const path = `/api/v1/uploads/${this.uploadId}?${this.#position()}`;
+        const path = `${this.#path}?${this.#position()}`;
         this.#state = await put(size - (end - at), {
           method: 'PUT',
           path,
@@ -129,6 +148,8 @@ export class UploadSession {
         if (stalls > 0) await this.#deps.calls.pause(stalls - 1, signal);
       }
     }
+    const milliseconds = Math.max(1, clock.monotonic() - begun);
+    this.#pacedBytes = Math.max(pacedPartBytesMin, (size * progressMilliseconds) / milliseconds);
   }
 
   /** True if no other sender has written since the upload was at offset `at` with last sender `before`. */
@@ -147,14 +168,18 @@ export class UploadSession {
 
   /** Fetches the session's state from the server. */
   async refresh(signal?: AbortSignal): Promise<void> {
-    const path = `/api/v1/uploads/${this.uploadId}`;
-    this.#state = await this.#deps.calls.data<SessionState>({ method: 'GET', path, isIdempotent: true, signal });
+    this.#state = await this.#deps.calls.data<SessionState>({
+      method: 'GET',
+      path: this.#path,
+      isIdempotent: true,
+      signal,
+    });
   }
 
   /** Completes the upload and creates the file. Throws `invalid_argument` if bytes are missing. */
   async complete(signal?: AbortSignal, { ifMatch }: MatchOptions = {}): Promise<UploadedFile> {
     if (ifMatch !== undefined && this.ifExists === undefined) throw cannotMatch();
-    const path = `/api/v1/uploads/${this.uploadId}/complete`;
+    const path = `${this.#path}/complete`;
     return this.#deps.calls.data<UploadedFile>({
       method: 'POST',
       path,
@@ -165,8 +190,17 @@ export class UploadSession {
   }
 
   /** Cancels the upload. */
-  async abort(): Promise<void> {
-    const path = `/api/v1/uploads/${this.uploadId}`;
-    await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: true });
+  async abort(signal?: AbortSignal): Promise<void> {
+    await this.#deps.calls.data({ method: 'DELETE', path: this.#path, isIdempotent: true, signal });
+  }
+
+  /** The sizes and checksums of the durable bytes, in order. */
+  async *receivedChunks(signal?: AbortSignal): AsyncGenerator<ReceivedChunk, undefined> {
+    for (let page = 1; ; page++) {
+      const call = getCall(`${this.#path}/chunks?page=${page}`, signal);
+      const found = await this.#deps.calls.data<NumberedPage & { readonly chunks: readonly ReceivedChunk[] }>(call);
+      yield* found.chunks;
+      if (page * found.page_size >= found.total) return undefined;
+    }
   }
 }

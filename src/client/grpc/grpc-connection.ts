@@ -20,6 +20,7 @@ import {
   isWorthCompressing,
   mayStartEmpty,
 } from '../transport/methods.js';
+import { type TokenSource, tokenSourceOf } from '../transport/token-source.js';
 import { ClientCall } from './client-call.js';
 import { type CallCompression, gzipCompression, noCompression, zstdCompression } from './compressed-envelope.js';
 import { Http1Session } from './http1-session.js';
@@ -46,6 +47,9 @@ export interface GrpcCalls {
   open(call: StreamedCall): Promise<ResponseStream>;
 }
 
+/** Returns the headers that depend on the session. */
+type HeadersFor = (session: object) => Promise<Readonly<Record<string, string>>>;
+
 type Protocol = 'grpc' | 'grpc-web' | 'grpc-web over HTTP/1.1';
 
 /** What is known about the server at an address. All connections to that address share this object. */
@@ -58,6 +62,8 @@ export interface KnownServer {
 export class GrpcConnection implements GrpcCalls {
   readonly #headers: OutgoingHttpHeaders;
   readonly #idleTimeouts: Readonly<Record<ReturnType<typeof idleTimeoutOf>, number | undefined>>;
+  readonly #tokens: TokenSource | undefined;
+  #closeCount = 0;
   #session: Session | undefined;
   readonly #sessions = new Set<Session>();
 
@@ -73,6 +79,7 @@ export class GrpcConnection implements GrpcCalls {
       ...(authorization !== undefined && { authorization }),
       ...(options.background && { [backgroundHeader]: '1' }),
     };
+    this.#tokens = tokenSourceOf(options);
     this.#idleTimeouts = {
       short: options.timeoutMilliseconds ?? clientLimits.clientSilenceMilliseconds,
       long: options.streamTimeoutMilliseconds ?? clientStreamSilenceMilliseconds,
@@ -82,11 +89,21 @@ export class GrpcConnection implements GrpcCalls {
 
   readonly call: Call = async (method, envelopes, signal) => (await this.open({ method, envelopes, signal })).only();
 
-  /** `headersFor` returns the headers that depend on the session. */
-  readonly open = async (
-    { method, envelopes, signal }: StreamedCall,
-    headersFor?: (session: object) => Promise<Readonly<Record<string, string>>>,
-  ): Promise<ResponseStream> => {
+  readonly open = (call: StreamedCall, headersFor?: HeadersFor): Promise<ResponseStream> => {
+    if (this.#tokens === undefined) return this.#open(call, headersFor);
+    const { envelopes, signal } = call;
+    const closeCount = this.#closeCount;
+    return this.#tokens.authorized(
+      (authorization) => this.#open(call, async (session) => ({ authorization, ...(await headersFor?.(session)) })),
+      {
+        isRepeatable: () => envelopes instanceof Uint8Array || envelopes.canRepeat,
+        signal,
+        wasClosed: () => this.#closeCount !== closeCount,
+      },
+    );
+  };
+
+  async #open({ method, envelopes, signal }: StreamedCall, headersFor?: HeadersFor): Promise<ResponseStream> {
     const idleMilliseconds = this.#idleTimeouts[idleTimeoutOf(method)];
     const { link } = this.known;
     for (let refusals = 0; ; refusals++) {
@@ -120,7 +137,7 @@ export class GrpcConnection implements GrpcCalls {
           throw error;
       }
     }
-  };
+  }
 
   #compressionOf(method: string, envelopes: StreamedCall['envelopes']): CallCompression {
     const { link } = this.known;
@@ -145,6 +162,7 @@ export class GrpcConnection implements GrpcCalls {
 
   /** Closes all sessions and their calls. */
   close(): void {
+    this.#closeCount++;
     for (const session of this.#sessions) session.destroy();
   }
 

@@ -7,7 +7,16 @@ import { protocolLimits } from '../../base/limits/protocol.js';
 import type { NamespaceSettings, QuotaEvictions } from '../../base/names/namespace.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
-import { type DigestInput, digestArgument, type HashInput, hashArgument, wrongType } from '../arguments.js';
+import {
+  checkOptionNames,
+  type DigestInput,
+  digestArgument,
+  type HashInput,
+  hashArgument,
+  stringArgument,
+  wrongArgument,
+  wrongType,
+} from '../arguments.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 
@@ -22,14 +31,43 @@ export interface NamespaceInfo extends NamespaceSettings {
   readonly evicted?: QuotaEvictions;
 }
 
-/** What a link reads, or the one blob that it uploads. A link stays on the version that it was made for. */
-export type LinkTarget =
-  | { readonly blob: HashInput }
+interface StableLink {
+  /**
+   * The same call returns the same URL throughout each period of this length, and browsers may cache the content until the link
+   * ends. The lifetime counts from the start of the period, and is two periods by default.
+   */
+  readonly stableSeconds?: number | undefined;
+}
+
+interface FileLink extends StableLink {
   /** A file's id or name. */
-  | { readonly file: string; readonly version?: number | undefined }
+  readonly file: string;
+  readonly version?: number | undefined;
+  /** Serves the stored content type for display. Scripts do not run. */
+  readonly inline?: boolean | undefined;
+  /** Serves the stored content type as a download under this name. */
+  readonly downloadAs?: string | undefined;
+}
+
+interface FileUploadLink {
+  /** The name of the one file that the link stores. */
+  readonly uploadFile: string;
+  /** The largest size of the file. */
+  readonly bytesMax: number;
+  /** The type that the upload must have. By default, the uploader chooses. */
+  readonly contentType?: string | undefined;
+  /** Lets the link add versions. By default, it works only while no file has the name. */
+  readonly overwrite?: boolean | undefined;
+}
+
+/** What a link reads, or the one blob or file that it uploads. A link stays on the version that it was made for. */
+export type LinkTarget =
+  | ({ readonly blob: HashInput } & StableLink)
+  | FileLink
   /** A tree's digest, or a name such as `docs` or `docs@3`. */
-  | { readonly tree: HashInput }
-  | { readonly upload: DigestInput };
+  | ({ readonly tree: HashInput } & StableLink)
+  | { readonly upload: DigestInput }
+  | FileUploadLink;
 
 export interface Link {
   /** A secret: anyone with it can use the link. */
@@ -49,7 +87,7 @@ export class AccessClient {
 
   /** Changes the settings that are given; an empty text, false and 0 turn one off. Needs an admin. */
   async setNamespace(changes: NamespaceSettings, { signal, ...others }: CallOptions = {}): Promise<NamespaceSettings> {
-    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites } = changes;
+    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds } = changes;
     for (const given of [changes, others])
       refuseRestrictions('namespace', given, { isWriteOnce, isPublic, quotaBytes });
     const request = {
@@ -58,12 +96,12 @@ export class AccessClient {
       ...(isWriteOnce !== undefined && { writeOnce: isWriteOnce }),
       ...(isPublic !== undefined && { isPublic }),
       ...(logsWrites !== undefined && { logsWrites }),
+      ...(maxAgeSeconds !== undefined && { maxAgeSeconds }),
       ...(quotaBytes !== undefined && { quotaBytes: BigInt(quotaBytes) }),
     };
     const { settings } = await called(this.#service.setNamespace(request, signal && { signal }));
-    if (logsWrites && !settings!.logsWrites) {
-      throw new CairnError('unimplemented', 'this server is too old to log writes', { reason: 'old_server' });
-    }
+    if (logsWrites && !settings!.logsWrites) throw tooOld('log writes');
+    if (maxAgeSeconds && !settings!.maxAgeSeconds) throw tooOld('set a max age');
     return fromSettingsMessage(settings!);
   }
 
@@ -81,25 +119,68 @@ export class AccessClient {
 
   /** Signs a link that works without credentials for `seconds` (an hour by default), and no longer than the caller's credentials. */
   async createLink(target: LinkTarget, seconds?: number, { signal, ...others }: CallOptions = {}): Promise<Link> {
-    const lifetime = seconds === undefined ? protocolLimits.linkSeconds : seconds;
+    const { inline, downloadAs, stableSeconds = 0 }: Partial<FileLink> = Object(target);
+    if (!Number.isSafeInteger(stableSeconds) || stableSeconds < 0)
+      throw wrongArgument('stableSeconds', 'must be a whole number');
+    const lifetime = seconds === undefined ? 2 * stableSeconds || protocolLimits.linkSeconds : seconds;
     if (!Number.isFinite(Number(lifetime))) throw wrongType('seconds', 'a number', seconds);
-    const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(lifetime)) };
+    const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(lifetime)), stableSeconds };
+    refuseMisplaced(target, others);
     // A digest already identifies one version, as in the results of `sync` and `find`.
     const version =
       request.target.case === 'treeName' ? /@(\d+)$/.exec(request.target.value)?.[1] : Object(target).version;
-    const kind = 'tree' in target ? 'link' : 'upload' in target ? 'uploadLink' : 'contentLink';
+    const kind =
+      'tree' in target ? 'link' : 'upload' in target || 'uploadFile' in target ? 'uploadLink' : 'contentLink';
     for (const given of [target, others]) refuseRestrictions(kind, given, { seconds, version });
-    const { path, expiresAtMs } = await called(this.#service.createLink(request, signal && { signal }));
+    const { path, expiresAtMs, hasAppliedOptions } = await called(
+      this.#service.createLink(request, signal && { signal }),
+    ).catch((error: Error) => {
+      // An older server does not see the target.
+      throw error.message.includes('a link needs a blob') ? tooOld('make links that upload files') : error;
+    });
+    if ((inline || downloadAs || stableSeconds) && !hasAppliedOptions)
+      throw tooOld('make inline, named or stable links');
     return { url: this.#serverUrl + path, expiresAt: Number(expiresAtMs) };
   }
 }
 
+function tooOld(action: string): CairnError {
+  return new CairnError('unimplemented', `this server is too old to ${action}`, { reason: 'old_server' });
+}
+
+/** Such a link would silently differ from the one that the caller means. */
+function refuseMisplaced(target: LinkTarget, options: object): void {
+  for (const [name, kind] of Object.entries({ inline: 'file', downloadAs: 'file', bytesMax: 'uploadFile' })) {
+    if (Object(target)[name] && !(kind in target)) throw wrongArgument(name, `needs the target { ${kind} }`);
+  }
+  const names = [
+    'inline',
+    'downloadAs',
+    'stableSeconds',
+    'bytesMax',
+    ...('uploadFile' in target ? ['contentType', 'overwrite'] : []),
+  ];
+  const misplaced = names.find((name) => Object(options)[name]);
+  if (misplaced !== undefined) throw wrongArgument(misplaced, 'belongs in the target, the first argument');
+}
+
 function targetMessage(target: LinkTarget) {
-  if (!['blob', 'file', 'tree', 'upload'].some((kind) => kind in Object(target)))
-    throw wrongType('target', 'one of { blob }, { file }, { tree } and { upload }', target);
+  if (!['blob', 'file', 'tree', 'upload', 'uploadFile'].some((kind) => kind in Object(target)))
+    throw wrongType('target', 'one of { blob }, { file }, { tree }, { upload } and { uploadFile }', target);
+  if ('uploadFile' in target) {
+    checkOptionNames(target, { uploadFile: true, bytesMax: true, contentType: true, overwrite: true });
+    const { uploadFile, bytesMax, contentType = '', overwrite = false } = target;
+    if (!Number.isSafeInteger(bytesMax) || bytesMax < 0)
+      throw wrongArgument('bytesMax', 'must be a whole number of bytes');
+    if (typeof overwrite !== 'boolean') throw wrongType('overwrite', 'a boolean', overwrite);
+    const name = stringArgument(uploadFile, 'uploadFile');
+    return { case: 'uploadFile', value: { name, bytesMax: BigInt(bytesMax), contentType, overwrite } } as const;
+  }
   if ('blob' in target) return { case: 'blob', value: hashArgument(target.blob, 'blob') } as const;
-  if ('file' in target)
-    return { case: 'file', value: { name: target.file, version: BigInt(target.version ?? 0) } } as const;
+  if ('file' in target) {
+    const { file: name, version, inline = false, downloadAs = '' } = target;
+    return { case: 'file', value: { name, version: BigInt(version ?? 0), inline, downloadAs } } as const;
+  }
   if ('upload' in target) {
     const { hash, size } = digestArgument(target.upload, 'upload');
     return { case: 'upload', value: { hash, sizeBytes: BigInt(size) } } as const;
@@ -111,7 +192,7 @@ function targetMessage(target: LinkTarget) {
 }
 
 export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings {
-  const { namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites } = message;
+  const { namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds } = message;
   return {
     namespace,
     isWriteOnce: writeOnce,
@@ -119,5 +200,6 @@ export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings
     fallback: fallback || undefined,
     quotaBytes: Number(quotaBytes) || undefined,
     ...(logsWrites && { logsWrites }),
+    ...(maxAgeSeconds > 0 && { maxAgeSeconds }),
   };
 }

@@ -2,9 +2,11 @@
 
 import { CairnError } from '../../base/errors.js';
 
+export type TokenFunction = () => string | Promise<string>;
+
 export interface Credentials {
-  /** An access token, from a login or from `createToken`. */
-  readonly token?: string | undefined;
+  /** An access token, from a login or from `createToken`. A function is asked for another when its token expires or is refused. */
+  readonly token?: string | TokenFunction | undefined;
   /** The user name for password authentication, as an alternative to a token. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
@@ -49,8 +51,14 @@ export interface ConnectOptions extends Credentials, Timeouts {
   readonly background?: boolean | undefined;
 }
 
-/** Builds the `authorization` header. Throws `invalid_argument` if `user` has no password or contains a colon. */
+/**
+ * Builds the `authorization` header, except for a token function. Throws `invalid_argument` if `user` has no password or
+ * contains a colon.
+ */
 export function authorizationOf({ token, user, password }: Credentials): string | undefined {
+  if (typeof token === 'function') return undefined;
+  if (token !== undefined && typeof token !== 'string')
+    throw new CairnError('invalid_argument', 'token must be a string, or a function that returns one');
   // A token read from a file usually ends with a newline.
   if (token !== undefined) return `Bearer ${token.trim()}`;
   if (user === undefined) return undefined;

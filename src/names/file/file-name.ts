@@ -43,6 +43,11 @@ export function checkContentType(contentType: string | undefined): void {
   throw refusal('content_type', 'content_type must be 1 to 255 printable ASCII characters');
 }
 
+/** The type without its parameters, in lower case. Undefined unless it is exactly one: of a list, browsers obey the last. */
+export function mediaTypeOf(contentType: string): string | undefined {
+  return /^([\w.+-]+\/[\w.+-]+) *(?:;[^/]*)?$/.exec(contentType)?.[1]?.toLowerCase();
+}
+
 function refusal(parameter: string, message: string): CairnError {
   return new CairnError('invalid_argument', message, { subject: { kind: 'parameter', id: parameter } });
 }

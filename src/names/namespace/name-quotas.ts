@@ -120,6 +120,12 @@ export class NameQuotas implements WriteRules {
     return { growTo, commit, release };
   }
 
+  onFreed(name: string): void {
+    for (const { namespace } of quotasOf(this.deps.catalog.all, name)) {
+      this.#tallyOf(namespace).pausedUntil = Number.NEGATIVE_INFINITY;
+    }
+  }
+
   /** Counts the namespace's bytes, after the pause that follows the last count. */
   async bytesOf(namespace: string): Promise<number> {
     const tally = this.#tallyOf(namespace);

@@ -14,6 +14,8 @@ import { rowsIn } from '../../meta/within-ranges.js';
 
 /** Namespaces that have settings. Every server keeps them in memory. */
 const configuredNamespacesCountMax = 1000;
+/** Longest lifetime of public files in caches: a year. */
+const maxAgeSecondsMax = 365 * 24 * 3600;
 
 export const namespacesPrefix = 'namespace/settings/';
 
@@ -21,6 +23,7 @@ const settingsRow = Type.Object({
   fallback: Type.Optional(Type.String()),
   isWriteOnce: Type.Optional(Type.Boolean()),
   isPublic: Type.Optional(Type.Boolean()),
+  maxAgeSeconds: Type.Optional(Type.Integer({ minimum: 1 })),
   logsWrites: Type.Optional(Type.Boolean()),
   quotaBytes: Type.Optional(Type.Integer({ minimum: 1 })),
 });
@@ -118,10 +121,16 @@ function changed(before: NamespaceSettings | undefined, changes: NamespaceSettin
     fallback: (changes.fallback ?? before?.fallback) || undefined,
     isWriteOnce: (changes.isWriteOnce ?? before?.isWriteOnce) || undefined,
     isPublic: (changes.isPublic ?? before?.isPublic) || undefined,
+    maxAgeSeconds: (changes.maxAgeSeconds ?? (changes.isPublic !== false && before?.maxAgeSeconds)) || undefined,
     logsWrites: (changes.logsWrites ?? before?.logsWrites) || undefined,
     quotaBytes: (changes.quotaBytes ?? before?.quotaBytes) || undefined,
   };
-  const { fallback, isPublic, quotaBytes } = settings;
+  const { fallback, isPublic, quotaBytes, maxAgeSeconds = 0 } = settings;
+  if (maxAgeSeconds > maxAgeSecondsMax)
+    throw new CairnError('invalid_argument', 'the max age must not exceed 365 days');
+  if (maxAgeSeconds > 0 && !isPublic) {
+    throw new CairnError('invalid_argument', 'only a namespace that is itself public can have a max age');
+  }
   if (fallback !== undefined) checkNamespace(fallback);
   if (fallback === namespace) throw new CairnError('invalid_argument', 'a namespace cannot fall back to itself');
   if (!Number.isSafeInteger(quotaBytes ?? 0)) throw new CairnError('invalid_argument', 'the quota is too large');

@@ -4,7 +4,7 @@
 import { setMaxListeners } from 'node:events';
 import type { Accounts } from '../../api/auth/accounts.js';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
-import { Links } from '../../api/auth/links.js';
+import type { Links } from '../../api/auth/links.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
 import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
@@ -69,6 +69,7 @@ export interface HandlersDeps extends Foundation {
   /** Memory for streams. */
   readonly budget: ByteBudget;
   readonly accounts: Accounts;
+  readonly links: Links;
   readonly scrub: Scrubbing;
   readonly retention: RetentionComposition;
   readonly retentionCalls: RetentionCalls;
@@ -80,7 +81,7 @@ export interface HandlersDeps extends Foundation {
   readonly diskEviction?: DiskEviction | undefined;
 }
 
-export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode' | 'links'> {
+export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
   readonly http: HttpHandler;
   /** Aborts the calls that are still in flight when the drain ends. */
   readonly shutdown: AbortController;
@@ -106,11 +107,10 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
 
   const outboards = openOutboards(deps, backend.blobs, backend.outboards);
   closers.add(() => outboards.close());
-  const { tier } = deps;
+  const { tier, links } = deps;
   const { uploads } = deps.gateways;
   const blobs = { store, outboards, uploads, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
 
-  const links = new Links({ accounts, clock });
   // A tier fetches an evicted copy again.
   const readHolds = tier ? undefined : deps.retentionCalls.readHolds;
   const http = httpHandler({
@@ -180,13 +180,12 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   });
 
   const cors = createCors(config.corsOrigins);
-  const originCheckFor = originChecksFor(config);
+  const originCheckFor = originChecksFor(config, () => !authorizer.isOpen());
   return {
     http,
     shutdown,
     admit: rpcDeps.admit,
     verifyNode,
-    links,
     listenersFor: ({ protocol, host }) => ({
       ...createDispatcher({
         originCheck: originCheckFor(host),

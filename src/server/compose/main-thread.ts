@@ -3,6 +3,7 @@
 // also when a later step fails.
 
 import type { Accounts } from '../../api/auth/accounts.js';
+import { Links } from '../../api/auth/links.js';
 import { type DiskState, ServingState } from '../../api/common/serving-state.js';
 import { meteredCache } from '../../api/metrics/cache-metrics.js';
 import { EngineTallies } from '../../api/metrics/counters.js';
@@ -229,7 +230,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // Files, trees and streams, and this node's membership in the cluster. Among peers, the coordinator runs the full GC scans.
   const budget = new ByteBudget(config.streamBudgetBytes, numbers.budgetBytes);
+  const links = new Links({ accounts, clock });
   const files = await composeNames({
+    links,
+    authorizer: accounts.authorizer,
     ...base,
     budget,
     health,
@@ -262,7 +266,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const retentionCalls = { ...collectorCalls, cacheKeys };
   backend.keyRecords.cleaner.start(trust);
-  const { http, shutdown, listenersFor, admit, verifyNode, links } = composeHandlers({
+  const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
+    links,
     ...base,
     metrics,
     tokens,

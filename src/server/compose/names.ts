@@ -6,6 +6,7 @@ import { namedFileRoute } from '../../api/http/named-file-route.js';
 import type { Route } from '../../api/http/router.js';
 import { startPageRoutes } from '../../api/http/start-page.js';
 import { streamRoutes } from '../../api/http/stream-routes.js';
+import type { UploadLinkDeps } from '../../api/http/upload-link-routes.js';
 import { apiV1Routes } from '../../api/http/v1/api-v1.js';
 import { webUiRoutes } from '../../api/http/web-ui.js';
 import { streamEvent } from '../../api/rpc/events/event-source.js';
@@ -39,7 +40,10 @@ import { readUiDocument, readUiFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
 import type { Foundation } from './foundation.js';
 
-export interface NamesDeps extends Foundation, Pick<ConversionDeps, 'savings' | 'beginHold'> {
+export interface NamesDeps
+  extends Foundation,
+    Pick<ConversionDeps, 'savings' | 'beginHold'>,
+    Pick<UploadLinkDeps, 'links' | 'authorizer'> {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly budget: ByteBudget;
@@ -163,6 +167,8 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
         uploads,
         random,
         version,
+        links: deps.links,
+        authorizer: deps.authorizer,
         isAudited: deps.audit !== undefined,
       }),
     ],

@@ -19,6 +19,7 @@ import { enabledGateways } from '../../api/gateway/gateways.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { linkRoutes } from '../../api/http/link-routes.js';
 import { namedFileRoute } from '../../api/http/named-file-route.js';
+import { uploadLinkPuts } from '../../api/http/upload-link-routes.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
 import { batchUploadRoute } from '../../api/http/v1/batch-routes.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
@@ -209,6 +210,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
         uploadPartRoute({ uploads: fileUploads, cluster: fileUploads }),
       ]),
       namedFileRoute({ files, random }),
+      ...routerRows(uploadLinkPuts({ links, authorizer, files, uploads: fileUploads, cluster: fileUploads })),
       ...linkRoutes({ ...httpDeps, files, links }),
     ];
     return {
@@ -260,7 +262,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   );
   const currentHandlers = () => (isReplicated() ? replicated : unreplicated);
   const cors = createCors(config.corsOrigins);
-  const originCheckFor = originChecksFor(config);
+  const originCheckFor = originChecksFor(config, hasAccounts);
 
   return {
     serving,

@@ -6,9 +6,12 @@ import type { ServerConfig } from './config.js';
 
 export function originChecksFor(
   config: Pick<ServerConfig, 'allowedHosts' | 'corsOrigins' | 'tls'>,
+  hasAccounts = () => false,
 ): (host: string) => OriginCheck {
   const { allowedHosts, corsOrigins, tls } = config;
-  const onLoopback = loopbackOriginCheck({ allowedHosts, corsOrigins });
-  const exposed = exposedOriginCheck({ corsOrigins, requestsClientCertificates: tls?.clientCa !== undefined });
+  const requestsClientCertificates = tls?.clientCa !== undefined;
+  const needsAuthorization = () => hasAccounts() && !requestsClientCertificates;
+  const onLoopback = loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorization });
+  const exposed = exposedOriginCheck({ corsOrigins, requestsClientCertificates });
   return (host) => (isLoopback(host) ? onLoopback : exposed);
 }

@@ -117,7 +117,7 @@ class OfflineAccounts implements AccountAdmin {
   }
 
   async *tokens(account: string | undefined): AsyncGenerator<TokenInfo> {
-    for (const token of await this.deps.accountStore.tokens(required(account))) {
+    for await (const token of this.deps.accountStore.allTokens(required(account))) {
       yield infoOf(token);
     }
   }

@@ -1,5 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { Links, linkSecondsMax } from '../../../src/api/auth/links.js';
+import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
 import { password, testAccounts } from '../../support/accounts.js';
 
@@ -17,4 +18,19 @@ it('is valid until the link or the login of its maker expires', async () => {
     (await links.open((await links.sign(maker, { kind: 'blob', hash: '' }, seconds)).token)).validUntil;
   expect(await validUntil(5)).toBe(clock.now() + 5000);
   expect(await validUntil(linkSecondsMax)).toBe(loginEnd);
+});
+
+it('is the same throughout a period if it is stable, and never lasts longer than requested', async () => {
+  const { accounts, clock } = await testAccounts();
+  onTestFinished(() => accounts.close());
+  const links = new Links({ accounts, clock });
+  const sign = (seconds = 150) =>
+    links.sign(unrestrictedPrincipal, { kind: 'blob', hash: '' }, seconds, undefined, 100);
+  const first = await sign();
+  expect(first.expiresAt).toBe(clock.now() + 150_000);
+  clock.pass(99_999);
+  expect(await sign()).toEqual(first);
+  clock.pass(1);
+  expect((await sign()).expiresAt).toBe(first.expiresAt + 100_000);
+  await expect(sign(100)).rejects.toMatchObject({ code: 'invalid_argument' });
 });

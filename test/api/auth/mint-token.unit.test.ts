@@ -1,17 +1,21 @@
 // Which tokens a token may manage, and which are revoked with the login or token that created them.
 
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { childrenPrefix, loginKey, tokenKey } from '../../../src/api/auth/account-records.js';
+import { tokensPerAccountCountMax } from '../../../src/api/auth/account-store.js';
 import { failedLoginsByNameCountMax } from '../../../src/api/auth/failed-logins.js';
 import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js';
 import { freshLoginSeconds } from '../../../src/api/auth/mint-token.js';
 import { callerKey, principalKey } from '../../../src/api/rpc/call/call-state.js';
 import { accountService } from '../../../src/api/rpc/services/account-service.js';
 import { errorCode } from '../../../src/base/errors.js';
+import { accessLimits } from '../../../src/base/limits/access.js';
 import { AccountService, Operation } from '../../../src/gen/cairn/v1/account_service_pb.js';
 import { prefixRange } from '../../../src/meta/keys.js';
 import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
+import { lowerLimits } from '../../support/lower-limits.js';
+import { settle } from '../../support/settle.js';
 
 let test: TestAccounts;
 beforeEach(async () => {
@@ -204,4 +208,81 @@ it('accepts many concurrent logins with the right password', async () => {
     outcomeOf(as('').login({ username: 'ann', password })),
   );
   expect(new Set(await Promise.all(logins))).toEqual(new Set(['ok']));
+});
+
+describe('short scoped tokens', () => {
+  async function short(by: string, seconds = 900) {
+    const request = { grants: [{ namespace: 'users/a' }], expiresIn: BigInt(seconds) };
+    const { accessToken, token } = await as(by).createScopedToken(request);
+    return { bearer: `Bearer ${accessToken}`, id: token!.id };
+  }
+  async function many(by: string, count: number) {
+    const all = [];
+    while (all.length < count) all.push(await short(by));
+    return all;
+  }
+  const rowsCount = async () =>
+    (await test.kv.count(prefixRange(tokenKey('ann')))) + (await test.kv.count(prefixRange(childrenPrefix())));
+
+  it('exceed the limit of other tokens, and are listed and revoked like them', async () => {
+    const backend = await create(basic('ann'));
+    const all = await many(backend.bearer, tokensPerAccountCountMax + 44);
+    const lasting = await create(backend.bearer);
+    const listed: string[] = [];
+    let pageToken = '';
+    do {
+      const page = await as(backend.bearer).listTokens({ pageSize: 100, pageToken });
+      listed.push(...page.tokens.map(({ id }) => id));
+      pageToken = page.nextPageToken;
+    } while (pageToken !== '');
+    expect(listed).toEqual([backend, lasting, ...all].map(({ id }) => id).sort());
+    await as(backend.bearer).revokeToken({ id: all[0]!.id });
+    expect([await isValid(all[0]!), await isValid(all.at(-1)!)]).toEqual([false, true]);
+  });
+
+  it('read no other live token, and empty no cache, when they are made or have expired', async () => {
+    const backend = await create(basic('ann'));
+    await short(backend.bearer, 5);
+    await many(backend.bearer, 20);
+    test.clock.pass(5000);
+    await settle();
+    const [range, count] = [vi.spyOn(test.kv, 'range'), vi.spyOn(test.kv, 'count')];
+    const forget = vi.spyOn(test.accounts.authenticator, 'forget');
+    expect(await isValid(await short(backend.bearer))).toBe(true);
+    await settle();
+    expect(range.mock.settledResults.flatMap(({ value }) => value.items)).toHaveLength(1);
+    expect([count.mock.calls, forget.mock.calls]).toEqual([[], []]);
+    expect(await rowsCount()).toBe(1 + 2 * 21);
+  });
+
+  it('end with their parent on every server, with their own children, and leave no rows', async () => {
+    const other = await testAccounts(test);
+    onTestFinished(() => other.accounts.close());
+    const backend = await create(basic('ann'));
+    const all = await many(backend.bearer, 300);
+    const grandchild = await short(all[150]!.bearer);
+    const admit = async () => other.accounts.authorizer.admit(callerWith(all[7]!.bearer), 'account');
+    await admit();
+    await as(basic('ann')).revokeToken({ id: backend.id });
+    expect([await isValid(all[299]!), await isValid(grandchild), await rowsCount()]).toEqual([false, false, 0]);
+    await expect.poll(() => admit().catch(errorCode)).toBe('unauthenticated');
+  });
+
+  it('end with their parent before their records are deleted', async () => {
+    const backend = await create(basic('ann'));
+    const visitor = await short(backend.bearer);
+    await test.accounts.close();
+    await test.kv.txn({ success: [{ kind: 'delete', range: { start: tokenKey('ann', backend.id) } }] });
+    expect(await isValid(visitor)).toBe(false);
+  });
+
+  it('have a limit, which a visitor cannot use up', async () => {
+    lowerLimits(accessLimits, { shortTokensPerAccountCountMax: 10 });
+    const backend = await create(basic('ann'));
+    await many((await short(backend.bearer)).bearer, 12);
+    await many(backend.bearer, 9);
+    expect(await outcomeOf(short(backend.bearer))).toBe('no_space');
+    test.clock.pass(900_000);
+    expect(await outcomeOf(short(backend.bearer))).toBe('ok');
+  });
 });

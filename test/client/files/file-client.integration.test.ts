@@ -106,7 +106,9 @@ describe('files', () => {
     const stored = await files.uploadStream('large', content.length, pieces, {
       onProgress: (sent) => progress.push(sent),
     });
-    expect(progress).toEqual([clientLimits.filePartBytes, 2 * clientLimits.filePartBytes, content.length]);
+    const ends = [clientLimits.filePartBytes, 2 * clientLimits.filePartBytes, content.length];
+    expect(progress.filter((sent) => ends.includes(sent))).toEqual(ends);
+    expect(progress[0]).toBeLessThan(clientLimits.filePartBytes);
     expect((await files.download(stored.file_id)).equals(content)).toBe(true);
   });
 

@@ -37,12 +37,16 @@ interface RouteHead {
   readonly isConditional?: true;
   /** Set if the route deletes or overwrites. It then refuses the restrictions that its schemas lack. */
   readonly change?: ChangeKind;
+  /** The descriptions of the optional request headers that the handler reads, by name. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 /** Request and response bodies other than JSON. */
 export interface RouteMedia {
   /** The media type of the request body, which the handler reads itself. */
   readonly takes?: string;
+  /** The fields of that body, if it is a form. */
+  readonly form?: TObject;
   /** The media type of the response body. The handler then returns the whole `HttpResponse`. */
   readonly gives?: string;
 }
@@ -57,7 +61,9 @@ interface RouteShapes<Query extends TObject, Body extends TSchema, Data extends 
 
 type Handler = (call: ApiCall<unknown, unknown>) => unknown;
 
-export type ApiRoute = RouteHead & RouteMedia & RouteShapes<TObject, TSchema, TSchema> & { readonly handle: Handler };
+export type RouteDescription = RouteHead & RouteMedia & RouteShapes<TObject, TSchema, TSchema>;
+
+export type ApiRoute = RouteDescription & { readonly handle: Handler };
 
 /** Type-checks a handler against its schemas. It returns `data`, or an `HttpResponse` if the route sets `gives`. */
 export function apiRoute<

@@ -1,7 +1,10 @@
 // All routes of the file API, which implements the LumeoFS specification, and its OpenAPI document.
 
+import { namedFileDownload } from '../named-file-route.js';
+import { namedFileWrites } from '../named-file-writes.js';
 import { jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
+import { type UploadLinkDeps, uploadLinkRoutes } from '../upload-link-routes.js';
 import { apiRoute, routerRows } from './api-route.js';
 import { batchRoutes } from './batch-routes.js';
 import { type ClusterRoutesDeps, clusterRoutes } from './cluster-routes.js';
@@ -12,12 +15,18 @@ import { openApiDocument } from './openapi.js';
 import { tusRoutes } from './tus-routes.js';
 import { type UploadRoutesDeps, uploadRoutes } from './upload-routes.js';
 
-export type ApiV1Deps = ClusterRoutesDeps & FileRoutesDeps & FolderRoutesDeps & UploadRoutesDeps;
+export type ApiV1Deps = ClusterRoutesDeps & FileRoutesDeps & FolderRoutesDeps & UploadRoutesDeps & UploadLinkDeps;
 
 export function apiV1Routes(deps: ApiV1Deps): Route[] {
-  const routes = [batchRoutes, fileRoutes, digestRoutes, folderRoutes, uploadRoutes, clusterRoutes].flatMap(
-    (routesOf) => routesOf(deps),
-  );
+  const routes = [
+    batchRoutes,
+    fileRoutes,
+    digestRoutes,
+    folderRoutes,
+    uploadRoutes,
+    uploadLinkRoutes,
+    clusterRoutes,
+  ].flatMap((routesOf) => routesOf(deps));
   routes.push(
     apiRoute({
       method: 'GET',
@@ -28,6 +37,6 @@ export function apiV1Routes(deps: ApiV1Deps): Route[] {
       handle: () => jsonResponse(200, document),
     }),
   );
-  const document = openApiDocument(routes, deps.version);
+  const document = openApiDocument([...routes, namedFileDownload, ...namedFileWrites(deps.files)], deps.version);
   return [...routerRows(routes), ...tusRoutes(deps)];
 }

@@ -21,7 +21,7 @@ import { storedFile, storedFileData } from './file-shapes.js';
 import type { WriteGuard } from './file-upload-route.js';
 import { inlineManifest } from './inline-manifest.js';
 import { type FilePart, noSuchPart, readFileParts } from './multipart-body.js';
-import { count, errorBody, ifExistsQuery } from './schemas.js';
+import { count, errorBody, formFile, ifExistsQuery } from './schemas.js';
 
 const uploaded = Type.Object({
   file_name: Type.String(),
@@ -51,6 +51,7 @@ export function batchUploadRoute({ files, cluster }: BatchUploadDeps): ApiRoute 
     summary: 'Upload several files; the response lists one result per file, in request order',
     query: Type.Object(ifExistsQuery),
     takes: 'multipart/form-data',
+    form: Type.Object({ file: Type.Array(formFile) }),
     data: Type.Object({
       total: count,
       succeeded: count,

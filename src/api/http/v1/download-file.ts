@@ -20,12 +20,13 @@ import { inlineManifest } from './inline-manifest.js';
 /** A GC hold costs more than a short read from a disk, so only a slow read takes one. */
 const unheldReadMillisecondsMax = 20;
 
-/** The response is an attachment, so that a browser renders no `contentType` on the server's origin. */
+/** The response is an attachment, which a browser does not render, unless `more` replaces that header. */
 export async function downloadFile(
   exchange: Exchange,
   random: Random,
   file: OpenFile,
   contentType = 'application/octet-stream',
+  more: ResponseHeaders = {},
 ): Promise<HttpResponse> {
   const { info } = file;
   const manifest = await inlineManifest(exchange, file);
@@ -33,7 +34,7 @@ export async function downloadFile(
     exchange,
     info,
     contentType,
-    manifest === undefined ? {} : { 'cairn-manifest': manifest },
+    manifest === undefined ? more : { 'cairn-manifest': manifest, ...more },
   );
   const { tag, headers: plain } = content;
   // An empty file has no piece to make a zstd frame of.
@@ -108,8 +109,8 @@ function described(info: FileInfo) {
 }
 
 /** Makes browsers save the response under the file's name: ASCII in `filename`, the exact name in `filename*`. */
-export function dispositionOf({ name }: Pick<FileInfo, 'name'>): string {
-  return contentDisposition(name, { fallback: name.replace(/[^\x20-\x7e]/gu, '_') });
+export function dispositionOf({ name }: Pick<FileInfo, 'name'>, type: 'attachment' | 'inline' = 'attachment'): string {
+  return contentDisposition(name, { type, fallback: name.replace(/[^\x20-\x7e]/gu, '_') });
 }
 
 async function* partsOf(file: OpenFile, parts: readonly Part[], signal: AbortSignal): AsyncGenerator<Uint8Array> {

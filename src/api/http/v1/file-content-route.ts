@@ -5,7 +5,7 @@ import type { FileService } from '../../../names/file/file-service.js';
 import { openFileAs } from '../../auth/file-access.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { downloadFile } from './download-file.js';
-import { versionQuery } from './schemas.js';
+import { downloadHeaders, versionQuery } from './schemas.js';
 
 export interface FileContentDeps {
   readonly files: Pick<FileService, 'open'>;
@@ -20,6 +20,7 @@ export function fileContentRoute({ files, random }: FileContentDeps): ApiRoute {
     need: 'read:name',
     summary: 'Download a file',
     query: versionQuery,
+    headers: downloadHeaders,
     gives: 'application/octet-stream',
     handle: async ({ exchange, path, query }) =>
       downloadFile(exchange, random, await openFileAs(files, exchange.principal, path('file_id'), query)),

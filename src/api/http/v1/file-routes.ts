@@ -136,7 +136,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         const options = {
           ifExists: body.if_exists,
           when: whenFile(checkTag),
-          contentType: body.content_type,
+          contentType: body.content_type || undefined,
           writer: writerOf(principal),
           signal,
         };

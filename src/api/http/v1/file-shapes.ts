@@ -32,6 +32,8 @@ const shared = {
   modified_at: time,
 };
 
+const listed = { ...shared, content_type: Type.Union([Type.String(), Type.Null()]) };
+
 export const storedFile = Type.Object(
   {
     ...shared,
@@ -48,17 +50,16 @@ const writer = Type.Object(
 
 export const fileDetails = Type.Object(
   {
-    ...shared,
+    ...listed,
     chunk_count: count,
     replica_count: count,
-    content_type: Type.Union([Type.String(), Type.Null()]),
     manifest: digest,
     writer: Type.Optional(writer),
   },
   { $id: 'FileInfo' },
 );
 
-export const listedFile = Type.Object(shared, { $id: 'ListedFile' });
+export const listedFile = Type.Object(listed, { $id: 'ListedFile' });
 
 export const listedChunk = chunk;
 
@@ -71,6 +72,10 @@ export function pageOf({ total, page, pageSize }: PageOf<unknown>): { total: num
 }
 
 export function listedFileData(info: FileInfo): Static<typeof listedFile> {
+  return Object.assign(fileData(info), { content_type: info.contentType ?? null });
+}
+
+function fileData(info: FileInfo) {
   return {
     file_id: info.fileId,
     file_name: info.name,
@@ -82,14 +87,13 @@ export function listedFileData(info: FileInfo): Static<typeof listedFile> {
 }
 
 export function storedFileData(file: StoredFile): Static<typeof storedFile> {
-  return Object.assign(listedFileData(file), { chunks: file.chunks.map(chunkData), chunk_count: file.chunkCount });
+  return Object.assign(fileData(file), { chunks: file.chunks.map(chunkData), chunk_count: file.chunkCount });
 }
 
 export function fileDetailsData(info: FileInfo, replicas: number): Static<typeof fileDetails> {
   return Object.assign(listedFileData(info), {
     chunk_count: info.chunkCount,
     replica_count: replicas,
-    content_type: info.contentType ?? null,
     manifest: formatHash(info.manifest),
   });
 }

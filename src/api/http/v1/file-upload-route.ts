@@ -11,7 +11,7 @@ import { type ApiCall, type ApiRoute, apiRoute } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { storedFile, storedFileData } from './file-shapes.js';
 import { readOnlyFilePart } from './multipart-body.js';
-import { ifExistsQuery } from './schemas.js';
+import { copiesHeader, formFile, ifExistsQuery } from './schemas.js';
 import { whenFile } from './when-file.js';
 
 export interface FileUploadDeps {
@@ -25,6 +25,13 @@ export interface WriteGuard {
   refuseWrites(): void | Promise<void>;
 }
 
+/** The headers that `uploadOptions` reads. */
+export const uploadHeaders = {
+  'cairn-checksum': 'sha256:<hex>. Other content is refused',
+  'idempotency-key': 'A retry with the same key gets the first response, and adds no version',
+  ...copiesHeader,
+};
+
 export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
   return apiRoute({
     method: 'POST',
@@ -35,6 +42,8 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
     summary: 'Upload a file, or a new version if the name exists',
     query: Type.Object(ifExistsQuery),
     takes: 'multipart/form-data',
+    form: Type.Object({ file: formFile }),
+    headers: uploadHeaders,
     data: storedFile,
     async handle(call) {
       const { exchange } = call;

@@ -3,34 +3,41 @@
 import type { TObject, TSchema } from '@sinclair/typebox';
 import { restrictionNames } from '../../../base/restrictions.js';
 import { changeConditions } from '../conditions.js';
-import type { ApiRoute } from './api-route.js';
-import { errorBody } from './schemas.js';
+import type { RouteDescription } from './api-route.js';
+import { binary, errorBody } from './schemas.js';
 
 type Json = { readonly [name: string]: unknown };
 
-export function openApiDocument(routes: readonly ApiRoute[], version: string): Json {
+export function openApiDocument(routes: readonly RouteDescription[], version: string): Json {
   const named = new Map<string, unknown>();
   const paths: Record<string, Record<string, unknown>> = {};
   for (const route of routes) {
-    paths[route.path] = { ...paths[route.path], [route.method.toLowerCase()]: operation(route, named) };
+    const path = route.path.replace('...}', '}');
+    paths[path] = { ...paths[path], [route.method.toLowerCase()]: operation(route, named) };
   }
   return {
     openapi: '3.1.0',
     info: { title: 'Cairn file API', version },
     paths,
-    components: { schemas: Object.fromEntries(named) },
+    // A server without accounts, a public namespace and a link need no credentials.
+    security: [{ token: [] }, { password: [] }, {}],
+    components: {
+      schemas: Object.fromEntries(named),
+      securitySchemes: { token: { type: 'http', scheme: 'bearer' }, password: { type: 'http', scheme: 'basic' } },
+    },
   };
 }
 
-function operation(route: ApiRoute, named: Map<string, unknown>): Json {
+function operation(route: RouteDescription, named: Map<string, unknown>): Json {
   const body = requestBody(route, named);
   return {
     summary: route.summary,
     ...(route.change && { description: describeRestrictions(restrictionNames(route.change)) }),
-    parameters: [...pathParameters(route.path), ...queryParameters(route.query, named), ...conditionHeaders(route)],
+    parameters: [...pathParameters(route.path), ...queryParameters(route.query, named), ...headerParameters(route)],
     ...(body && { requestBody: { required: true, content: body } }),
     responses: {
       200: { description: 'Success', content: responseBody(route, named) },
+      ...(route.change === 'putFile' && { 201: { description: 'A new file', content: responseBody(route, named) } }),
       default: { description: 'Error', content: { 'application/json': { schema: plain(errorBody, named) } } },
     },
   };
@@ -40,24 +47,30 @@ function describeRestrictions(names: readonly string[]): string {
   return `These parameters and fields get the status 400, except where this operation declares them: ${names.join(', ')}. Other unknown ones are ignored.`;
 }
 
-function conditionHeaders({ isConditional }: ApiRoute): Json[] {
-  const names = isConditional ? changeConditions : [];
-  return names.map((name) => ({ name, in: 'header', required: false, schema: { type: 'string' } }));
+function headerParameters({ isConditional, headers = {} }: RouteDescription): Json[] {
+  const names = [...(isConditional ? changeConditions : []), ...Object.keys(headers)];
+  return names.map((name) => ({
+    name,
+    in: 'header',
+    required: false,
+    description: headers[name],
+    schema: { type: 'string' },
+  }));
 }
 
-function requestBody({ takes, body }: ApiRoute, named: Map<string, unknown>): Json | undefined {
-  if (takes !== undefined) return { [takes]: {} };
+function requestBody({ takes, form, body }: RouteDescription, named: Map<string, unknown>): Json | undefined {
+  if (takes !== undefined) return { [takes]: { schema: plain(form ?? binary, named) } };
   return body && { 'application/json': { schema: plain(body, named) } };
 }
 
-function responseBody({ gives, data }: ApiRoute, named: Map<string, unknown>): Json {
-  if (gives !== undefined) return { [gives]: {} };
+function responseBody({ gives, data }: RouteDescription, named: Map<string, unknown>): Json {
+  if (gives !== undefined && data === undefined) return { [gives]: {} };
   const properties = { code: { const: 0 }, message: { const: 'success' }, ...(data && { data: plain(data, named) }) };
   return { 'application/json': { schema: { type: 'object', properties, required: Object.keys(properties) } } };
 }
 
 function pathParameters(path: string): Json[] {
-  const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name);
+  const names = [...path.matchAll(/\{(\w+)/g)].map(([, name]) => name);
   return names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } }));
 }
 

@@ -8,6 +8,23 @@ export const time = Type.String({ format: 'date-time' });
 
 export const count = Type.Integer({ minimum: 0 });
 
+export const binary = Type.String({ format: 'binary' });
+
+export const formFile = Type.String({
+  ...binary,
+  description: "The part's filename is the file's whole name, and its Content-Type is stored",
+});
+
+export const copiesHeader = { 'cairn-copies': 'The number of replicas to wait for' };
+
+export const downloadHeaders = {
+  range: 'One or more byte ranges',
+  'if-range': 'Applies the ranges only if the file has this ETag',
+  'if-match': 'Fails with 412 unless the file has this ETag',
+  'if-none-match': 'Returns 304 if the file has this ETag',
+  'cairn-want-manifest': 'With 1, the response for a file of up to 8 chunks has its manifest in Cairn-Manifest',
+};
+
 export const version = Type.Integer({ minimum: 1 });
 
 export const versionQuery = Type.Object({ version: Type.Optional(version) });

@@ -79,9 +79,9 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     const serve = async (exchange: Exchange, uploadId?: string) => {
       const method = methodOf(exchange);
       if (supported.includes(method)) {
-        const operation = exchange.method === 'GET' || exchange.method === 'HEAD' ? 'read' : 'write';
+        const need = exchange.method === 'GET' || exchange.method === 'HEAD' ? 'resume:name' : 'write:name';
         if (uploadId !== undefined && method !== 'OPTIONS')
-          await authorizeUpload(uploads, exchange.principal, operation, uploadId);
+          await authorizeUpload(uploads, exchange.principal, need, uploadId);
         if (uploadId !== undefined && method === 'HEAD') await refuseSuperseded(uploadId);
         return handle(exchange, method);
       }
@@ -89,7 +89,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
       throw new Refusal(new CairnError('unimplemented', `method not allowed: use ${allow}`), { allow }, 405);
     };
     const permissions = {
-      GET: 'read:name',
+      GET: 'resume:name',
       OPTIONS: 'public',
       PATCH: 'write:name',
       DELETE: 'write:name',

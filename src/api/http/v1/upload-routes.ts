@@ -9,8 +9,8 @@ import type { UploadSessions } from '../../../names/file/session/upload-sessions
 import type { UploadInfo } from '../../../names/file/upload-rows.js';
 import { type Condition, fileExists } from '../../../names/file/version-adder.js';
 import { authorizeUpload } from '../../auth/file-access.js';
-import { type DataOperation, namespacesOf } from '../../auth/grants.js';
-import { authorizeName, operationOf } from '../../auth/principal.js';
+import { namespacesOf } from '../../auth/grants.js';
+import { authorizeName } from '../../auth/principal.js';
 import { writerOf } from '../../auth/writers.js';
 import { isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
@@ -20,7 +20,7 @@ import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js'
 import { invalidParameter } from './check-shape.js';
 import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
 import type { WriteGuard } from './file-upload-route.js';
-import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
+import { chunksQuery, copiesHeader, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
 import { timedPart } from './timed-part.js';
 import { whenFile } from './when-file.js';
 
@@ -38,9 +38,9 @@ export interface UploadPartDeps {
 }
 
 const ifExists = oneOf(['version', 'fail']);
-const sender = Type.String({ minLength: 1, maxLength: uploadSenderCharactersMax });
+export const sender = Type.String({ minLength: 1, maxLength: uploadSenderCharactersMax });
 
-const uploadSession = Type.Object(
+export const uploadSession = Type.Object(
   {
     upload_id: Type.String(),
     file_name: Type.String(),
@@ -67,18 +67,21 @@ const uploadSession = Type.Object(
 );
 
 export function uploadRoutes(deps: UploadRoutesDeps): ApiRoute[] {
-  const routes = [...sessionRoutes(deps), ...partRoutes(deps)].map((route) => authorized(deps, route));
-  return [...routes, uploadPartRoute(deps)];
+  return [...unauthorizedUploadRoutes(deps).map((route) => authorized(deps, route)), uploadPartRoute(deps)];
+}
+
+/** The routes but that of a part. Those of one session do not check the name of its file. */
+export function unauthorizedUploadRoutes(deps: UploadRoutesDeps): ApiRoute[] {
+  return [...sessionRoutes(deps), ...partRoutes(deps)];
 }
 
 /** Makes a route of one session check the name of its file first. */
 function authorized({ uploads }: Pick<UploadPartDeps, 'uploads'>, route: ApiRoute): ApiRoute {
   if (!route.path.includes('{upload_id}')) return route;
-  const operation = operationOf(route.need) as DataOperation;
   return {
     ...route,
     async handle(call) {
-      await authorizeUpload(uploads, call.exchange.principal, operation, call.path('upload_id'));
+      await authorizeUpload(uploads, call.exchange.principal, route.need, call.path('upload_id'));
       return route.handle(call);
     },
   };
@@ -88,10 +91,24 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
   return [
     apiRoute({
       method: 'POST',
+      path: '/api/v1/uploads/check',
+      need: 'write:name',
+      summary: 'Check that a file of this size fits into the quotas of its name now; reserves nothing',
+      body: Type.Object({ file_name: Type.String(), file_size: count }),
+      async handle({ body, exchange }) {
+        // The write log must not list the name.
+        const { writes: _, ...caller } = exchange.principal;
+        authorizeName(caller, 'write', body.file_name);
+        await uploads.checkQuota(body.file_name, body.file_size);
+      },
+    }),
+    apiRoute({
+      method: 'POST',
       path: '/api/v1/uploads',
       need: 'write:name',
       change: 'overwrite',
       summary: 'Start a resumable upload',
+      headers: copiesHeader,
       body: Type.Object({
         file_name: Type.String(),
         file_size: Type.Integer({ minimum: 0 }),
@@ -106,7 +123,13 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
         cluster.refuseWrites();
         const { file_name, file_size, chunk_size, content_type, if_exists, sender } = body;
         const copiesMin = wantedReplicas(exchange);
-        const options = { partBytesMax: chunk_size, contentType: content_type, ifExists: if_exists, sender, copiesMin };
+        const options = {
+          partBytesMax: chunk_size,
+          contentType: content_type || undefined,
+          ifExists: if_exists,
+          sender,
+          copiesMin,
+        };
         return sessionData(
           await uploads.create(file_name, file_size, { ...options, writer: writerOf(exchange.principal) }),
         );
@@ -127,7 +150,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
     apiRoute({
       method: 'GET',
       path: '/api/v1/uploads/{upload_id}',
-      need: 'read:name',
+      need: 'resume:name',
       summary: "Get an upload's progress",
       data: uploadSession,
       handle: async ({ path }) => sessionData(await uploads.info(path('upload_id'))),
@@ -182,7 +205,6 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
   ];
 }
 
-/** Checks a request's preconditions against the ETag that GET returns for the upload. */
 export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute {
   const route = apiRoute({
     method: 'PUT',
@@ -214,6 +236,7 @@ export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute 
   return authorized({ uploads }, route);
 }
 
+/** Checks a request's preconditions against the ETag that GET returns for the upload. */
 function whenUpload(checkTag: CheckTag | undefined) {
   return checkTag && ((current: UploadInfo) => checkTag(dataTag(sessionData(current))));
 }
@@ -226,7 +249,7 @@ function refuseLongPart(exchange: Exchange, { size, partBytesMax = size }: Uploa
   if (offset + bytes > size) throw invalidParameter('file_size', `is ${size}, but the part ends at ${offset + bytes}`);
 }
 
-function sessionData(info: UploadInfo): Static<typeof uploadSession> {
+export function sessionData(info: UploadInfo): Static<typeof uploadSession> {
   return {
     upload_id: info.uploadId,
     file_name: info.name,

@@ -4,10 +4,11 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { formatHash, hashHex, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import { covers, isWithin, type NamespaceSettings } from '../../../base/names/namespace.js';
+import { covers, isWithin, type NamespaceSettings, quotasOf } from '../../../base/names/namespace.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { AccessService, CreateLinkRequest } from '../../../gen/cairn/v1/access_service_pb.js';
+import { checkContentType, checkFileName, mediaTypeOf } from '../../../names/file/file-name.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import type { KeyUsage } from '../../../names/namespace/key-quotas.js';
 import type { NameQuotas } from '../../../names/namespace/name-quotas.js';
@@ -17,7 +18,7 @@ import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import type { Authorizer } from '../../auth/authorizer.js';
 import { authorizeFile } from '../../auth/file-access.js';
 import { namespacesOf, ownRights } from '../../auth/grants.js';
-import { linkNameOf } from '../../auth/link-name.js';
+import { checkDownloadName, linkNameOf } from '../../auth/link-name.js';
 import { type Links, type LinkTarget, permissionOfLink } from '../../auth/links.js';
 import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
 import { callNodes } from '../../trees/tree-nodes.js';
@@ -39,7 +40,7 @@ export interface AccessServiceDeps {
 export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof AccessService> {
   const { catalog, nameQuotas, links } = deps;
   return {
-    async setNamespace({ namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites }) {
+    async setNamespace({ namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds }) {
       if (deps.authorizer.isOpen()) {
         throw new CairnError('failed_precondition', 'this server allows every request: create an account first');
       }
@@ -54,6 +55,7 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
         isPublic,
         quotaBytes: quota,
         logsWrites,
+        maxAgeSeconds,
       });
       return { settings: toSettingsMessage(settings) };
     },
@@ -62,7 +64,7 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
       const own = namespacesOf(ownRights(principalOf(context)), 'read');
       const ofKeys = await deps.keyUsage();
       const namespaces = [];
-      for (const settings of catalog.all) {
+      for (const settings of withOwnQuotas(catalog.all, own)) {
         const { namespace, quotaBytes } = settings;
         const isReadable = isWithin(within, namespace);
         // The settings of an outer namespace apply to the caller too, but its bytes include those of others.
@@ -80,13 +82,24 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
       }
       return { namespaces };
     },
-    async createLink({ target: requested, expiresIn }, context) {
+    async createLink({ target: requested, expiresIn, stableSeconds }, context) {
       const maker = principalOf(context);
       const { target, name, suffix } = await findTarget(deps, maker, requested, context.signal);
-      const { token, expiresAt } = await links.sign(maker, target, Number(expiresIn), name);
-      return { path: `links/${token}${suffix}`, expiresAtMs: BigInt(expiresAt) };
+      const { token, expiresAt } = await links.sign(maker, target, Number(expiresIn), name, stableSeconds);
+      const path = `links/${target.kind === 'uploadFile' ? 'upload/' : ''}${token}${suffix}`;
+      return { path, expiresAtMs: BigInt(expiresAt), hasAppliedOptions: true };
     },
   };
+}
+
+/** Gives each of the caller's namespaces the quota that it has from a `*`, so that the caller sees its usage. */
+function withOwnQuotas(all: readonly NamespaceSettings[], own: readonly string[] = []): NamespaceSettings[] {
+  const byName = new Map(all.map((settings) => [settings.namespace, settings]));
+  for (const name of own) {
+    const quota = quotasOf(all, name).find(({ namespace }) => namespace === name);
+    if (quota !== undefined) byName.set(name, { ...byName.get(name), ...quota });
+  }
+  return [...byName.values()].sort((a, b) => (a.namespace < b.namespace ? -1 : 1));
 }
 
 export function toSettingsMessage({
@@ -96,6 +109,7 @@ export function toSettingsMessage({
   isPublic,
   quotaBytes,
   logsWrites,
+  maxAgeSeconds = 0,
 }: NamespaceSettings) {
   return {
     namespace,
@@ -104,6 +118,7 @@ export function toSettingsMessage({
     writeOnce: isWriteOnce === true,
     isPublic: isPublic === true,
     logsWrites: logsWrites === true,
+    maxAgeSeconds,
   };
 }
 
@@ -114,7 +129,7 @@ async function findTarget(
   { case: kind, value }: CreateLinkRequest['target'],
   signal: AbortSignal,
 ): Promise<{ readonly target: LinkTarget; readonly name?: string; readonly suffix: string }> {
-  authorize(maker, permissionOfLink({ kind: kind === 'upload' ? kind : 'blob' }));
+  authorize(maker, permissionOfLink({ kind: kind === 'upload' || kind === 'uploadFile' ? kind : 'blob' }));
   switch (kind) {
     case 'blob': {
       const hash = toHash(value);
@@ -124,10 +139,21 @@ async function findTarget(
       return { target: { kind, hash: hex, urlName: hex }, suffix: `/${hex}` };
     }
     case 'file': {
+      const { inline, downloadAs } = value;
+      if (inline && downloadAs) throw new CairnError('invalid_argument', 'a link is inline or a download, not both');
+      if (downloadAs) checkDownloadName(downloadAs);
       const fileId = await findFile(files, maker, value.name);
       const { name, version } = await files.info(fileId, { version: Number(value.version) || undefined });
-      const urlName = linkNameOf({ fileId, name });
-      return { target: { kind, fileId, version, urlName }, name, suffix: `/${encodeURIComponent(urlName)}` };
+      const urlName = linkNameOf({ fileId, name: downloadAs || name });
+      const target = {
+        kind,
+        fileId,
+        version,
+        urlName,
+        inline: inline || undefined,
+        downloadAs: downloadAs || undefined,
+      };
+      return { target, name, suffix: `/${encodeURIComponent(urlName)}` };
     }
     case 'tree':
       await TreeReader.open(callNodes(store, signal), toHash(value));
@@ -143,6 +169,18 @@ async function findTarget(
         throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
       }
       return { target: { kind, hash: hashHex(toHash(value.hash)), size: Number(value.sizeBytes) }, suffix: '' };
+    case 'uploadFile': {
+      const { name, overwrite } = value;
+      const [bytesMax, contentType] = [Number(value.bytesMax), value.contentType || undefined];
+      checkFileName(name);
+      checkContentType(contentType);
+      if (contentType !== undefined && mediaTypeOf(contentType) === undefined) {
+        throw new CairnError('invalid_argument', 'content_type must be one type without a wildcard, such as image/png');
+      }
+      if (!Number.isSafeInteger(bytesMax)) throw new CairnError('invalid_argument', 'bytes_max is too large');
+      authorizeName(maker, 'write', name);
+      return { target: { kind, name, bytesMax, contentType, overwrite }, name, suffix: '' };
+    }
     case undefined:
       throw new CairnError('invalid_argument', 'a link needs a blob, a file, a tree or an upload');
   }

@@ -204,13 +204,19 @@ async function listTokens(
   const list = `${AccountService.typeName}/ListTokens/${name}`;
   const after = request.pageToken === '' ? '' : Buffer.from(decodePageToken(list, request.pageToken)).toString();
   const limit = shortPageCount(request.pageSize);
-  const all = (await accountStore.tokens(name)).filter(({ id }) => mayManage(caller, id));
-  const rest = all.filter(({ id }) => id > after);
+  if (caller.isLimited) {
+    const own = caller.session && (await accountStore.token(name, caller.session.id));
+    return { tokens: own ? [toTokenMessage(own)] : [], totalCount: own ? 1n : 0n };
+  }
+  const [rest, count] = await Promise.all([
+    accountStore.tokens(name, { after, limit: limit + 1 }),
+    accountStore.countTokens(name),
+  ]);
   const page = rest.slice(0, limit);
   const last = page.at(-1);
   return {
     tokens: page.map(toTokenMessage),
     nextPageToken: last !== undefined && rest.length > limit ? encodePageToken(list, Buffer.from(last.id)) : '',
-    totalCount: BigInt(all.length),
+    totalCount: BigInt(count),
   };
 }

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/access_service.proto.
  */
 export const file_cairn_v1_access_service: GenFile = /*@__PURE__*/
-  fileDesc("Ch1jYWlybi92MS9hY2Nlc3Nfc2VydmljZS5wcm90bxIIY2Fpcm4udjEiiQEKEU5hbWVzcGFjZVNldHRpbmdzEhEKCW5hbWVzcGFjZRgBIAEoCRIQCghmYWxsYmFjaxgCIAEoCRISCgp3cml0ZV9vbmNlGAMgASgIEhEKCWlzX3B1YmxpYxgEIAEoCBITCgtxdW90YV9ieXRlcxgFIAEoBBITCgtsb2dzX3dyaXRlcxgGIAEoCCLuAQoTU2V0TmFtZXNwYWNlUmVxdWVzdBIRCgluYW1lc3BhY2UYASABKAkSFQoIZmFsbGJhY2sYAiABKAlIAIgBARIXCgp3cml0ZV9vbmNlGAMgASgISAGIAQESFgoJaXNfcHVibGljGAQgASgISAKIAQESGAoLcXVvdGFfYnl0ZXMYBSABKARIA4gBARIYCgtsb2dzX3dyaXRlcxgGIAEoCEgEiAEBQgsKCV9mYWxsYmFja0INCgtfd3JpdGVfb25jZUIMCgpfaXNfcHVibGljQg4KDF9xdW90YV9ieXRlc0IOCgxfbG9nc193cml0ZXMiRQoUU2V0TmFtZXNwYWNlUmVzcG9uc2USLQoIc2V0dGluZ3MYASABKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyIXChVMaXN0TmFtZXNwYWNlc1JlcXVlc3QioQIKFkxpc3ROYW1lc3BhY2VzUmVzcG9uc2USPgoKbmFtZXNwYWNlcxgBIAMoCzIqLmNhaXJuLnYxLkxpc3ROYW1lc3BhY2VzUmVzcG9uc2UuTmFtZXNwYWNlGsYBCglOYW1lc3BhY2USLQoIc2V0dGluZ3MYASABKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncxIYCgtuYW1lZF9ieXRlcxgCIAEoBEgAiAEBEhgKC2NhY2hlX2J5dGVzGAMgASgESAGIAQESGQoRZXZpY3RlZF9rZXlfY291bnQYBCABKAQSGwoTZXZpY3RlZF9hZ2Vfc2Vjb25kcxgFIAEoBEIOCgxfbmFtZWRfYnl0ZXNCDgoMX2NhY2hlX2J5dGVzIqECChFDcmVhdGVMaW5rUmVxdWVzdBIOCgRibG9iGAEgASgMSAASMAoEZmlsZRgCIAEoCzIgLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXF1ZXN0LkZpbGVIABIOCgR0cmVlGAMgASgMSAASEwoJdHJlZV9uYW1lGAQgASgJSAASNAoGdXBsb2FkGAUgASgLMiIuY2Fpcm4udjEuQ3JlYXRlTGlua1JlcXVlc3QuVXBsb2FkSAASEgoKZXhwaXJlc19pbhgGIAEoAxolCgRGaWxlEgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBoqCgZVcGxvYWQSDAoEaGFzaBgBIAEoDBISCgpzaXplX2J5dGVzGAIgASgEQggKBnRhcmdldCI5ChJDcmVhdGVMaW5rUmVzcG9uc2USDAoEcGF0aBgBIAEoCRIVCg1leHBpcmVzX2F0X21zGAIgASgDMvwBCg1BY2Nlc3NTZXJ2aWNlEk0KDFNldE5hbWVzcGFjZRIdLmNhaXJuLnYxLlNldE5hbWVzcGFjZVJlcXVlc3QaHi5jYWlybi52MS5TZXROYW1lc3BhY2VSZXNwb25zZRJTCg5MaXN0TmFtZXNwYWNlcxIfLmNhaXJuLnYxLkxpc3ROYW1lc3BhY2VzUmVxdWVzdBogLmNhaXJuLnYxLkxpc3ROYW1lc3BhY2VzUmVzcG9uc2USRwoKQ3JlYXRlTGluaxIbLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXF1ZXN0GhwuY2Fpcm4udjEuQ3JlYXRlTGlua1Jlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw");
+  fileDesc("Ch1jYWlybi92MS9hY2Nlc3Nfc2VydmljZS5wcm90bxIIY2Fpcm4udjEiogEKEU5hbWVzcGFjZVNldHRpbmdzEhEKCW5hbWVzcGFjZRgBIAEoCRIQCghmYWxsYmFjaxgCIAEoCRISCgp3cml0ZV9vbmNlGAMgASgIEhEKCWlzX3B1YmxpYxgEIAEoCBITCgtxdW90YV9ieXRlcxgFIAEoBBITCgtsb2dzX3dyaXRlcxgGIAEoCBIXCg9tYXhfYWdlX3NlY29uZHMYByABKA0ioAIKE1NldE5hbWVzcGFjZVJlcXVlc3QSEQoJbmFtZXNwYWNlGAEgASgJEhUKCGZhbGxiYWNrGAIgASgJSACIAQESFwoKd3JpdGVfb25jZRgDIAEoCEgBiAEBEhYKCWlzX3B1YmxpYxgEIAEoCEgCiAEBEhgKC3F1b3RhX2J5dGVzGAUgASgESAOIAQESGAoLbG9nc193cml0ZXMYBiABKAhIBIgBARIcCg9tYXhfYWdlX3NlY29uZHMYByABKA1IBYgBAUILCglfZmFsbGJhY2tCDQoLX3dyaXRlX29uY2VCDAoKX2lzX3B1YmxpY0IOCgxfcXVvdGFfYnl0ZXNCDgoMX2xvZ3Nfd3JpdGVzQhIKEF9tYXhfYWdlX3NlY29uZHMiRQoUU2V0TmFtZXNwYWNlUmVzcG9uc2USLQoIc2V0dGluZ3MYASABKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyIXChVMaXN0TmFtZXNwYWNlc1JlcXVlc3QioQIKFkxpc3ROYW1lc3BhY2VzUmVzcG9uc2USPgoKbmFtZXNwYWNlcxgBIAMoCzIqLmNhaXJuLnYxLkxpc3ROYW1lc3BhY2VzUmVzcG9uc2UuTmFtZXNwYWNlGsYBCglOYW1lc3BhY2USLQoIc2V0dGluZ3MYASABKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncxIYCgtuYW1lZF9ieXRlcxgCIAEoBEgAiAEBEhgKC2NhY2hlX2J5dGVzGAMgASgESAGIAQESGQoRZXZpY3RlZF9rZXlfY291bnQYBCABKAQSGwoTZXZpY3RlZF9hZ2Vfc2Vjb25kcxgFIAEoBEIOCgxfbmFtZWRfYnl0ZXNCDgoMX2NhY2hlX2J5dGVzIvUDChFDcmVhdGVMaW5rUmVxdWVzdBIOCgRibG9iGAEgASgMSAASMAoEZmlsZRgCIAEoCzIgLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXF1ZXN0LkZpbGVIABIOCgR0cmVlGAMgASgMSAASEwoJdHJlZV9uYW1lGAQgASgJSAASNAoGdXBsb2FkGAUgASgLMiIuY2Fpcm4udjEuQ3JlYXRlTGlua1JlcXVlc3QuVXBsb2FkSAASPQoLdXBsb2FkX2ZpbGUYByABKAsyJi5jYWlybi52MS5DcmVhdGVMaW5rUmVxdWVzdC5VcGxvYWRGaWxlSAASEgoKZXhwaXJlc19pbhgGIAEoAxIWCg5zdGFibGVfc2Vjb25kcxgIIAEoDRpKCgRGaWxlEgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBIOCgZpbmxpbmUYAyABKAgSEwoLZG93bmxvYWRfYXMYBCABKAkaVgoKVXBsb2FkRmlsZRIMCgRuYW1lGAEgASgJEhEKCWJ5dGVzX21heBgCIAEoBBIUCgxjb250ZW50X3R5cGUYAyABKAkSEQoJb3ZlcndyaXRlGAQgASgIGioKBlVwbG9hZBIMCgRoYXNoGAEgASgMEhIKCnNpemVfYnl0ZXMYAiABKARCCAoGdGFyZ2V0IlYKEkNyZWF0ZUxpbmtSZXNwb25zZRIMCgRwYXRoGAEgASgJEhUKDWV4cGlyZXNfYXRfbXMYAiABKAMSGwoTaGFzX2FwcGxpZWRfb3B0aW9ucxgDIAEoCDL8AQoNQWNjZXNzU2VydmljZRJNCgxTZXROYW1lc3BhY2USHS5jYWlybi52MS5TZXROYW1lc3BhY2VSZXF1ZXN0Gh4uY2Fpcm4udjEuU2V0TmFtZXNwYWNlUmVzcG9uc2USUwoOTGlzdE5hbWVzcGFjZXMSHy5jYWlybi52MS5MaXN0TmFtZXNwYWNlc1JlcXVlc3QaIC5jYWlybi52MS5MaXN0TmFtZXNwYWNlc1Jlc3BvbnNlEkcKCkNyZWF0ZUxpbmsSGy5jYWlybi52MS5DcmVhdGVMaW5rUmVxdWVzdBocLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
 
 /**
  * The settings apply to the namespace and to all names below it.
@@ -59,6 +59,13 @@ export type NamespaceSettings = Message<"cairn.v1.NamespaceSettings"> & {
    * @generated from field: bool logs_writes = 6;
    */
   logsWrites: boolean;
+
+  /**
+   * How long browsers and proxies may cache the files of a public namespace. 0 if they must revalidate.
+   *
+   * @generated from field: uint32 max_age_seconds = 7;
+   */
+  maxAgeSeconds: number;
 };
 
 /**
@@ -103,6 +110,11 @@ export type SetNamespaceRequest = Message<"cairn.v1.SetNamespaceRequest"> & {
    * @generated from field: optional bool logs_writes = 6;
    */
   logsWrites?: boolean | undefined;
+
+  /**
+   * @generated from field: optional uint32 max_age_seconds = 7;
+   */
+  maxAgeSeconds?: number | undefined;
 };
 
 /**
@@ -147,7 +159,7 @@ export const ListNamespacesRequestSchema: GenMessage<ListNamespacesRequest> = /*
  */
 export type ListNamespacesResponse = Message<"cairn.v1.ListNamespacesResponse"> & {
   /**
-   * At most 1,000, which is the limit of namespaces with settings.
+   * At most 1,000 have settings. A quota with `*` adds an entry for each of its namespaces that a grant of the caller names.
    *
    * @generated from field: repeated cairn.v1.ListNamespacesResponse.Namespace namespaces = 1;
    */
@@ -248,6 +260,12 @@ export type CreateLinkRequest = Message<"cairn.v1.CreateLinkRequest"> & {
      */
     value: CreateLinkRequest_Upload;
     case: "upload";
+  } | {
+    /**
+     * @generated from field: cairn.v1.CreateLinkRequest.UploadFile upload_file = 7;
+     */
+    value: CreateLinkRequest_UploadFile;
+    case: "uploadFile";
   } | { case: undefined; value?: undefined };
 
   /**
@@ -256,6 +274,14 @@ export type CreateLinkRequest = Message<"cairn.v1.CreateLinkRequest"> & {
    * @generated from field: int64 expires_in = 6;
    */
   expiresIn: bigint;
+
+  /**
+   * For a link that reads: the same request returns the same link throughout each period of this length, and browsers may
+   * cache its responses until it ends. `expires_in` then counts from the start of the period, and must be longer.
+   *
+   * @generated from field: uint32 stable_seconds = 8;
+   */
+  stableSeconds: number;
 };
 
 /**
@@ -282,6 +308,20 @@ export type CreateLinkRequest_File = Message<"cairn.v1.CreateLinkRequest.File"> 
    * @generated from field: uint64 version = 2;
    */
   version: bigint;
+
+  /**
+   * Serves the stored content type for display. Scripts do not run.
+   *
+   * @generated from field: bool inline = 3;
+   */
+  inline: boolean;
+
+  /**
+   * Serves the stored content type as a download under this name. Not with `inline`.
+   *
+   * @generated from field: string download_as = 4;
+   */
+  downloadAs: string;
 };
 
 /**
@@ -290,6 +330,46 @@ export type CreateLinkRequest_File = Message<"cairn.v1.CreateLinkRequest.File"> 
  */
 export const CreateLinkRequest_FileSchema: GenMessage<CreateLinkRequest_File> = /*@__PURE__*/
   messageDesc(file_cairn_v1_access_service, 5, 0);
+
+/**
+ * @generated from message cairn.v1.CreateLinkRequest.UploadFile
+ */
+export type CreateLinkRequest_UploadFile = Message<"cairn.v1.CreateLinkRequest.UploadFile"> & {
+  /**
+   * The name of the one file that the link stores.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The largest size of the file.
+   *
+   * @generated from field: uint64 bytes_max = 2;
+   */
+  bytesMax: bigint;
+
+  /**
+   * The type that the upload must have. Empty for any.
+   *
+   * @generated from field: string content_type = 3;
+   */
+  contentType: string;
+
+  /**
+   * Lets the link add versions. Otherwise it works only while no file has the name.
+   *
+   * @generated from field: bool overwrite = 4;
+   */
+  overwrite: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.CreateLinkRequest.UploadFile.
+ * Use `create(CreateLinkRequest_UploadFileSchema)` to create a new message.
+ */
+export const CreateLinkRequest_UploadFileSchema: GenMessage<CreateLinkRequest_UploadFile> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_access_service, 5, 1);
 
 /**
  * @generated from message cairn.v1.CreateLinkRequest.Upload
@@ -313,7 +393,7 @@ export type CreateLinkRequest_Upload = Message<"cairn.v1.CreateLinkRequest.Uploa
  * Use `create(CreateLinkRequest_UploadSchema)` to create a new message.
  */
 export const CreateLinkRequest_UploadSchema: GenMessage<CreateLinkRequest_Upload> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 5, 1);
+  messageDesc(file_cairn_v1_access_service, 5, 2);
 
 /**
  * @generated from message cairn.v1.CreateLinkResponse
@@ -332,6 +412,13 @@ export type CreateLinkResponse = Message<"cairn.v1.CreateLinkResponse"> & {
    * @generated from field: int64 expires_at_ms = 2;
    */
   expiresAtMs: bigint;
+
+  /**
+   * False from servers before 0.6.0, which ignore `inline`, `download_as` and `stable_seconds`.
+   *
+   * @generated from field: bool has_applied_options = 3;
+   */
+  hasAppliedOptions: boolean;
 };
 
 /**
@@ -368,7 +455,8 @@ export const AccessService: GenService<{
     output: typeof ListNamespacesResponseSchema;
   },
   /**
-   * Signs a link that reads one thing, or uploads one blob, without credentials. It ends with the caller's credentials.
+   * Signs a link that reads one thing, or uploads one blob or file, without credentials. It ends with the caller's
+   * credentials.
    *
    * @generated from rpc cairn.v1.AccessService.CreateLink
    */

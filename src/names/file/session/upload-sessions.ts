@@ -12,7 +12,7 @@ import { uniqueName } from '../../../base/random.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
-import { prefixRange } from '../../../meta/keys.js';
+import { absent, prefixRange } from '../../../meta/keys.js';
 import type { Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
 import { FileCatalog } from '../file-catalog.js';
@@ -61,6 +61,8 @@ export interface CompletedUpload extends StoredFile {
 }
 
 export interface CreateUploadOptions {
+  /** Replaces the session that has this ID, finished or not. By default, the ID is random. */
+  readonly uploadId?: string | undefined;
   /** Becomes the writer of the version. */
   readonly writer?: Writer | undefined;
   readonly partBytesMax?: number | undefined;
@@ -121,7 +123,12 @@ export class UploadSessions {
     await this.#catalog.checkNew({ name, ifExists });
     await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
     const { kv, clock, random, chunking } = this.deps;
-    const uploadId = `u_${uniqueName(random)}`;
+    if (options.uploadId !== undefined) {
+      await this.abort(options.uploadId).catch((error: unknown) => {
+        if (errorCode(error) !== 'not_found') throw error;
+      });
+    }
+    const { uploadId = `u_${uniqueName(random)}` } = options;
     const createdAt = clock.now();
     const expiresAt = createdAt + fileLimits.uploadLifetimeMilliseconds;
     const row: UploadRow = {
@@ -143,8 +150,19 @@ export class UploadSessions {
     };
     const put: Operation = { kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) };
     this.deps.rules.checkSize?.(size);
-    await this.#charge(row, () => kv.txn({ success: [put] }));
+    await this.#charge(row, async () => {
+      const forget: Operation = { kind: 'delete', range: { start: uploadKeys.done(uploadId) } };
+      const replacing = { compares: [absent(put.key)], success: [put, forget] };
+      const { succeeded } = await kv.txn(options.uploadId === undefined ? { success: [put] } : replacing);
+      if (!succeeded) throw changedByAnother(uploadId);
+    });
     return this.#info(row);
+  }
+
+  /** Throws `no_space` if a file of this size would exceed a quota now. */
+  async checkQuota(name: string, size: number): Promise<void> {
+    checkFileName(name);
+    await this.deps.rules.checkQuota(name, rowCost(size));
   }
 
   /** A client that starts over leaves its session behind. The new one replaces it, if the quota cannot take both. */
@@ -325,6 +343,7 @@ export class UploadSessions {
       const held = await readUpload(this.deps.kv, uploadId);
       when?.(this.#info(held.row));
       await dropUpload(this.deps, held);
+      this.deps.rules.onFreed?.(held.row.name);
     });
   }
 

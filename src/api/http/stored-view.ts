@@ -1,0 +1,26 @@
+// Serves a file with the content type that its uploader chose. The uploader is not trusted, and the response has the API's origin,
+// so it is sandboxed like a page of a tree.
+
+import type { FileInfo } from '../../names/file/file-info.js';
+import { mediaTypeOf } from '../../names/file/file-name.js';
+import { contentTypeOf } from './content-type.js';
+import { passivePage } from './passive-page.js';
+import type { ResponseHeaders } from './response.js';
+
+export interface FileView {
+  readonly contentType: string;
+  /** They replace those of a plain download. */
+  readonly headers: ResponseHeaders;
+}
+
+/** What clients send when they know no type, and the types whose parts bring their own headers. */
+const ignoredTypes = /^(application\/(octet-stream|x-www-form-urlencoded)$|multipart\/)/;
+
+/** `disposition` is the value of `Content-Disposition`. Without a usable stored type, the extension decides. */
+export function storedView({ name, contentType: stored = '' }: FileInfo, disposition: string): FileView {
+  const type = mediaTypeOf(stored);
+  const contentType = type === undefined || ignoredTypes.test(type) ? contentTypeOf(name) : stored;
+  // Browsers show no PDF in a sandbox. Their viewers keep a document from the origin that served it.
+  const policy = mediaTypeOf(contentType) === 'application/pdf' ? {} : passivePage;
+  return { contentType, headers: { 'content-disposition': disposition, ...policy } };
+}

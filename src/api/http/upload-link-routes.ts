@@ -1,0 +1,149 @@
+// Serves the links that upload one file: with a plain PUT, or through an upload session. The link supplies the file's name and the
+// session's ID, so its holder can address nothing else. Links with the same maker and terms share one session: a holder cannot
+// pile up sessions, and a new link continues the upload of an expired one.
+
+import { hash } from 'node:crypto';
+import { type TSchema, Type } from '@sinclair/typebox';
+import { CairnError } from '../../base/errors.js';
+import { mediaTypeOf } from '../../names/file/file-name.js';
+import type { FileService } from '../../names/file/file-service.js';
+import type { Authorizer } from '../auth/authorizer.js';
+import { type FileUploadTarget, type Links, permissionOfLink } from '../auth/links.js';
+import { authorizeName } from '../auth/principal.js';
+import { writerOf } from '../auth/writers.js';
+import { isEncoded } from './decoded-body.js';
+import { refuseOtherThanContent, storeBody } from './named-file-writes.js';
+import { declaredBytes } from './request-body.js';
+import { jsonResponse } from './response.js';
+import { type ApiCall, type ApiRoute, apiRoute, envelopeOf } from './v1/api-route.js';
+import { invalidParameter } from './v1/check-shape.js';
+import { listedFile, listedFileData } from './v1/file-shapes.js';
+import { uploadHeaders, uploadOptions } from './v1/file-upload-route.js';
+import { count } from './v1/schemas.js';
+import {
+  sender,
+  sessionData,
+  type UploadPartDeps,
+  type UploadRoutesDeps,
+  unauthorizedUploadRoutes,
+  uploadPartRoute,
+  uploadSession,
+} from './v1/upload-routes.js';
+
+export interface UploadLinkDeps {
+  readonly links: Pick<Links, 'open'>;
+  readonly authorizer: Pick<Authorizer, 'watch'>;
+  readonly files: Pick<FileService, 'upload'>;
+}
+
+const linkPath = '/links/upload/{token}';
+const sessionPath = `${linkPath}/session`;
+const sessionByIdPath = '/api/v1/uploads/{upload_id}';
+
+/** The routes that carry bytes, which worker threads also serve. */
+export function uploadLinkPuts(deps: UploadLinkDeps & UploadPartDeps): ApiRoute[] {
+  const put = apiRoute({
+    method: 'PUT',
+    path: linkPath,
+    need: 'public',
+    change: 'putFile',
+    summary: 'Store the body as the file of an upload link',
+    takes: 'application/octet-stream',
+    gives: 'application/json',
+    headers: uploadHeaders,
+    data: listedFile as TSchema,
+    async handle(call) {
+      const { exchange } = call;
+      const { target } = await admit(deps, call);
+      const [type, expectedSize] = [exchange.header('content-type'), declaredBytes(exchange)];
+      refuseOtherThanContent(exchange, type);
+      // Otherwise a body that is too long would show only after most of it was stored.
+      if (isEncoded(exchange) || expectedSize === undefined) {
+        throw new CairnError('invalid_argument', 'this link takes an unencoded body with a Content-Length');
+      }
+      const options = { expectedSize, ...uploadOptions(call), ...allowedUpload(target, expectedSize, type) };
+      const file = await storeBody(deps.files, exchange, target.name, options);
+      return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(listedFileData(file)), {
+        'cache-control': 'no-store',
+      });
+    },
+  });
+  return [put, throughLink(deps, uploadPartRoute(deps))];
+}
+
+export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRoute[] {
+  const { uploads, cluster } = deps;
+  const create = apiRoute({
+    method: 'POST',
+    path: sessionPath,
+    need: 'public',
+    change: 'overwrite',
+    summary: 'Start the resumable upload of an upload link, in place of its earlier one',
+    body: Type.Object({ file_size: count, content_type: Type.Optional(Type.String()), sender: Type.Optional(sender) }),
+    data: uploadSession,
+    async handle(call) {
+      const { target, uploadId } = await admit(deps, call);
+      const { file_size: size, content_type: type, sender } = call.body;
+      const options = {
+        uploadId,
+        sender,
+        writer: writerOf(call.exchange.principal),
+        ...allowedUpload(target, size, type),
+      };
+      cluster.refuseWrites();
+      return sessionData(await uploads.create(target.name, size, options));
+    },
+  });
+  const complete = apiRoute({
+    method: 'POST',
+    path: `${sessionPath}/complete`,
+    need: 'public',
+    change: 'overwrite',
+    summary: 'Complete the upload of an upload link, and create its file',
+    data: listedFile,
+    async handle(call) {
+      const { target, uploadId } = await admit(deps, call);
+      cluster.refuseWrites();
+      // The holder learns neither the digests of the chunks, with which it might read them, nor a later name.
+      return listedFileData({ ...(await uploads.complete(uploadId)), name: target.name });
+    },
+  });
+  const others = unauthorizedUploadRoutes(deps).filter(
+    ({ path }) => path === sessionByIdPath || path === `${sessionByIdPath}/chunks`,
+  );
+  return [...uploadLinkPuts(deps), create, complete, ...others.map((route) => throughLink(deps, route))];
+}
+
+/** Offers a route of one session for the session of a link. */
+function throughLink(deps: UploadLinkDeps, route: ApiRoute): ApiRoute {
+  return {
+    ...route,
+    path: route.path.replace(sessionByIdPath, sessionPath),
+    need: 'public',
+    async handle(call) {
+      const { uploadId } = await admit(deps, call);
+      return route.handle({ ...call, path: () => uploadId });
+    },
+  };
+}
+
+/** Makes the link's maker the caller. */
+async function admit({ links, authorizer }: UploadLinkDeps, { exchange, path }: ApiCall<unknown, unknown>) {
+  const { target, maker } = await links.open(path('token'));
+  if (target.kind !== 'uploadFile') throw new CairnError('permission_denied', 'this link uploads no file');
+  exchange.admitted(authorizer, maker, permissionOfLink(target));
+  // For the write log: `open` has checked the right.
+  if (exchange.method === 'PUT' || exchange.method === 'POST') authorizeName(exchange.principal, 'write', target.name);
+  const terms = [maker.name, target.name, target.bytesMax, target.contentType, target.overwrite];
+  return { target, uploadId: `u_${hash('sha256', JSON.stringify(terms)).slice(0, 32)}` };
+}
+
+/** Throws unless the link allows this size and type. Returns the options that the link decides. */
+function allowedUpload({ bytesMax, contentType, overwrite }: FileUploadTarget, size: number, type: string | undefined) {
+  if (size > bytesMax)
+    throw new CairnError('too_large', `this link takes at most ${bytesMax} bytes, but the file has ${size}`);
+  if (type && contentType !== undefined && mediaTypeOf(type) !== mediaTypeOf(contentType)) {
+    throw invalidParameter('content-type', `must be ${contentType} for this link`);
+  }
+  return { contentType: contentType ?? (type || undefined), ifExists: overwrite ? 'version' : 'fail' } as const;
+}

@@ -1,0 +1,111 @@
+// Uploads a file through a signed link, over `fetch` in browsers and in Node. The link's session survives broken connections,
+// and a later call continues it if its bytes are the beginning of the content.
+
+import { systemClock } from '../../base/clock.js';
+import { hashHex, toHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import { clientLimits } from '../../base/limits/client.js';
+import { systemRandom, uniqueName } from '../../base/random.js';
+import { refuseRestrictions } from '../../base/restrictions.js';
+import { stringArgument, wrongArgument } from '../arguments.js';
+import { type BytesInput, bytesArgument } from '../content-argument.js';
+import type { UploadFileOptions } from '../files/basic-file-client.js';
+import { discardOnCancel } from '../files/discard-on-cancel.js';
+import type { FileEntry, SessionState } from '../files/file-shapes.js';
+import { getCall, jsonBody } from '../files/http-call.js';
+import { UploadSession } from '../files/upload-session.js';
+import { sourceError } from '../transport/error-codes.js';
+import { type BrowserOptions, FetchCaller } from './fetch-caller.js';
+
+/** With the default backoff, an upload outlasts about half a minute without a network. */
+const linkRetriesCount = 10;
+const path = '/session';
+
+export interface LinkUploadOptions
+  extends Pick<UploadFileOptions, 'contentType' | 'onProgress' | 'signal' | 'keepOnCancel'>,
+    Omit<BrowserOptions, 'token' | 'user' | 'password'> {}
+
+/**
+ * Stores a `Blob`, bytes or a string as the file of a link from `createLink({ uploadFile })`. Throws `too_large`, `invalid_argument`
+ * or `already_exists` for what the link does not allow, `no_space` above a quota, and `permission_denied` once the link has ended.
+ */
+export async function uploadToLink(
+  url: string,
+  content: Blob | BytesInput,
+  options: LinkUploadOptions = {},
+): Promise<FileEntry> {
+  refuseRestrictions('overwrite', options);
+  if (!/^https?:.*\/links\/upload\/[\w.-]+$/.test(stringArgument(url, 'url')))
+    throw wrongArgument('url', 'is not a link that uploads a file');
+  const blob = content instanceof Blob ? content : new Blob([new Uint8Array(bytesArgument(content, 'content'))]);
+  const calls = new FetchCaller([url], { retryCount: linkRetriesCount, ...options }, systemClock, systemRandom);
+  const upload = blob.size > clientLimits.smallFileBytesMax ? uploadInSession : uploadWhole;
+  return upload(calls, blob, { ...options, contentType: options.contentType || blob.type || undefined });
+}
+
+async function uploadWhole(
+  calls: FetchCaller,
+  blob: Blob,
+  { contentType, onProgress, signal }: LinkUploadOptions,
+): Promise<FileEntry> {
+  const headers = { 'idempotency-key': uniqueName(systemRandom), ...(contentType && { 'content-type': contentType }) };
+  const body = await read(blob, 0, blob.size);
+  const stored = await calls.data<FileEntry>({ method: 'PUT', path: '', headers, body, isIdempotent: true, signal });
+  onProgress?.(blob.size);
+  return stored;
+}
+
+function uploadInSession(calls: FetchCaller, blob: Blob, options: LinkUploadOptions): Promise<FileEntry> {
+  const { onProgress, signal } = options;
+  return discardOnCancel(options, async (own) => {
+    const session = await own((outlasting) => openSession(calls, blob, { ...options, signal: outlasting }));
+    if (session.uploadedSize > 0) onProgress?.(session.uploadedSize);
+    while (session.uploadedSize < blob.size) {
+      await session.uploadChunk(await read(blob, session.uploadedSize, clientLimits.filePartBytes), signal, onProgress);
+    }
+    return session.complete(signal).catch(async (error: unknown) => {
+      // The session can never complete, and would count against a quota until it expires.
+      if (errorCode(error) === 'already_exists') await session.abort(signal).catch(() => {});
+      throw error;
+    });
+  });
+}
+
+async function openSession(
+  calls: FetchCaller,
+  blob: Blob,
+  { contentType, signal }: LinkUploadOptions,
+): Promise<UploadSession> {
+  const sender = uniqueName(systemRandom);
+  try {
+    const earlier = new UploadSession({ calls, sender, path }, await calls.data<SessionState>(getCall(path, signal)));
+    const isAlike =
+      earlier.fileSize === blob.size && (contentType === undefined || earlier.contentType === contentType);
+    if (isAlike && (await isBeginningOf(earlier, blob, signal))) return earlier;
+  } catch (error) {
+    if (errorCode(error) !== 'not_found') throw error;
+  }
+  const request = jsonBody({ file_size: blob.size, content_type: contentType, sender });
+  const state = await calls.data<SessionState>({ method: 'POST', path, isIdempotent: true, signal, ...request });
+  return new UploadSession({ calls, sender, path }, state);
+}
+
+async function isBeginningOf(session: UploadSession, blob: Blob, signal: AbortSignal | undefined): Promise<boolean> {
+  // Only secure contexts have it.
+  if (crypto.subtle === undefined) return false;
+  let at = 0;
+  for await (const { size, checksum } of session.receivedChunks(signal)) {
+    const sha256 = new Uint8Array(await crypto.subtle.digest('SHA-256', await read(blob, at, size)));
+    if (checksum !== `sha256:${hashHex(toHash(sha256))}`) return false;
+    at += size;
+  }
+  return at === session.uploadedSize;
+}
+
+async function read(blob: Blob, start: number, length: number): Promise<Uint8Array<ArrayBuffer>> {
+  try {
+    return new Uint8Array(await blob.slice(start, start + length).arrayBuffer());
+  } catch (error) {
+    throw sourceError(error);
+  }
+}
