@@ -25,6 +25,7 @@ type (
 	BatchDownloaded      = files.BatchDownloaded
 	BatchUploaded        = files.BatchUploaded
 	Config               = files.Config
+	CopyOptions          = files.CopyOptions
 	DownloadOptions      = files.DownloadOptions
 	Error                = files.Error
 	FileEntry            = files.FileEntry

@@ -21,7 +21,42 @@ func (s *Store) BlobLink(ctx context.Context, hash Hash, lifetime time.Duration)
 
 // FileLink signs a link that reads one version of a file, given by id or name. Version 0 is the one that is latest now.
 func (s *Store) FileLink(ctx context.Context, file string, version int, lifetime time.Duration) (Link, error) {
-	return s.link(ctx, wire.Message{}.Bytes(2, wire.Message{}.Text(1, file).Int(2, int64(version))), lifetime)
+	return s.FileLinkWith(ctx, file, lifetime, FileLinkOptions{Version: version})
+}
+
+// FileLinkOptions are the options of FileLinkWith.
+type FileLinkOptions struct {
+	Version int
+	// Inline serves the stored content type for display. Scripts do not run.
+	Inline bool
+	// DownloadAs serves the stored content type as a download under this name.
+	DownloadAs string
+	// StableFor makes the same call return the same URL throughout each period of this length, and lets browsers cache the
+	// file until the link ends. The lifetime counts from the start of the period, and must be longer.
+	StableFor time.Duration
+}
+
+// FileLinkWith is FileLink with options.
+func (s *Store) FileLinkWith(ctx context.Context, file string, lifetime time.Duration, options FileLinkOptions) (Link, error) {
+	target := wire.Message{}.Text(1, file).Int(2, int64(options.Version)).Bool(3, options.Inline).Text(4, options.DownloadAs)
+	request := wire.Message{}.Bytes(2, target).Int(8, int64(options.StableFor/time.Second))
+	return s.linkWith(ctx, request, lifetime, options != FileLinkOptions{Version: options.Version})
+}
+
+// UploadTerms describe the one file that a link stores.
+type UploadTerms struct {
+	Name     string
+	BytesMax int64
+	// ContentType is the type that the upload must have; empty for any.
+	ContentType string
+	// Overwrite lets the link add versions. Otherwise it works only while no file has the name.
+	Overwrite bool
+}
+
+// FileUploadLink signs a link that accepts a PUT, or a resumable upload, of one file.
+func (s *Store) FileUploadLink(ctx context.Context, terms UploadTerms, lifetime time.Duration) (Link, error) {
+	target := wire.Message{}.Text(1, terms.Name).Int(2, terms.BytesMax).Text(3, terms.ContentType).Bool(4, terms.Overwrite)
+	return s.link(ctx, wire.Message{}.Bytes(7, target), lifetime)
 }
 
 // TreeLink signs a link that reads the files of a tree.
@@ -34,9 +69,16 @@ func (s *Store) UploadLink(ctx context.Context, digest Digest, lifetime time.Dur
 	return s.link(ctx, wire.Message{}.Bytes(5, wire.Message{}.Bytes(1, digest.Hash[:]).Int(2, digest.Size)), lifetime)
 }
 
-func (s *Store) link(ctx context.Context, target wire.Message, lifetime time.Duration) (link Link, err error) {
+func (s *Store) link(ctx context.Context, target wire.Message, lifetime time.Duration) (Link, error) {
+	return s.linkWith(ctx, target, lifetime, false)
+}
+
+func (s *Store) linkWith(ctx context.Context, target wire.Message, lifetime time.Duration, hasOptions bool) (link Link, err error) {
 	request := target.Int(6, int64(lifetime/time.Second))
 	err = s.unaryWith(ctx, "cairn.v1.AccessService/CreateLink", request, func(response wire.Fields, server string) error {
+		if hasOptions && !response.Has(3) {
+			return errorWithReason("unimplemented", "this server is too old for inline, named or stable links", "old_server")
+		}
 		link = Link{URL: server + "/" + response.Text(1), ExpiresAt: time.UnixMilli(response.Int(2))}
 		return nil
 	})

@@ -17,6 +17,8 @@ type FileEntry struct {
 	// CreatedAt is the time of the first version, ModifiedAt of this version.
 	CreatedAt  time.Time `json:"created_at"`
 	ModifiedAt time.Time `json:"modified_at"`
+	// ContentType is empty if the upload gave none. Servers before 0.6.0 omit it from listings.
+	ContentType string `json:"content_type,omitempty"`
 }
 
 // FileInfo holds the details of one version of a file.
@@ -27,6 +29,12 @@ type FileInfo struct {
 	ContentType  string `json:"content_type"`
 	// Manifest is the digest of the chunk list. Servers of 0.1.0 omit it.
 	Manifest string `json:"manifest,omitempty"`
+}
+
+// withEntryType fills the field that the decoder skips, because FileInfo has one of the same name.
+func (f *FileInfo) withEntryType() *FileInfo {
+	f.FileEntry.ContentType = f.ContentType
+	return f
 }
 
 // ListOptions select a page of results. Pages start at 1, and have 20 entries by default and at most 100.
@@ -59,7 +67,7 @@ func (c *Client) GetFileInfo(ctx context.Context, fileID string) (*FileInfo, err
 	if err := dataOf(response, &info); err != nil {
 		return nil, err
 	}
-	c.cache.put(fileID, response.Header.Get("ETag"), info)
+	c.cache.put(fileID, response.Header.Get("ETag"), *info.withEntryType())
 	return &info, nil
 }
 
@@ -85,6 +93,9 @@ func (c *Client) ListVersions(ctx context.Context, fileID string, options ListOp
 	}
 	path := pathOf(page(options.Page, options.PageSize), "files", fileID, "versions")
 	_, err = c.calls.data(ctx, call{method: http.MethodGet, path: path}, &found)
+	for i := range found.Versions {
+		found.Versions[i].withEntryType()
+	}
 	return found.Versions, err
 }
 
@@ -99,7 +110,7 @@ func (c *Client) RestoreVersion(ctx context.Context, fileID string, version int)
 	if _, err := c.calls.data(ctx, call{method: http.MethodPost, path: path, isOnce: true}, &info); err != nil {
 		return nil, err
 	}
-	return &info, nil
+	return info.withEntryType(), nil
 }
 
 // Delete removes a file and all its versions.

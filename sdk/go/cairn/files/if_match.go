@@ -22,7 +22,9 @@ func matchHeader(ifMatch string) (http.Header, error) {
 }
 
 // errCannotMatch is for a server of 0.1.0, which would ignore the header.
-func errCannotMatch() *Error {
-	return ErrInvalidParameter.withMessage("this server is too old for IfMatch").
+func errCannotMatch() *Error { return errOldServer("IfMatch") }
+
+func errOldServer(feature string) *Error {
+	return ErrInvalidParameter.withMessage("this server is too old for %s", feature).
 		withStatus(http.StatusNotImplemented).withReason("old_server")
 }

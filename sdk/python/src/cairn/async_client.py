@@ -16,7 +16,7 @@ from .content_client import ContentClient
 from .direct_route import DirectRoute
 from .direct_upload import NewVersion
 from .download import Asked, download
-from .errors import CairnError
+from .errors import CairnError, old_server
 from .if_match import cannot_match, match_header
 from .info_cache import InfoCache
 from .limits import LIST_PAGE, SESSIONS_PAGE
@@ -177,6 +177,33 @@ class AsyncClient(ContentClient):
         file_id = await id_of(self._calls, file_id)
         path = path_of("files", file_id, "versions", str(version), "restore")
         return cast(FileInfo, await self._calls.data("POST", path, is_repeatable=False))
+
+    async def copy(
+        self,
+        file_id: str,
+        new_name: str,
+        *,
+        version: int | None = None,
+        content_type: str | None = None,
+        if_exists: IfExists = "version",
+        if_match: str | None = None,
+    ) -> FileInfo:
+        """Gives `new_name` the content and type of one version of a file, without transferring or storing it again.
+
+        Adds no version if `new_name` has that content already. `if_exists` and `if_match` concern `new_name`.
+        """
+        headers = match_header(if_match)
+        body = {"file_name": check_text(new_name, "new_name"), "if_exists": if_exists}
+        file_id = await id_of(self._calls, file_id)
+        source = await self._calls.data("GET", path_of("files", file_id, "info", version=version))
+        if "manifest" not in source:
+            raise old_server("copy")
+        body["manifest"] = source["manifest"]
+        if content_type := content_type or source["content_type"]:
+            body["content_type"] = content_type
+        path = path_of("files", "stored")
+        copied = await self._calls.data("POST", path, json_body=body, headers=headers, is_repeatable=not headers)
+        return cast(FileInfo, copied)
 
     async def delete(self, file_id: str, *, if_match: str | None = None) -> None:
         """Deletes a file and all its versions. `if_match` is as in `upload`."""

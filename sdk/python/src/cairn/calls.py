@@ -158,7 +158,7 @@ class Calls:
         """Returns the `data` field of a JSON response."""
         if json_body is not None:
             body = body_of(json.dumps(json_body).encode())
-            headers = {"content-type": "application/json"}
+            headers = {**(headers or {}), "content-type": "application/json"}
         response = await self.call(method, path, headers=headers, body=body, is_repeatable=is_repeatable)
         return await data_of(response)
 

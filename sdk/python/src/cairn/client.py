@@ -81,6 +81,8 @@ class Client:
     link_file = _method(AsyncClient.link_file)
     link_tree = _method(AsyncClient.link_tree)
     link_upload = _method(AsyncClient.link_upload)
+    link_upload_file = _method(AsyncClient.link_upload_file)
+    copy = _method(AsyncClient.copy)
     find_file = _method(AsyncClient.find_file)
     download_by_name = _method(AsyncClient.download_by_name)
     iter_files = _iterator(AsyncClient.iter_files)

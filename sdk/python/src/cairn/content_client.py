@@ -153,10 +153,40 @@ class ContentClient:
         """Signs a link that reads a blob for this many seconds."""
         return await create_link(self._calls, field(1, hash_of(digest)), expires_in)
 
-    async def link_file(self, file: str, *, version: int | None = None, expires_in: int = 3600) -> Link:
-        """Signs a link to one version of a file, given by its id or name."""
+    async def link_file(
+        self,
+        file: str,
+        *,
+        version: int | None = None,
+        expires_in: int = 3600,
+        inline: bool = False,
+        download_as: str | None = None,
+        stable_for: int = 0,
+    ) -> Link:
+        """Signs a link to one version of a file, given by its id or name.
+
+        `inline` and `download_as` serve the stored content type. With `stable_for`, the URL is the same throughout each
+        period of that many seconds, and browsers may cache the file. `expires_in` must then be longer than the period.
+        """
         target = field(1, check_text(file, "file")) + field(2, check_count(version or 0, "version"))
-        return await create_link(self._calls, field(2, target), expires_in)
+        target += field(3, bool(inline)) + field(4, check_text(download_as or "", "download_as"))
+        request = field(2, target) + field(8, check_count(stable_for, "stable_for"))
+        has_options = bool(inline or download_as or stable_for)
+        return await create_link(self._calls, request, expires_in, has_options=has_options)
+
+    async def link_upload_file(
+        self,
+        file_name: str,
+        bytes_max: int,
+        *,
+        content_type: str | None = None,
+        overwrite: bool = False,
+        expires_in: int = 3600,
+    ) -> Link:
+        """Signs a link that stores one file. Without `overwrite`, it works only while no file has the name."""
+        target = field(1, check_text(file_name, "file_name")) + field(2, check_count(bytes_max, "bytes_max"))
+        target += field(3, check_text(content_type or "", "content_type")) + field(4, bool(overwrite))
+        return await create_link(self._calls, field(7, target), expires_in)
 
     async def link_tree(self, tree: Digest | str, *, expires_in: int = 3600) -> Link:
         """Signs a link to a tree. Append a path to its URL."""

@@ -208,3 +208,9 @@ def referenced_content() -> Iterator[None]:
         yield
     except FileNotFound as error:
         raise lost_content(f"the content is lost: {error}") from error
+
+
+def old_server(feature: str) -> InvalidParameter:
+    error = InvalidParameter(f"this server is too old for {feature}", 501)
+    error.reason = "old_server"
+    return error

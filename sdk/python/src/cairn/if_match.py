@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from .arguments import check_text, wrong_argument
-from .errors import InvalidParameter
+from .errors import InvalidParameter, old_server
 
 
 def match_header(if_match: str | None) -> dict[str, str]:
@@ -20,6 +20,4 @@ def match_header(if_match: str | None) -> dict[str, str]:
 
 def cannot_match() -> InvalidParameter:
     """For a server of 0.1.0, which would ignore the header."""
-    error = InvalidParameter("this server is too old for if_match", 501)
-    error.reason = "old_server"
-    return error
+    return old_server("if_match")

@@ -7,6 +7,7 @@ from datetime import datetime, timezone
 
 from .arguments import check_count
 from .calls import Calls
+from .errors import old_server
 from .formats.protobuf import field
 from .rpc import unary
 
@@ -19,6 +20,8 @@ class Link:
     expires_at: datetime
 
 
-async def create_link(calls: Calls, target: bytes, expires_in: int) -> Link:
+async def create_link(calls: Calls, target: bytes, expires_in: int, *, has_options: bool = False) -> Link:
     link = await unary(calls, "AccessService/CreateLink", target, field(6, check_count(expires_in, "expires_in")))
+    if has_options and not link.integer(3):
+        raise old_server("inline, named or stable links")
     return Link(f"{calls.address}/{link.text(1)}", datetime.fromtimestamp(link.integer(2) / 1000, timezone.utc))

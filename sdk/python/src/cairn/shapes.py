@@ -16,6 +16,8 @@ class FileEntry(TypedDict):
     created_at: str
     """When the first version was stored, in RFC 3339 format. `modified_at` is the time of this version."""
     modified_at: str
+    content_type: str | None
+    """Servers before 0.6.0 omit it from listings."""
 
 
 class _Manifest(TypedDict, total=False):
@@ -26,4 +28,3 @@ class _Manifest(TypedDict, total=False):
 class FileInfo(FileEntry, _Manifest):
     chunk_count: int
     replica_count: int
-    content_type: str | None

@@ -4,6 +4,7 @@ import asyncio
 import struct
 from random import Random
 
+import cairn
 import httpx
 import lumeofs
 import pytest
@@ -150,6 +151,27 @@ def test_links(client, tmp_path):
         trees = [client.link_tree(tree).url + "a" for tree in (client.sync(tmp_path, name="linked"), "linked")]
         for url in (client.link_blob(digest).url, client.link_file("linked").url, *trees):
             assert http.get(url).content == b"linked"
+
+
+def test_file_link_options(client):
+    with httpx.Client(timeout=None) as http:
+        url = client.link_upload_file("sent", 2, content_type="a/b").url
+        assert [http.put(url, content=body).status_code for body in (b"abc", b"ab", b"a")] == [413, 201, 409]
+        headers = http.get(client.link_file("sent", inline=True, stable_for=60).url).headers
+        assert headers["content-type"] == "a/b"
+        assert "max-age" in headers["cache-control"]
+        assert "b.png" in http.get(client.link_file("sent", download_as="b.png").url).headers["content-disposition"]
+
+
+def test_copy_of_a_version(client):
+    file_id = client.upload("original", b"one", content_type="a/b")
+    client.upload("original", b"two")
+    assert client.copy(file_id, "copied", version=1)["content_type"] == "a/b"
+    for code, options in {"already_exists": {"if_exists": "fail"}, "failed_precondition": {"if_match": "x"}}.items():
+        with pytest.raises(cairn.CairnError) as refusal:
+            client.copy(file_id, "copied", **options)
+        assert refusal.value.error_code == code
+    assert client.download_by_name("copied") == b"one"
 
 
 def test_accounts(server, proxy, options, tmp_path):

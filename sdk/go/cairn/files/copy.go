@@ -1,0 +1,60 @@
+package files
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+)
+
+// CopyOptions are the options of Copy.
+type CopyOptions struct {
+	// Version is that of the source; 0 for the latest.
+	Version int
+	// ContentType is that of the source by default.
+	ContentType string
+	// IfExists and IfMatch concern the new name, as in UploadOptions.
+	IfExists string
+	IfMatch  string
+}
+
+// Copy gives newName the content and type of one version of a file, without transferring or storing it again. It adds no
+// version if newName has that content already.
+func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyOptions) (*FileInfo, error) {
+	if err := checkFileName(newName); err != nil {
+		return nil, err
+	}
+	fileID, err := c.idOf(ctx, fileID)
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{}
+	if options.Version != 0 {
+		query.Set("version", strconv.Itoa(options.Version))
+	}
+	var source, copied FileInfo
+	if _, err := c.calls.data(ctx, call{method: http.MethodGet, path: pathOf(query, "files", fileID, "info")}, &source); err != nil {
+		return nil, err
+	}
+	if source.Manifest == "" {
+		return nil, errOldServer("Copy")
+	}
+	request := map[string]any{
+		"file_name": newName, "manifest": source.Manifest, "if_exists": orDefault(options.IfExists, IfExistsVersion),
+	}
+	if contentType := orDefault(options.ContentType, source.ContentType); contentType != "" {
+		request["content_type"] = contentType
+	}
+	add := call{method: http.MethodPost, path: pathOf(nil, "files", "stored")}.withJSON(request)
+	if options.IfMatch != "" {
+		condition, err := matchHeader(options.IfMatch)
+		if err != nil {
+			return nil, err
+		}
+		add.header["If-Match"], add.isOnce = condition["If-Match"], true
+	}
+	if _, err := c.calls.data(ctx, add, &copied); err != nil {
+		return nil, err
+	}
+	return copied.withEntryType(), nil
+}
