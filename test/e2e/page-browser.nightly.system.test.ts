@@ -359,6 +359,30 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expect.poll(() => page.evaluate('scrollY')).toBe(position);
   });
 
+  it('previews a file without an extension by its stored type', async () => {
+    const show = async (content: string | Uint8Array, contentType: string) => {
+      const { file_id: id } = await files.upload(`typed/${content.length}`, content, { contentType });
+      await page.goto(`${served.url}/#/file/${id}`);
+    };
+    await show(picture, 'image/svg+xml');
+    await expect.poll(() => page.evaluate('document.querySelector(".viewer img")?.naturalWidth')).toBe(640);
+    await show(Uint8Array.of(0x61, 0xe9, 0x62), 'text/plain; charset=windows-1251');
+    await page.getByText('aйb').waitFor();
+  });
+
+  it('starts the list in the top third of a phone, and shows the ends of long names', async () => {
+    await files.upload(`users/ann/${'a long day at the sea, '.repeat(4)}0042.jpg`, 'x');
+    await page.setViewportSize({ width: 375, height: 667 });
+    await page.goto(`${served.url}/#/files/${encodeURIComponent('users/ann/')}`);
+    const link = page.getByRole('link', { name: /0042.jpg$/ });
+    const [row, end] = [(await link.boundingBox())!, (await link.getByText('0042.jpg').boundingBox())!];
+    expect(row.y).toBeLessThan(667 / 3);
+    expect(end.x + end.width).toBeLessThanOrEqual(row.x + row.width + 1);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
+    await expectAccessible(page);
+    await page.setViewportSize({ width: 1200, height: 800 });
+  });
+
   it('renders the manual without a login', async () => {
     const reader = await openPage(browser, `${served.url}/#/docs/guides/web-ui.md`, {
       viewport: { width: 375, height: 700 },

@@ -122,6 +122,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await page.getByRole('button', { name: 'Log in' }).click();
     await page.getByRole('heading', { name: 'Files', level: 1 }).waitFor();
 
+    await page.getByRole('button', { name: 'Menu' }).click();
     await page.getByRole('link', { name: 'Cache' }).click();
     await expectCells(page, /^http\/web/).toEqual(['http/web', '–', '–', '1', '500 B', '900 B (web)']);
     await expectCells(page, /^web/).toEqual(['web', '500 B', '900 B', '1', expect.stringMatching(/^\d/)]);

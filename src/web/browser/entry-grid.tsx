@@ -1,6 +1,7 @@
 // A folder's entries as a grid of thumbnails.
 
 import { useVirtualRows } from '../components/virtual-rows.js';
+import { EntryName, labelOf } from './entry-name.js';
 import type { Entry, Folder } from './folder.js';
 import { SelectEntry, type Selection } from './selection.js';
 import { Thumbnail } from './thumbnail.js';
@@ -21,9 +22,9 @@ export function EntryGrid({ folder, entries, selection }: EntryGridProps) {
       {entries.slice(start, end).map((entry, offset) => (
         <li key={entry.id} data-index={start + offset} aria-posinset={start + offset + 1} aria-setsize={entries.length}>
           <SelectEntry entry={entry} selection={selection} />
-          <a href={folder.hrefOf(entry)} title={entry.name}>
+          <a href={folder.hrefOf(entry)} title={entry.name} aria-label={labelOf(entry)}>
             <Thumbnail folder={folder} entry={entry} />
-            <span>{entry.name || '/'}</span>
+            <EntryName entry={entry} />
           </a>
         </li>
       ))}

@@ -1,7 +1,7 @@
 // The icon for an entry's type.
 
 import { Icon, type IconName } from '../components/icon.js';
-import { type ContentKind, kindOfName } from '../content/content-kind.js';
+import { type ContentKind, kindOf } from '../content/content-kind.js';
 import type { Entry } from './folder.js';
 
 const icons: Readonly<Record<ContentKind | 'folder' | 'symlink', IconName>> = {
@@ -17,6 +17,6 @@ const icons: Readonly<Record<ContentKind | 'folder' | 'symlink', IconName>> = {
   unknown: 'file',
 };
 
-export function EntryIcon({ entry: { kind, name } }: { readonly entry: Entry }) {
-  return <Icon name={icons[kind === 'file' ? kindOfName(name) : kind]} />;
+export function EntryIcon({ entry }: { readonly entry: Entry }) {
+  return <Icon name={icons[entry.kind === 'file' ? kindOf(entry) : entry.kind]} />;
 }

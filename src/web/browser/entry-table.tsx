@@ -6,6 +6,7 @@ import { Time } from '../components/time.js';
 import { useTexts } from '../state/preferences.js';
 import { useFormat } from '../state/use-format.js';
 import { EntryIcon } from './entry-icon.js';
+import { EntryName, labelOf } from './entry-name.js';
 import type { Entry, Folder } from './folder.js';
 import { SelectEntry, type Selection } from './selection.js';
 import type { Order } from './sort-entries.js';
@@ -40,12 +41,9 @@ export function EntryTable({ folder, entries, selection, order, onOrder }: Entry
       <td>
         <div class="selectable">
           <SelectEntry entry={entry} selection={selection} />
-          <a class="entry" href={folder.hrefOf(entry)} title={entry.name}>
+          <a class="entry" href={folder.hrefOf(entry)} title={entry.name} aria-label={labelOf(entry)}>
             <EntryIcon entry={entry} />
-            <span>
-              {entry.name || '/'}
-              {entry.target !== undefined && <span class="quiet"> → {entry.target}</span>}
-            </span>
+            <EntryName entry={entry} />
           </a>
         </div>
       </td>

@@ -9,6 +9,8 @@ export interface Entry {
   readonly name: string;
   /** Unique within the folder, which a name is not: a file and a subfolder can have the same one. */
   readonly id: string;
+  /** A file's stored content type. */
+  readonly type?: string | undefined;
   readonly size?: number | undefined;
   readonly version?: number | undefined;
   readonly modifiedAt?: number | undefined;

@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
 import { type Content, readContent } from '../content/content.js';
-import { imageTypeOf, kindOfName } from '../content/content-kind.js';
+import { imageTypeOf, kindOf } from '../content/content-kind.js';
 import { EntryIcon } from './entry-icon.js';
 import type { Entry, Folder } from './folder.js';
 
@@ -22,7 +22,7 @@ export function Thumbnail({ folder, entry }: { readonly folder: Folder; readonly
   const [url, setUrl] = useState<string>();
   useEffect(() => {
     setUrl(undefined);
-    if (entry.kind !== 'file' || kindOfName(entry.name) !== 'image' || entry.size! > imageBytesMax) return;
+    if (entry.kind !== 'file' || kindOf(entry) !== 'image' || entry.size! > imageBytesMax) return;
     const controller = new AbortController();
     const { signal } = controller;
     const load = async () => {
@@ -54,7 +54,7 @@ async function thumbnailOf(content: Content, signal: AbortSignal): Promise<strin
   if (cached !== undefined) return cached;
   const bytes = await readContent(content, { start: 0, length: content.size, signal });
   const image = new Image();
-  image.src = URL.createObjectURL(new Blob([bytes], { type: imageTypeOf(content.name) }));
+  image.src = URL.createObjectURL(new Blob([bytes], { type: imageTypeOf(content) }));
   await image.decode().finally(() => URL.revokeObjectURL(image.src));
   const scale = Math.min(1, sidePixels / Math.max(image.width, image.height));
   const canvas = document.createElement('canvas');

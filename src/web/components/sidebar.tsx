@@ -1,5 +1,6 @@
 // Navigation links and user preferences.
 
+import { useState } from 'preact/hooks';
 import { useCell } from '../state/cell.js';
 import { attempt } from '../state/notice.js';
 import { language, languages, theme, themes, useTexts } from '../state/preferences.js';
@@ -10,6 +11,9 @@ import { Choice } from './choice.js';
 
 export function Sidebar({ section, session }: { readonly section: Section | 'docs'; readonly session: Session }) {
   const texts = useTexts();
+  // Only a phone hides the links behind the button.
+  const [isOpen, setOpen] = useState(false);
+  const close = () => setOpen(false);
   return (
     <header class="sidebar">
       <button type="button" class="skip" onClick={() => document.querySelector<HTMLElement>('main')?.focus()}>
@@ -18,15 +22,18 @@ export function Sidebar({ section, session }: { readonly section: Section | 'doc
       <a class="brand" href={hrefTo()}>
         Cairn
       </a>
+      <button type="button" class="menu" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        {texts.menu}
+      </button>
       <nav aria-label={texts.navigation}>
         {sectionsFor(session).map((name) => (
-          <a key={name} href={hrefTo(name)} aria-current={name === section ? 'page' : undefined}>
+          <a key={name} href={hrefTo(name)} onClick={close} aria-current={name === section ? 'page' : undefined}>
             {texts.sections[name]}
           </a>
         ))}
       </nav>
       <div class="choices">
-        <a href={hrefTo('docs')} aria-current={section === 'docs' ? 'page' : undefined}>
+        <a href={hrefTo('docs')} onClick={close} aria-current={section === 'docs' ? 'page' : undefined}>
           {texts.documentation}
         </a>
         <Choice

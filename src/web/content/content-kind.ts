@@ -1,4 +1,4 @@
-// Chooses a preview type from the file extension.
+// Chooses a preview type from the stored content type, or else from the file extension.
 
 export type ContentKind = 'image' | 'audio' | 'video' | 'text' | 'markdown' | 'table' | 'pdf' | 'unknown';
 
@@ -21,13 +21,38 @@ const kinds = new Map(
   ),
 );
 
-export function kindOfName(name: string): ContentKind {
+/** The first match wins. */
+const types: readonly (readonly [RegExp, ContentKind])[] = [
+  [/^image\//i, 'image'],
+  [/^audio\//i, 'audio'],
+  // Browsers give TypeScript files the type of an MPEG transport stream.
+  [/^video\/(?!mp2t|vnd\.dlna)/i, 'video'],
+  [/^application\/pdf\b/i, 'pdf'],
+  [/^text\/markdown\b/i, 'markdown'],
+  [/^text\/(csv|tab-separated-values)\b/i, 'table'],
+];
+/** The extension may say more than these, as for Markdown that was stored as `text/plain`. */
+const textTypes = /^(text\/|application\/([\w.-]+\+)?(json|xml|yaml|javascript)\b)/i;
+
+export interface Typed {
+  readonly name: string;
+  /** The stored content type. Only files have one. */
+  readonly type?: string | undefined;
+}
+
+export function kindOf({ name, type = '' }: Typed): ContentKind {
+  const kind = types.find(([pattern]) => pattern.test(type))?.[1] ?? kindOfName(name);
+  return kind === 'unknown' && textTypes.test(type) ? 'text' : kind;
+}
+
+function kindOfName(name: string): ContentKind {
   const [, last = ''] = /([^/]*)$/.exec(name) ?? [];
   const extension = last.slice(last.lastIndexOf('.') + 1).toLowerCase();
   return kinds.get(extension) ?? (/^(readme|license|changelog|dockerfile)$/i.test(last) ? 'text' : 'unknown');
 }
 
 /** Only SVG needs its true type. Browsers sniff the other image formats, and never render `image/png` as HTML. */
-export function imageTypeOf(name: string): string {
-  return /\.svg$/i.test(name) ? 'image/svg+xml' : 'image/png';
+export function imageTypeOf({ name, type = '' }: Typed): string {
+  const isSvg = /^image\//i.test(type) ? /^image\/svg/i.test(type) : /\.svg$/i.test(name);
+  return isSvg ? 'image/svg+xml' : 'image/png';
 }

@@ -4,9 +4,10 @@ import { type Digest, hashHex } from '../../base/digest.js';
 import { CairnError, type FileDetails, parseHash } from '../../client/browser.js';
 import { hrefTo } from '../state/route.js';
 import type { Session } from '../state/session.js';
+import type { Typed } from './content-kind.js';
 
-export interface Content {
-  /** The last path segment is the download name. The extension selects the preview. */
+export interface Content extends Typed {
+  /** The last path segment is the download name. */
   readonly name: string;
   readonly size: number;
   /** URL relative to the web UI. */
@@ -42,7 +43,14 @@ export function versionContent(session: Session, info: FileDetails): Content {
       return versionContent(session, await files.info(file.file_id));
     },
   };
-  return { name, size, path, related, read: (range) => blobs.getFile(parseHash(manifest!), range) };
+  return {
+    name,
+    type: info.content_type ?? undefined,
+    size,
+    path,
+    related,
+    read: (range) => blobs.getFile(parseHash(manifest!), range),
+  };
 }
 
 export function blobContent({ blobs }: Session, digest: Digest, name: string): Content {

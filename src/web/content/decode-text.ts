@@ -32,6 +32,12 @@ export async function detectEncoding(bytes: Uint8Array, isPrefix = false): Promi
   return guesses.find((name) => /125[0247]|8859-2/.test(name) === isLatin) ?? 'windows-1252';
 }
 
+/** The `charset` of a content type. UTF-8 is left to detection, because clients declare it by default. */
+export function declaredEncoding(type = ''): string | undefined {
+  const name = standardName(/;\s*charset="?([\w-]+)/i.exec(type)?.[1] ?? '');
+  return name !== 'utf-8' && encodings.includes(name) ? name : undefined;
+}
+
 export function decodeText(bytes: Uint8Array, encoding: string, isPrefix = false): string {
   return new TextDecoder(encoding).decode(bytes, { stream: isPrefix });
 }

@@ -27,7 +27,7 @@ export function MediaViewer({ content, kind }: MediaViewerProps) {
     [path, isStreamed],
   );
   // A player detects the format itself. Without a type, a tab of its own could take the content for HTML.
-  const blobUrl = useBlobUrl(value, kind === 'image' ? imageTypeOf(name) : 'application/octet-stream');
+  const blobUrl = useBlobUrl(value, kind === 'image' ? imageTypeOf(content) : 'application/octet-stream');
   const url = isStreamed ? streamUrl : blobUrl;
   const onError = () => setUnsupported(true);
   if (error) return <Failure error={error} onRetry={reload} />;
@@ -60,13 +60,15 @@ export function RelatedPicture({ related, name, alt }: RelatedPictureProps) {
   const { value } = useLoaded(
     async (signal) => {
       const content = await related.open(name);
-      return content.size > previewBytesMax
-        ? undefined
-        : readContent(content, { start: 0, length: content.size, signal });
+      if (content.size > previewBytesMax) return undefined;
+      return {
+        bytes: await readContent(content, { start: 0, length: content.size, signal }),
+        type: imageTypeOf(content),
+      };
     },
     [name],
   );
-  const url = useBlobUrl(value, imageTypeOf(name));
+  const url = useBlobUrl(value?.bytes, value?.type);
   return url === undefined ? <span class="quiet">{alt || name}</span> : <img src={url} alt={alt} />;
 }
 

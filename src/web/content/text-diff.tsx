@@ -6,7 +6,7 @@ import { Failure } from '../components/failure.js';
 import { useLoaded } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
 import { type Content, readPrefix } from './content.js';
-import { decodeText, detectEncoding } from './decode-text.js';
+import { declaredEncoding, decodeText, detectEncoding } from './decode-text.js';
 
 const textBytesMax = 4 * 2 ** 20;
 /** Myers's algorithm takes time that is quadratic in the number of changed lines. */
@@ -99,7 +99,7 @@ async function compare(before: Content, after: Content, signal: AbortSignal): Pr
 
 async function read(content: Content, signal: AbortSignal) {
   const bytes = await readPrefix(content, content.size, signal);
-  const encoding = await detectEncoding(bytes);
+  const encoding = declaredEncoding(content.type) ?? (await detectEncoding(bytes));
   if (encoding === undefined) return undefined;
   const text = decodeText(bytes, encoding);
   return { encoding, text: text.replaceAll('\r\n', '\n'), hasCrlf: text.includes('\r\n') };

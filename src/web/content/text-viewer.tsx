@@ -9,7 +9,7 @@ import { useTexts } from '../state/preferences.js';
 import { useRemembered } from '../state/remembered.js';
 import { useFormat } from '../state/use-format.js';
 import { type Content, readPrefix } from './content.js';
-import { decodeText, detectEncoding, encodings } from './decode-text.js';
+import { declaredEncoding, decodeText, detectEncoding, encodings } from './decode-text.js';
 import { RelatedPicture } from './media-viewer.js';
 import { TextTable } from './text-table.js';
 
@@ -37,7 +37,10 @@ export function TextViewer({
   const { value, error, reload } = useLoaded(
     async (signal) => {
       const bytes = await readPrefix(content, length, signal);
-      return { bytes, detected: await detectEncoding(bytes, length < content.size) };
+      return {
+        bytes,
+        detected: declaredEncoding(content.type) ?? (await detectEncoding(bytes, length < content.size)),
+      };
     },
     [content.path, length],
   );

@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { useTexts } from '../state/preferences.js';
 import { type Content, previewBytesMax } from './content.js';
-import { kindOfName } from './content-kind.js';
+import { kindOf } from './content-kind.js';
 import { MediaViewer } from './media-viewer.js';
 import { PdfViewer } from './pdf-viewer.js';
 import { TextViewer } from './text-viewer.js';
@@ -14,7 +14,7 @@ export function Viewer({ content }: { readonly content: Content }) {
 
 function Preview({ content }: { readonly content: Content }) {
   const texts = useTexts();
-  const [kind, setKind] = useState(kindOfName(content.name));
+  const [kind, setKind] = useState(kindOf(content));
   if (content.size === 0) return <p class="viewer quiet">{texts.viewer.empty}</p>;
   if ((kind === 'image' || kind === 'pdf') && content.size > previewBytesMax)
     return <p class="viewer quiet">{texts.viewer.tooLarge}</p>;

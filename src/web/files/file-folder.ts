@@ -18,6 +18,7 @@ export function fileFolder(session: Session, prefix: string): Folder {
     kind: 'file',
     id: file.file_id,
     name: file.file_name.slice(prefix.length),
+    type: file.content_type ?? undefined,
     size: file.file_size,
     version: file.version,
     modifiedAt: parseTime(file.modified_at),

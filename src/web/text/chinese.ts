@@ -7,6 +7,7 @@ import type { Texts } from './english.js';
 export const chinese: Texts = {
   language: '中文',
   skip: '跳到内容',
+  menu: '菜单',
   navigation: '栏目',
   theme: { label: '配色', system: '系统配色', light: '浅色配色', dark: '深色配色' },
   languageLabel: '语言',

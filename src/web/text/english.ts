@@ -6,6 +6,7 @@ import { englishOperations } from './english-operations.js';
 export const english = {
   language: 'English',
   skip: 'Skip to content',
+  menu: 'Menu',
   navigation: 'Sections',
   theme: { label: 'Theme', system: 'System theme', light: 'Light theme', dark: 'Dark theme' },
   languageLabel: 'Language',

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { kindOfName } from '../../../src/web/content/content-kind.js';
+import { kindOf } from '../../../src/web/content/content-kind.js';
 
 it.each([
   ['photos/a.JPG', 'image'],
@@ -10,5 +10,17 @@ it.each([
   ['archive.tar', 'unknown'],
   ['jpg/none', 'unknown'],
 ])('classifies %s as %s', (name, kind) => {
-  expect(kindOfName(name)).toBe(kind);
+  expect(kindOf({ name })).toBe(kind);
+});
+
+it.each([
+  ['4f2a', 'image/jpeg', 'image'],
+  ['4f2a', 'application/pdf', 'pdf'],
+  ['4f2a', 'application/ld+json', 'text'],
+  ['photo.txt', 'image/png', 'image'],
+  ['notes.md', 'text/plain; charset=utf-8', 'markdown'],
+  ['main.ts', 'video/mp2t', 'text'],
+  ['photo.jpg', 'application/octet-stream', 'image'],
+])('previews %s of the type %s as %s', (name, type, kind) => {
+  expect(kindOf({ name, type })).toBe(kind);
 });
