@@ -13,10 +13,10 @@ import { deferred } from '../base/async/deferred.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { connectionLimits } from '../base/limits/connection.js';
+import { memoryLimits } from '../base/limits/memory.js';
 import type { Logger } from '../base/monitoring/logger.js';
 import type { WorkerConfig } from './compose/worker.js';
 import type { ServerConfig } from './config/config.js';
-import { semiSpaceMebibytesOf } from './config/young-generation.js';
 import type { WorkerStart } from './request-worker.js';
 import { Channel, fromPlainError, type Remote, toPlainError } from './threads/channel.js';
 import { openSocketPipe, type SocketSender } from './threads/socket-pipe.js';
@@ -126,7 +126,7 @@ export class RequestWorkers {
       numbers: sharing.numbers,
     };
     // V8 counts two semi-spaces, and a third for large objects.
-    const resourceLimits = { maxYoungGenerationSizeMb: 3 * semiSpaceMebibytesOf(workerData.config) };
+    const resourceLimits = { maxYoungGenerationSizeMb: 3 * memoryLimits.semiSpaceMebibytes };
     const thread = new Worker(script, { workerData, resourceLimits, name: `request worker ${index + 1}` });
     const channel: MainThreadChannel = new Channel(thread);
     shared.serve(channel);

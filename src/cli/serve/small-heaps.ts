@@ -3,8 +3,8 @@
 
 import { statSync } from 'node:fs';
 import { systemClock } from '../../base/clock.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import type { ServerConfig } from '../../server/config/config.js';
-import { semiSpaceMebibytesOf } from '../../server/config/young-generation.js';
 
 const sizeFlag = '--max-semi-space-size';
 /** The delay before the growth of the heaps is set. At least that of `bin/cairn`, whose setting it replaces. */
@@ -12,7 +12,10 @@ const heapGrowthDelayMilliseconds = 1000;
 
 type HeapConfig = Pick<ServerConfig, 'workers' | 'meta' | 'fastPath'> & { readonly cache?: object | undefined };
 
-/** How much the heaps grow between full collections. A cluster and the general RPC handler leave buffers to them, which V8 counts. */
+/**
+ * How much the heaps may grow between full collections. V8 counts discarded buffers as growth. Streams to replicas and the
+ * general RPC handler discard many, so those servers get more room.
+ */
 function growthFlag({ cache, meta, fastPath }: HeapConfig): string {
   if (cache !== undefined) return '--heap-growing-percent=60';
   return `--heap-growing-percent=${meta === 'level' && fastPath ? 100 : 300}`;
@@ -31,7 +34,11 @@ export function restartWithSmallHeaps(values: readonly unknown[], config: HeapCo
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
   // V8 would take the rows of a paced scan for long-lived, and from then on allocate all such rows in the old generation.
-  const flags = [`${sizeFlag}=${semiSpaceMebibytesOf(config)}`, growthFlag(config), '--no-allocation-site-pretenuring'];
+  const flags = [
+    `${sizeFlag}=${memoryLimits.semiSpaceMebibytes}`,
+    growthFlag(config),
+    '--no-allocation-site-pretenuring',
+  ];
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
   const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, config.workers)}` };
   node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
