@@ -10,8 +10,8 @@ import type { Finding, HealthCheck } from './health-monitor.js';
 export const silentPollsCount = { pingOne: 4, pingSeveral: 6, fail: 13 } as const;
 /** Bounds the pings in a large cluster. */
 const pingedPartitionsCountMax = 8;
-/** How long a slow replica stays in the health report. */
-export const slowReplicaReportedMilliseconds = 20_000;
+/** How long a slow replica stays in the health report. Longer than its backoff. */
+export const slowReplicaReportedMilliseconds = 30_000;
 
 export interface WriteQuorumCheckDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'placementRevision' | 'isCurrent' | 'isUp'>;

@@ -99,6 +99,31 @@ describe.each([...inMemory, { name: 'a stream', write: writeStream }])('a write 
   });
 });
 
+it('keeps most of its pace if a slow link delays only the large writes', async () => {
+  for (const name of names) delay(name, () => sleep(clock, 50));
+  const writesInAMinute = async () => {
+    const end = clock.monotonic() + 60_000;
+    let count = 0;
+    const client = async () => {
+      while (clock.monotonic() < end) await store.writeMany([newBlob(++count % 50 === 0 ? 8000 : 10)]);
+    };
+    await Promise.all([client(), client(), client(), client()]);
+    return count;
+  };
+  const usual = await writesInAMinute();
+  delay('c', async (bytes) => bytes > 1000 && sleep(clock, 5000));
+  expect(await writesInAMinute()).toBeGreaterThan(0.7 * usual);
+});
+
+it('gives up on a write that hangs while later ones overtake it', async () => {
+  for (const name of names) delay(name, () => sleep(clock, 50));
+  delay('c', async (bytes) => bytes > 1000 && sleep(clock, 8000));
+  const large = store.writeMany([newBlob()]);
+  await sleep(clock, 100);
+  for (let round = 0; round < 150; round++) await store.writeMany([newBlob(10)]);
+  expect(await large).toMatchObject([{ copies: 2 }]);
+});
+
 it('drops a replica that delays every piece of a stream a little', async () => {
   delay('c', () => sleep(clock, 100));
   expect(await writeStream(newBlob(), 1000)).toMatchObject({ copies: 2 });

@@ -90,7 +90,8 @@ class QuorumWait<T> {
     try {
       const result = await run(this.#stopping.signal);
       if (!this.#isOver) this.#outcomes.done.set(nodeId, result);
-      if (!isLockstep) lag?.credit(nodeId, this.#quorumMilliseconds ?? this.clock.monotonic() - this.#beganAt);
+      if (!isLockstep)
+        lag?.credit(nodeId, this.#quorumMilliseconds ?? this.clock.monotonic() - this.#beganAt, this.#beganAt);
     } catch (error) {
       if (!this.#isOver) this.#outcomes.failed.set(nodeId, error);
     }
@@ -125,7 +126,7 @@ class QuorumWait<T> {
     if (this.#isOver) return;
     const { lag, lateBytes } = this.options;
     const stragglers = this.#stragglers();
-    if (step > 0) for (const nodeId of stragglers) lag?.charge(nodeId, lagStepMilliseconds);
+    if (step > 0) for (const nodeId of stragglers) lag?.charge(nodeId, lagStepMilliseconds, this.#beganAt);
     if (step < lagStepsCountMax && stragglers.some((nodeId) => lag?.isBehind(nodeId) === false)) {
       this.#waitForStragglers(lagStepMilliseconds, step + 1);
       return;
