@@ -102,7 +102,10 @@ export class ClusterHealth implements ClusterHealthSource {
       hasResponded(responses, name) &&
       !responses
         .get(name)!
-        .some(({ part, state }) => state === 'failing' && (part === 'metadata' || part === 'server'));
+        .some(
+          ({ part, state, code }) =>
+            state === 'failing' && (part === 'metadata' || part === 'server' || code === 'disk_stalled'),
+        );
     return stopObstacles({ ...this.#viewOf(responses), voters, isOnBucket, votes }, nodeId);
   }
 

@@ -48,7 +48,7 @@ export function diverged(message: string): Finding {
 export function quorumCheck(
   engine: 'raft' | 'etcd',
   rows: Pick<FollowedRows, 'isCurrent'>,
-  serving: Pick<ServingState, 'awaited'>,
+  serving: Pick<ServingState, 'awaited' | 'disk'>,
   stoppedBy?: () => Finding | undefined,
 ): HealthCheck {
   return {
@@ -59,6 +59,8 @@ export function quorumCheck(
       if (cause !== undefined) return [cause];
       if (rows.isCurrent) return [];
       if (engine === 'etcd') return [etcdUnreachable];
+      // The group may be healthy, and `disk_stalled` has the remedy.
+      if (serving.disk === 'stalled') return [];
       const silent = serving.awaited.length > 0 ? `; no response from ${serving.awaited.join(', ')}` : '';
       return [{ ...noLeader, message: noLeader.message + silent }];
     },
