@@ -5,6 +5,7 @@ import type { BlobHash } from '../../../base/digest.js';
 import type { DeleteOptions } from '../../../base/store/blob-store.js';
 import { throwIfCutOff } from '../placement/cluster-map.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
+import { markAfterLateChange } from '../quorum/mark-stale.js';
 import { queryReplicas } from '../quorum/query-replicas.js';
 import { missedBy, partitionAt, verdictBeforeMarking } from '../quorum/replica-set.js';
 import type { QuorumWriteDeps } from '../write/write-quorum.js';
@@ -38,17 +39,22 @@ async function deleteOnAll(
     const { replicas, joining, leaving } = placement.partitions[index]!;
     return [...new Set([...replicas, ...joining, ...leaving, ...withPreexistingBlobs])];
   };
+  let isLate = false;
   const responses = await queryReplicas(
     deps,
     hashes,
     holdersIn,
-    (store, some) => store.delete(some, options),
+    (store, some, nodeId) =>
+      store.delete(some, options).finally(() => {
+        if (isLate) markAfterLateChange(deps, nodeId, some);
+      }),
     ({ unresponsive }, at) => {
       const isEnough = canDelete(quorum, hashes[at]!, (nodeId) => !unresponsive.has(nodeId));
       return isEnough ? verdictBeforeMarking(deps, unresponsive) : 'open';
     },
     { lag: deps.nodes.lag },
   );
+  isLate = true;
   const reached = responses.map(({ unresponsive }, at) => {
     const asked = holdersIn(partitionAt({ placement }, hashes[at]!).index);
     return new Set(asked.filter((nodeId) => !unresponsive.has(nodeId)));

@@ -30,10 +30,10 @@ export async function markStale({ map, staleMarks }: MarkStaleDeps, written: rea
 }
 
 /**
- * A late write may end after a delete of its blob, and after the backfill that cleared its mark. Another backfill then
- * drops the blob. If the mark cannot be written, anti-entropy does that.
+ * A late write may end after a delete of its blob, or a late delete after a write, and after the backfill that cleared its
+ * mark. Another backfill then undoes it. If the mark cannot be written, anti-entropy does that.
  */
-export function markAfterLateWrite(deps: MarkStaleDeps, nodeId: string, hashes: readonly BlobHash[]): void {
+export function markAfterLateChange(deps: MarkStaleDeps, nodeId: string, hashes: readonly BlobHash[]): void {
   const done = { has: (other: string) => other !== nodeId };
   deps.staleMarks.mark(() => hashes.flatMap((hash) => missedBy(deps.map, hash, done, 'write'))).catch(() => {});
 }

@@ -32,7 +32,7 @@ export async function queryReplicas<T, Store = BlobStore>(
   { map, nodes, clock }: QueryReplicasDeps<Store>,
   hashes: readonly BlobHash[],
   nodesOf: (partition: number) => readonly string[],
-  call: (store: Store, hashes: readonly BlobHash[]) => Promise<readonly T[]>,
+  call: (store: Store, hashes: readonly BlobHash[], nodeId: string) => Promise<readonly T[]>,
   judge: (responses: Responses<T>, index: number) => Verdict = () => 'open',
   options?: Pick<QuorumOptions, 'lag'>,
 ): Promise<Responses<T>[]> {
@@ -56,7 +56,7 @@ export async function queryReplicas<T, Store = BlobStore>(
   const attempts = [...requests].map(([nodeId, indexes]): NodeCall<void> => {
     const some = indexes.length === hashes.length ? hashes : indexes.map((at) => hashes[at]!);
     const run = async (stopped: AbortSignal) => {
-      const values = await nodes.call(nodeId, (store) => unlessCanceled(call(store, some), stopped), stopped);
+      const values = await nodes.call(nodeId, (store) => unlessCanceled(call(store, some, nodeId), stopped), stopped);
       for (const [i, at] of indexes.entries()) {
         responses[at]!.values.push(values[i]!);
         responses[at]!.responders.push(nodeId);

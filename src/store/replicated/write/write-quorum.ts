@@ -20,7 +20,7 @@ import { majority, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { awaitQuorum, type NodeCall, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
 import type { InFlightChanges } from '../quorum/in-flight-changes.js';
-import { markAfterLateWrite, markStale } from '../quorum/mark-stale.js';
+import { markAfterLateChange, markStale } from '../quorum/mark-stale.js';
 import { hasSkipped, partitionAt, type ReplicaSetDeps, writersOf } from '../quorum/replica-set.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from '../quorum/write-outcome.js';
@@ -86,7 +86,7 @@ async function writeToAll(
     lag: nodes.lag,
     isLockstep,
     lateBytes,
-    onLateEnd: (nodeId) => markAfterLateWrite(deps, nodeId, [hash]),
+    onLateEnd: (nodeId) => markAfterLateChange(deps, nodeId, [hash]),
   });
   const isEnough = verdictOn(partition, needed, outcomes) === 'enough';
   if (!isEnough && !isRetry && !isLockstep && (hasSkipped(deps, partition, outcomes) || hasMoved(outcomes))) {
@@ -186,7 +186,7 @@ async function writeManyToAll(
     lag: deps.nodes.lag,
     lateBytes: blobs.reduce((sum, { bytes, frame }) => sum + bytes.length + (frame?.length ?? 0), 0),
     onLateEnd: (nodeId) =>
-      markAfterLateWrite(
+      markAfterLateChange(
         deps,
         nodeId,
         blobs.map(({ digest }) => digest.hash),
