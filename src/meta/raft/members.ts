@@ -41,9 +41,10 @@ export function membersOf(node: RaftNode): Members {
     },
     async transferLeadership(name) {
       if (node.transferLeadership(find(name).id)) return;
+      const leader = node.group!.members.find(({ id }) => id === node.status().leader)?.name ?? 'no member';
       throw new CairnError(
         'failed_precondition',
-        'leadership can be transferred only by the leader, and only to a voter',
+        `${leader} leads: leadership can be transferred only by the leader, and only to another voter`,
       );
     },
     requireReplicas: () => node.raiseVersion(replicationVersion),
