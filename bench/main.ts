@@ -20,6 +20,7 @@ import { cachedBuild } from './scenarios/cached-build.js';
 import { coldReads } from './scenarios/cold-reads.js';
 import { collection } from './scenarios/collection.js';
 import { command } from './scenarios/command.js';
+import { directoryCache, fetchedDirectories } from './scenarios/directory-cache.js';
 import { distance } from './scenarios/distance.js';
 import { elections } from './scenarios/elections.js';
 import { fileClients } from './scenarios/file-clients.js';
@@ -149,6 +150,11 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
     bucketIdle(directory, { objects: quick ? 100 : 200_000, seconds: quick ? 0.1 : 60, waitsForScan: !quick }),
   'sync-cold': (directory) => compare(syncs(directory, quick ? 200 : 50_000, false), effort),
   'sync-warm': (directory) => compare(syncs(directory, quick ? 200 : 50_000, true), effort),
+  'directory-cache': async (directory) => {
+    const small = quick && (await smallCorpus(join(directory, 'corpus'))).packages[0]!;
+    const saved = small ? [{ path: '.', versions: small.versions }] : fetchedDirectories();
+    return directoryCache(directory, saved, quick ? 200 : 250_000, effort);
+  },
   backups: (directory) => backupsAndRestore(directory, quick ? 200 : 100_000),
   'slow-link': (directory) => withCorpus(directory, (corpus) => slowLink(directory, corpus)),
   'less-data': (directory) => withCorpus(directory, (corpus) => lessData(directory, corpus)),

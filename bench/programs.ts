@@ -19,8 +19,10 @@ export type Program =
   | 'rclone'
   | 'restic'
   | 'rsync'
+  | 'time'
   | 'weed'
-  | 'wrk';
+  | 'wrk'
+  | 'zstd';
 
 /** Debian installs servers in /usr/sbin, which is not on a user's PATH. */
 const folders = [...(process.env.PATH ?? '').split(':').filter((folder) => folder !== ''), '/usr/sbin'];

@@ -45,6 +45,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     ...Array(9).fill('Bucket'),
     'Sync',
     'Sync',
+    'Directory',
     'First',
     'Next',
     'Restore',
