@@ -287,8 +287,8 @@ async function get(client: FileClient, context: CommandContext, id: string, flag
     like: path,
     onReused: meter.onReused,
     signal: context.signal,
-    async to(pieces, { size = 0, manifest }) {
-      const isFile = await writePieces(context, { path, label, bytes: size, pieces, givesBuffers: true });
+    async to(pieces, { size = 0, manifest }, resumption) {
+      const isFile = await writePieces(context, { path, label, bytes: size, pieces, givesBuffers: true, resumption });
       return isFile ? { size, manifest } : undefined;
     },
   });

@@ -2,7 +2,7 @@
 // is complete.
 
 import type { Command } from 'commander';
-import type { Digest } from '../base/digest.js';
+import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { resolveRange } from '../base/range.js';
 import { freedAfterUse } from '../client/local/freed-after-use.js';
@@ -57,9 +57,7 @@ async function get(context: CommandContext, text: string, flags: GetFlags): Prom
   }
   if (flags.file) {
     if (jobs > 1) throw new CairnError('invalid_argument', '--file cannot be combined with --jobs above 1');
-    const pieces = client.getFile(await blobOf(context, text), { ...wanted, signal });
-    await writePieces(context, { path: flags.output, label: 'get', pieces });
-    return;
+    return getFile(context, await blobOf(context, text), flags);
   }
   const digest: Digest = await client.digestOf(await blobOf(context, text), { signal });
   const range = resolveRange(digest.size, wanted.start, wanted.length);
@@ -89,4 +87,12 @@ async function get(context: CommandContext, text: string, flags: GetFlags): Prom
   } finally {
     progress.stop();
   }
+}
+
+async function getFile(context: CommandContext, manifest: BlobHash, { range, output: path }: GetFlags): Promise<void> {
+  if (range === undefined && path !== undefined) {
+    return (await import('./files/download-manifest.js')).downloadManifest(context, manifest, path);
+  }
+  const pieces = context.client.getFile(manifest, { signal: context.signal, ...parseRange(range ?? '0') });
+  await writePieces(context, { path, label: 'get', pieces });
 }

@@ -127,7 +127,12 @@ export class CairnClient extends ManagingClient {
     const { signal, release } = this.pending.link(options.signal);
     try {
       const { checkout } = await import('./checkout/checkout.js');
-      return await checkout({ client: this, signal }, await this.resolveTree(reference, signal), directory, options);
+      return await checkout(
+        { client: this, clock: this.#clock, signal },
+        await this.resolveTree(reference, signal),
+        directory,
+        options,
+      );
     } finally {
       release();
     }

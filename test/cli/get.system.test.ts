@@ -24,7 +24,7 @@ import { suiteDirectory } from '../support/suite-directory.js';
 const bytes = seededRandom(3).bytes(9_000_000);
 const small = Buffer.from('a small blob');
 const name = formatHash(digestBlob(bytes).hash);
-const partial = `file.${name.slice(7, 39)}.part`;
+const partial = `file.cairn-${name.slice(7, 39)}.part`;
 const smallName = formatHash(digestBlob(small).hash);
 const emptyName = formatHash(digestBlob(new Uint8Array(0)).hash);
 

@@ -48,7 +48,7 @@ const names = [
   '🎉',
   '\uffee',
   'x'.repeat(255),
-  '.cairn-0123456789abcdef0123456789abcdef.part',
+  '.cairn-0123456789abcdef.part',
   '.hidden',
   '\x7f\x01',
 ];

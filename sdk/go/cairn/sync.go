@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"regexp"
 	"sync"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
+
+// unfinished matches the temporary files of interrupted downloads.
+var unfinished = regexp.MustCompile(`\.cairn-[0-9a-f]{32}\.part$`)
 
 // SyncOptions configure Sync.
 type SyncOptions struct {
@@ -37,7 +41,7 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 			excluded = append(excluded, name)
 			return true
 		}
-		return ignored.match(name, isDirectory)
+		return unfinished.MatchString(name) || ignored.match(name, isDirectory)
 	})
 	if err != nil {
 		return Tree{}, err

@@ -1,6 +1,6 @@
 // cairn checkout: writes a tree into a directory. The whole tree is validated before anything is written. Files are
-// compared by size and BLAKE3 hash, never by time alone, and only those that differ are replaced. Each file is verified
-// and then renamed into place, so a checkout can be interrupted and rerun; the next run deletes stale temporary files.
+// compared by size and BLAKE3 hash, unless they are untouched since the last checkout, and only those that differ are replaced. Each file is verified
+// and then renamed into place, so a checkout can be interrupted and rerun; the next run continues large files.
 // Nothing outside the directory is modified: see client/checkout/safe-directory.ts. Concurrent checkouts into one
 // directory are not supported.
 
@@ -26,7 +26,7 @@ export function addCheckoutCommand(program: Command): void {
   const command = addClientCommand(program, 'checkout', {
     summary: 'download a tree into a directory',
     details: [
-      'Compares existing files by size and hash, and writes only those that differ. Of a changed file it fetches only the chunks that the old one lacks. An interrupted checkout can be run again. File times are restored if the tree has them; see "cairn sync --times".',
+      'Compares existing files by size and hash, unless their attributes are unchanged since the last checkout, and writes only those that differ. Of a changed file it fetches only the chunks that the old one lacks. An interrupted checkout continues when it is run again. File times are restored if the tree has them; see "cairn sync --times".',
       'Replaces entries that an earlier checkout wrote or that the last sync of the directory stored. Any other conflicting entry, such as a locally edited file, is reported and left in place unless --force is given, and the exit code is 1.',
       "Entries that are not in the tree stay unless --delete is given and the whole tree has been written. --delete also removes an entry whose type differs from the tree's, such as a directory in place of a file. What the named version or this user's last sync of the directory excluded or could not store is neither deleted nor replaced.",
       'A replaced file keeps its permissions, and a new one follows the umask. Never writes or deletes outside the directory, and does not follow symbolic links inside it.',
@@ -38,6 +38,7 @@ export function addCheckoutCommand(program: Command): void {
     .option('--delete', 'delete entries that are not in the tree, including local ones, unless excluded')
     .option('--delete-excluded', 'allow --delete and --force to remove entries that a sync left out')
     .option('--force', 'overwrite entries that were created or edited locally')
+    .option('--no-cache', 'hash every file, even if it appears unchanged since the last checkout')
     .option('--dry-run', 'print the changes without making them');
   addExcludeOptions(addDeltaOption(command), 'neither write nor delete').action(withContext(checkout));
 }
@@ -66,6 +67,7 @@ async function checkoutAndReport(
   let keptCount = 0;
   const reporting: CheckoutContext = {
     client,
+    clock: context.clock,
     signal,
     onReused,
     startProgress: () => context.startProgress('checkout'),

@@ -7,15 +7,12 @@ import { type Digest, formatHash, hashesEqual, hashHex } from '../../base/digest
 import { CairnError } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
 import type { ByteRange } from '../../base/range.js';
-import { mib } from '../../base/units.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { hashFile } from '../../client/local/hash-file.js';
 import { writeDownload } from '../../client/local/write-download.js';
+import { resumableBytesMin } from '../../client/local/write-resumable.js';
 import { type FileWork, writeWhole } from '../../client/local/write-whole.js';
 import { missingRanges } from './missing-ranges.js';
-
-/** Smallest blob whose interrupted download leaves a file for the next run. */
-const resumableDownloadBytesMin = mib;
 
 export interface FileDownload {
   readonly client: CairnClient;
@@ -35,7 +32,7 @@ export interface FileDownload {
 export function downloadToFile(download: FileDownload): Promise<void> {
   const { digest, range, path, jobs, verify } = download;
   const isWhole = range.start === 0 && range.end === digest.size;
-  const isResumable = isWhole && digest.size >= resumableDownloadBytesMin;
+  const isResumable = isWhole && digest.size >= resumableBytesMin;
   const work: FileWork = async (file, temporary, stopResuming) => {
     try {
       if (isResumable && (await continueFile(download, file, temporary))) return;

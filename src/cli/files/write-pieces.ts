@@ -2,8 +2,9 @@
 
 import type { FileHandle } from 'node:fs/promises';
 import { freedAfterUse } from '../../client/local/freed-after-use.js';
-import { writeDownload } from '../../client/local/write-download.js';
-import { writeWhole } from '../../client/local/write-whole.js';
+import { contentIdOf, writeResumable } from '../../client/local/write-resumable.js';
+import { type FileWork, writeWhole } from '../../client/local/write-whole.js';
+import type { Resumption } from '../../client/transport/resumption.js';
 import type { CommandContext } from '../command/command-context.js';
 
 export interface WrittenPieces {
@@ -17,12 +18,14 @@ export interface WrittenPieces {
   readonly pieces: AsyncIterable<Uint8Array>;
   /** The pieces meet the conditions of `freedAfterUse`. */
   readonly givesBuffers?: boolean;
+  /** Needs `givesBuffers`. */
+  readonly resumption?: Resumption | undefined;
 }
 
 /** A regular file is renamed into place only when it is complete. Resolves to whether the target is one. */
 export async function writePieces(
   { outputTo, startProgress }: Pick<CommandContext, 'outputTo' | 'startProgress'>,
-  { path, label, bytes, pieces, givesBuffers }: WrittenPieces,
+  { path, label, bytes, pieces, givesBuffers, resumption }: WrittenPieces,
 ): Promise<boolean> {
   const into = await outputTo(path);
   const progress = startProgress(label, into);
@@ -33,10 +36,13 @@ export async function writePieces(
       progress.advance(piece.length);
     }
   }
-  const write = (file: FileHandle) =>
-    givesBuffers ? writeDownload(file, pieces, { onWritten: progress.advance }) : writeEach(file, watched());
+  const write: FileWork = (file, _, stopResuming) =>
+    (givesBuffers
+      ? writeResumable(file, pieces, { resumption, stopResuming, onWritten: progress.advance })
+      : writeEach(file, watched())
+    ).finally(() => file.close());
   try {
-    if (into === undefined) await writeWhole(path!, (file) => write(file).finally(() => file.close()));
+    if (into === undefined) await writeWhole(path!, write, contentIdOf(resumption));
     else for await (const piece of watched()) await into.bytes(piece);
     return into === undefined;
   } finally {

@@ -15,16 +15,16 @@ import {
 } from 'node:fs';
 import { dirname, posix, sep } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import { systemRandom, uniqueName } from '../../base/random.js';
+import { isInterruption, TemporaryFile } from '../../client/local/temporary-file.js';
+import { temporaryName } from '../../client/local/temporary-name.js';
 import { unwritable } from '../../client/local/unwritable.js';
+import { contentIdOf, type ResumableWrite, writeResumable } from '../../client/local/write-resumable.js';
 
 export class Destination {
   /** The relative paths that are known to be real directories. */
   readonly #directories = new Set(['.']);
   /** The inodes that hold a file of this download. A file system that ignores case may show one under a second name. */
   readonly #claimed = new Set<string>();
-  readonly #partName = uniqueName(systemRandom);
-  #partsCount = 0;
 
   private constructor(private readonly root: string) {}
 
@@ -68,7 +68,7 @@ export class Destination {
 
   /** Replaces only `old`, and keeps its permissions. If `pieces` fails, nothing changes. */
   async write(path: string, old: Stats | undefined, pieces: AsyncIterable<Uint8Array>): Promise<void> {
-    const part = `${dirname(path)}/.${this.#partName}-${this.#partsCount++}.part`;
+    const part = `${dirname(path)}/${temporaryName()}`;
     try {
       const fd = openSync(part, 'wx', old === undefined ? 0o666 : 0o600);
       try {
@@ -77,16 +77,48 @@ export class Destination {
       } finally {
         closeSync(fd);
       }
-      const found = lstatSync(path, { throwIfNoEntry: false });
-      if (found !== undefined && (found.ino !== old?.ino || this.#claimed.has(inodeOf(found)))) {
-        throw refusal(path, 'another file has taken its place, perhaps one whose name differs only in case');
-      }
-      renameSync(part, path);
-      this.claim(lstatSync(path));
+      this.#moveInto(part, path, old);
     } catch (error) {
       rmSync(part, { force: true });
       throw error instanceof CairnError ? error : unwritable(path, error);
     }
+  }
+
+  /** Like `write`, but continues what an interrupted run has left. Frees the pieces. */
+  async writeLarge(
+    path: string,
+    old: Stats | undefined,
+    pieces: AsyncIterable<Uint8Array>,
+    how: Omit<ResumableWrite, 'stopResuming'>,
+  ): Promise<void> {
+    const temporary = await TemporaryFile.create(path, old === undefined ? 0o666 : 0o600).catch((error: unknown) => {
+      throw unwritable(path, error);
+    });
+    const [contentId, stopResuming] = [contentIdOf(how.resumption), () => temporary.stopResuming()];
+    let isInterrupted = false;
+    try {
+      if (contentId !== undefined) await temporary.resume(contentId);
+      await writeResumable(temporary.file, pieces, { stopResuming, ...how });
+      await stopResuming();
+      if (old !== undefined) await temporary.file.chmod(old.mode & 0o777);
+      await temporary.file.close();
+      this.#moveInto(temporary.path, path, old);
+    } catch (error) {
+      isInterrupted = isInterruption(error);
+      await temporary.file.close();
+      throw error instanceof CairnError ? error : unwritable(path, error);
+    } finally {
+      await temporary.close(isInterrupted);
+    }
+  }
+
+  #moveInto(part: string, path: string, old: Stats | undefined): void {
+    const found = lstatSync(path, { throwIfNoEntry: false });
+    if (found !== undefined && (found.ino !== old?.ino || this.#claimed.has(inodeOf(found)))) {
+      throw refusal(path, 'another file has taken its place, perhaps one whose name differs only in case');
+    }
+    renameSync(part, path);
+    this.claim(lstatSync(path));
   }
 }
 

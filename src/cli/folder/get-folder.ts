@@ -82,9 +82,14 @@ async function getBatch(transfer: FolderTransfer, files: readonly Download[]): P
   }
 }
 
-function getSingle(transfer: FolderTransfer, file: Download): Promise<void> {
-  const options = { like: file.old && file.path, signal: transfer.context.signal };
-  return write(transfer, file, transfer.client.downloadAll(file.stored, options));
+async function getSingle(transfer: FolderTransfer, { path, old, stored, destination }: Download): Promise<void> {
+  const onWritten = (bytes: number) => transfer.progress.advance(bytes);
+  await transfer.client.download(stored, {
+    like: old && path,
+    signal: transfer.context.signal,
+    to: (pieces, _, resumption) => destination.writeLarge(path, old, pieces, { resumption, onWritten }),
+  });
+  transfer.done(stored, formatPath(path));
 }
 
 async function write(

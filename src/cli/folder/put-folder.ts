@@ -10,6 +10,7 @@ import type { UploadFileOptions } from '../../client/files/basic-file-client.js'
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import { unreadable } from '../../client/local/file-chunks.js';
 import { readSmallFile } from '../../client/local/small-file.js';
+import { isUnfinished } from '../../client/local/temporary-name.js';
 import { warnChanged } from '../files/changed-file.js';
 import { formatPath } from '../terminal/format.js';
 import type { FilePair, FolderTransfer } from './folder-transfer.js';
@@ -66,6 +67,7 @@ function* walk(transfer: FolderTransfer, directory: string, prefix: string): Gen
   for (const entry of entries ?? []) {
     // `join` would resolve a `..` that follows a symbolic link differently than the system does.
     const [path, name] = [`${directory.replace(/\/$/, '')}/${entry}`, `${prefix}${entry}`];
+    if (isUnfinished(name)) continue;
     if (!isUtf8(entry)) {
       transfer.fail(path, new CairnError('invalid_argument', 'its name is not UTF-8'));
       continue;

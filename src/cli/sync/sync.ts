@@ -1,7 +1,7 @@
 // cairn sync: stores a directory as a tree and prints its digest. Entries that a tree cannot contain (sockets,
 // non-UTF-8 names, links that escape it) and unreadable files are reported and skipped, with exit code 1.
 
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
@@ -10,6 +10,7 @@ import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { syncWithName } from '../../client/sync/named-sync.js';
 import { realDirectory } from '../../client/sync/real-directory.js';
+import { latestVersion, type RemovedEntries, warnOfLostWork } from '../../client/sync/replaced-version.js';
 import { saveOmissions } from '../../client/sync/saved-omissions.js';
 import { statCachePath } from '../../client/sync/stat-cache.js';
 import { describeUnmatched, type Excludes, omissionsOf } from '../../client/sync/sync-excludes.js';
@@ -21,14 +22,20 @@ import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command
 import { treeOf } from '../command/tree-argument.js';
 import { addDeltaOption, likeOf } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
-import { count, formatBytes, formatPath } from '../terminal/format.js';
+import { count, formatBytes, formatPath, parseCount } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from './exclude-options.js';
 import { RestlessFiles } from './restless-files.js';
 import { SyncReports } from './sync-reports.js';
 
+/** The removed paths that the summary names. */
+const removedPathsShownCountMax = 10;
+/** Files at the top of the build directories of CMake, Ninja and cargo. */
+const buildMarks = ['CMakeCache.txt', '.ninja_log', '.rustc_info.json'];
+
 interface SyncFlags extends ExcludeFlags, ReplicasFlags {
   readonly name?: string;
+  readonly ifVersion?: string;
   readonly like?: string;
   readonly watch?: boolean;
   readonly dryRun?: boolean;
@@ -42,11 +49,16 @@ export function addSyncCommand(program: Command): void {
     details: [
       'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete.',
       'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory.',
+      'A new version has only what the directory has. The command names the paths that it removes, and warns if the directory is a partial checkout, or if the name has moved since. To cache dependencies or a build directory, use "cairn cache save".',
     ],
     examples: ['cairn sync ./site --name site', 'cairn sync . --exclude node_modules --exclude .git --watch'],
   })
     .argument('<directory>', 'directory to upload')
     .option('--name <name>', 'store the tree as the next version of this name; see "cairn trees"')
+    .option(
+      '--if-version <number>',
+      'with --name: fail unless this is the latest version; 0 means that the name must not exist',
+    )
     .option('--like <tree>', 'send changed files as differences from this tree')
     .option('--times', 'record modification times, which checkout restores; this changes the digest')
     .option('--watch', 'keep running, and sync again whenever the directory changes')
@@ -63,6 +75,8 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     throw new CairnError('failed_precondition', `${name} is a file, not a directory: ${advice}`);
   }
   realDirectory(path);
+  const expectedVersion = expectedVersionOf(flags);
+  if (!flags.times) warnOfBuildDirectory(context, path);
   const copiesMin = minReplicasOf(flags);
   const excludes = await readExcludes(flags);
   const like = await likeOf(context, flags.like, (text) => treeOf(context, text));
@@ -86,6 +100,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
       memory,
       times,
       copiesMin,
+      expectedVersion,
       isExcluded,
       // In a watch, later runs start from the previous one.
       like: last === undefined ? like : undefined,
@@ -138,6 +153,20 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   }
 }
 
+function expectedVersionOf({ ifVersion, name, watch }: SyncFlags): number | undefined {
+  if (ifVersion === undefined) return undefined;
+  if (name === undefined || watch)
+    throw new CairnError('invalid_argument', '--if-version requires --name, and excludes --watch');
+  return parseCount(ifVersion, 'version');
+}
+
+function warnOfBuildDirectory({ log }: CommandContext, path: string): void {
+  if (!buildMarks.some((name) => existsSync(`${path}/${name}`))) return;
+  log(
+    `warning: this looks like a build directory, whose outputs a checkout would make look up to date: use \`${commandName()} cache save\`, or pass --times`,
+  );
+}
+
 /** Runs one sync. Names the tree and prints the result, unless it equals the tree of the last run. */
 async function syncOnce(
   context: CommandContext,
@@ -173,12 +202,22 @@ async function syncOnce(
 
 function report(
   { json, log, output }: CommandContext,
-  result: SyncResult,
+  result: SyncResult & Partial<RemovedEntries>,
   named: NamedTree | undefined,
   meter: TransferMeter,
   seconds: number,
 ): void {
-  const { tree, files, bytes, blobsMissing, blobsUploaded, bytesUploaded, problems } = result;
+  const {
+    tree,
+    files,
+    bytes,
+    blobsMissing,
+    blobsUploaded,
+    bytesUploaded,
+    problems,
+    removed = 0,
+    removedPaths = [],
+  } = result;
   if (json) {
     output.line(
       JSON.stringify({
@@ -194,7 +233,10 @@ function report(
     );
     return;
   }
-  const leftOut = problems === 0 ? '' : `, ${problems} left out`;
+  for (const path of removedPaths.slice(0, removedPathsShownCountMax)) log(`removed ${formatPath(path)}`);
+  if (removed > removedPathsShownCountMax)
+    log(`removed ${removed - removedPathsShownCountMax} more; \`${commandName()} diff\` lists all`);
+  const leftOut = (problems === 0 ? '' : `, ${problems} left out`) + (removed === 0 ? '' : `, ${removed} removed`);
   const asVersion =
     named === undefined ? '' : `, as ${named.name}@${named.version}${problems === 0 ? '' : ' (incomplete)'}`;
   log(
@@ -223,9 +265,11 @@ function isFile(path: string): boolean {
 async function previewSync(
   { json, output, log }: CommandContext,
   deps: Omit<SyncDeps, keyof Progress>,
-  { watch = false }: { readonly watch?: boolean },
+  { watch, name }: SyncFlags,
 ): Promise<void> {
   if (watch) throw new CairnError('invalid_argument', '--dry-run and --watch are mutually exclusive');
+  const latest = name === undefined ? undefined : await latestVersion(deps, name);
+  if (latest !== undefined) warnOfLostWork(deps, latest);
   let uploads = 0;
   let uploadBytes = 0;
   const { files } = await syncDirectory({

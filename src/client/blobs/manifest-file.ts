@@ -29,19 +29,25 @@ export async function* manifestFile(
   manifest: BlobHash,
   { start = 0, length, signal }: RangeOptions,
 ): AsyncGenerator<Uint8Array> {
-  const root = await openNode(client, manifest, signal);
-  const { bytes, chunkCount } = await rootNode(root);
+  const { bytes, reader } = await openManifest(client, manifest, signal);
   const range = resolveRange(bytes, start, length);
-  const nodes = {
-    open: async (hash: BlobHash) => (hashesEqual(hash, manifest) ? root : openNode(client, hash, signal)),
-  };
-  const chunks = new ManifestReader(nodes, { root: manifest, bytes, chunkCount }).chunksIn(range);
+  const chunks = reader.chunksIn(range);
   try {
     const hold = client.readHold({ kind: 'manifest', hash: manifest });
     yield* hold.during(inOrder(readsOf(client, chunks, range, signal)), range.end - range.start);
   } catch (error) {
     rethrowAsLost(error, `the file ${formatHash(manifest)}`);
   }
+}
+
+/** Throws like `manifestFile`. */
+export async function openManifest(client: Reads, manifest: BlobHash, signal: AbortSignal | undefined) {
+  const root = await openNode(client, manifest, signal);
+  const { bytes, chunkCount } = await rootNode(root);
+  const nodes = {
+    open: async (hash: BlobHash) => (hashesEqual(hash, manifest) ? root : openNode(client, hash, signal)),
+  };
+  return { bytes, reader: new ManifestReader(nodes, { root: manifest, bytes, chunkCount }) };
 }
 
 /** Plans the reads: one batch per run of whole chunks, and one read for each partial or oversized chunk. */

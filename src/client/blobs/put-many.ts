@@ -27,6 +27,8 @@ export const putBatchCountMax = 4096;
 const putBatchBytesMax = 16 * mib;
 /** Batches that `putMany` has read from its source but not yet fully started to upload. */
 export const putBatchesInFlightCountMax = 2;
+/** The uploads of large blobs that `putMany` remembers. The server reports older ones as present. */
+const rememberedUploadsCountMax = 1024;
 
 export interface PutItem {
   readonly digest: Digest;
@@ -109,6 +111,8 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   /** Created on the first upload, because it costs an RPC and most syncs upload nothing. */
   #transfers: Promise<TransferGroup> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
+  /** Whether each has succeeded, by digest. A later group may have found the blob missing before that. */
+  readonly #uploads = new Map<string, Promise<boolean>>();
   #firstError: CairnError | undefined;
   /** Aborted by the first fatal error, which cancels everything in flight. */
   readonly #failed = new AbortController();
@@ -169,7 +173,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     const isSmall = ([item]: Duplicates<Item>) => item!.digest.size <= clientLimits.batchedBlobBytesMax;
     for (const batch of inBatches(all.filter(isSmall))) await this.#transfer(() => this.#putBatch(batch));
     for (const items of all)
-      if (!isSmall(items)) await this.#transfer(() => this.#putOne(items), items[0]!.digest.size);
+      if (!isSmall(items)) await this.#transfer(() => this.#putLarge(items), items[0]!.digest.size);
   }
 
   /** Resolves when the upload of the pack's missing blobs has started. */
@@ -214,16 +218,28 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     await (await this.#transfers).start(() => this.#abortOnError(work()), bytes);
   }
 
-  async #putOne([item, ...others]: Duplicates<Item>): Promise<void> {
-    if (item === undefined) return;
+  async #putLarge(items: Duplicates<Item>): Promise<void> {
+    const key = digestKey(items[0]!.digest);
+    const earlier = this.#uploads.get(key);
+    if (earlier !== undefined && (await earlier)) return this.#stored(items, true);
+    const upload = this.#putOne(items);
+    this.#uploads.set(key, upload);
+    if (this.#uploads.size > rememberedUploadsCountMax) this.#uploads.delete(this.#uploads.keys().next().value!);
+    await upload;
+  }
+
+  /** Returns whether the blob is stored. */
+  async #putOne([item, ...others]: Duplicates<Item>): Promise<boolean> {
+    if (item === undefined) return false;
     try {
       const { onSent } = this.options;
       const how = { signal: this.#signal, onSent, reopen: () => opened(item) };
       const existed = (await this.#putDelta(item)) ?? (await this.calls.upload(item.digest, await opened(item), how));
       this.#stored([item, ...others], existed);
+      return true;
     } catch (error) {
       this.#fail(item, error);
-      await this.#putOne(others);
+      return this.#putOne(others);
     }
   }
 

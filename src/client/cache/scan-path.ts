@@ -4,7 +4,7 @@ import { type BigIntStats, lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { type EntryRoot, memberKinds } from '../../format/entry/entry-index.js';
 import { unreadable } from '../local/file-chunks.js';
-import { isTemporaryName } from '../local/temporary-name.js';
+import { isUnfinished } from '../local/temporary-name.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { type EntryPath, formatBytePath, fromBytePath, fsPath, toBytePath } from './entry-paths.js';
 
@@ -56,7 +56,7 @@ export async function scanPath(given: EntryPath, { excludes, signal, onWarning }
     }
     if (!stats.isDirectory()) return undefined;
     for (const name of readdirSync(fsPath(path), 'latin1').sort().reverse()) {
-      if (!isTemporaryName(name)) pending.push({ path: `${path}/${name}`, name, depth: depth + 1 });
+      if (!isUnfinished(name)) pending.push({ path: `${path}/${name}`, name, depth: depth + 1 });
     }
     return [memberKinds.directory, 0];
   }

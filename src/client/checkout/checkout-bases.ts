@@ -32,7 +32,7 @@ export class CheckoutBases {
   /** Runs the work with the base, or with undefined if there is none. */
   async use(entry: NewEntry, work: (base: FileHandle | undefined) => Promise<void>): Promise<void> {
     const path = entry.hasFile ? undefined : this.#renames?.find(entry.item)?.path;
-    const own = entry.hasFile ? await openEntry(entry.directory, entry.name) : await this.#openPath(path);
+    const own = entry.hasFile ? await openEntry(entry.directory, entry.name) : await this.openPath(path);
     try {
       await work(own);
     } finally {
@@ -40,7 +40,8 @@ export class CheckoutBases {
     }
   }
 
-  async #openPath(path: string | undefined): Promise<FileHandle | undefined> {
+  /** Opens a path of the tree. Undefined if it is unreadable. */
+  async openPath(path: string | undefined): Promise<FileHandle | undefined> {
     if (path === undefined || this.#root === undefined) return undefined;
     let directory: SafeDirectory | undefined;
     try {

@@ -4,6 +4,7 @@
 
 import { existsSync, mkdirSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
@@ -12,6 +13,7 @@ import type { DirectoryClient } from '../directory-client.js';
 import { isTemporaryName, temporaryName } from '../local/temporary-name.js';
 import { unwritable } from '../local/unwritable.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
+import { saveOrigin } from '../sync/directory-origin.js';
 import { readSavedOmissions } from '../sync/saved-omissions.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { foldsCase } from './case-folding.js';
@@ -28,6 +30,7 @@ import { changeAttributes, placeSymlink, removeTemporary } from './place-entry.j
 import { PreservedEntries } from './preserved-entries.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
+import { TrustedFiles } from './trusted-files.js';
 import { withHeldTree } from './with-held-tree.js';
 
 export interface CheckoutSum {
@@ -61,6 +64,7 @@ interface Progress {
 
 export interface CheckoutContext {
   readonly client: DirectoryClient;
+  readonly clock: Pick<Clock, 'now'>;
   readonly signal: AbortSignal;
   startProgress(): Progress;
   onReused(bytes: number): void;
@@ -89,13 +93,16 @@ export function checkoutInto(
 
 async function writeTree(
   context: CheckoutContext,
-  { tree, omissions, reader }: ResolvedTree & { readonly reader: TreeReader },
+  { tree, omissions, reader, ...version }: ResolvedTree & { readonly reader: TreeReader },
   path: string,
   flags: CheckoutFlags,
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal, onWarning } = context;
-  if (omissions?.incomplete) onWarning('this version is incomplete: its sync could not store every entry');
+  if (omissions?.incomplete)
+    onWarning(
+      'this version is incomplete: its sync could not store every entry ("cairn cache save" also keeps links that lead outside)',
+    );
   const concurrency = await client.recommendedConcurrency();
   async function* filtered(onExcluded?: (item: TreeItem) => void) {
     for await (const item of reader.items()) {
@@ -119,7 +126,10 @@ async function writeTree(
     );
     const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
     const checkout = new Checkout({ context, root, concurrency, flags, reader, items, preserved, record });
+    // An interrupted checkout is partial too.
+    if (!flags.dryRun) saveOrigin(directory, {}, true);
     await checkout.run().finally(() => checkout.close());
+    if (!flags.dryRun) saveOrigin(directory, version, checkout.isPartial);
     return checkout.sum;
   } finally {
     root?.closeAll();
@@ -145,12 +155,14 @@ class Checkout {
   readonly #bases: CheckoutBases;
   readonly #writer: CheckoutWriter;
   readonly #progress: Progress;
+  readonly #trusted: TrustedFiles;
   readonly #guard: CheckoutGuard;
   readonly #removals: CheckoutRemovals;
   /** Paths where the directory still differs from the tree. */
   readonly #kept = new Set<string>();
   #hasBegun = false;
   #hasFailed = false;
+  #hasSkipped = false;
 
   constructor(private readonly deps: CheckoutDeps) {
     const { context, root, concurrency, flags, reader, record, preserved } = deps;
@@ -169,6 +181,7 @@ class Checkout {
     };
     this.sum = { entries, bytes, ...counts };
     this.#guard = new CheckoutGuard(flags, record, this.#workers);
+    this.#trusted = new TrustedFiles(flags.cache === false ? undefined : record.before, entries, context.clock);
     this.#progress = context.startProgress();
     this.#progress.expect(bytes);
     this.#bases = new CheckoutBases(root);
@@ -179,7 +192,11 @@ class Checkout {
       concurrency,
       signal: context.signal,
       onReused: context.onReused,
-      onPlaced: (item) => this.#wrote(item),
+      isRepeated: record.isRepeated,
+      onPlaced: ({ item, index, directory }, stats) => {
+        this.#trusted.onWritten(index, stats, directory.path);
+        this.#wrote(item);
+      },
       onFailed: ({ path }, error) => {
         this.sum.failed++;
         this.#kept.add(path);
@@ -208,10 +225,16 @@ class Checkout {
     });
   }
 
+  /** Whether the directory may lack entries of the tree. */
+  get isPartial(): boolean {
+    return this.#hasSkipped || this.sum.failed > 0;
+  }
+
   async run(): Promise<void> {
     const { context, root, flags, record, items } = this.deps;
     const onExcluded = (item: TreeItem) => {
       this.sum.excluded++;
+      this.#hasSkipped = true;
       if (item.kind === 'file') this.#progress.advance(item.digest.size);
     };
     const steps = walkBeside(items(onExcluded), {
@@ -223,7 +246,7 @@ class Checkout {
       },
       fail: (path, error) => this.#fail(path, error),
     });
-    for await (const batch of compare(steps, this.#workers, context.signal)) {
+    for await (const batch of compare(steps, this.#workers, context.signal, this.#trusted.isUnchanged)) {
       const verdicts = await this.#judge(batch);
       for (const step of batch) {
         if (step === 'pause') await this.#writer.flush();
@@ -236,7 +259,7 @@ class Checkout {
     this.#removals.discardStaged();
     if (this.#hasFailed || this.sum.kept > 0) this.#removals.keepExtras();
     else await this.#removals.removeExtras();
-    if (!flags.dryRun) await record.finish(this.#kept);
+    if (!flags.dryRun) await record.finish(this.#kept, this.#trusted);
   }
 
   /** Call before every change to the directory. */
@@ -277,7 +300,7 @@ class Checkout {
     return { mayReplace: false, stamp: undefined, isExcluded: true };
   }
 
-  /** Waits for writes in flight, so that no temporary file is left behind. */
+  /** Waits for writes in flight, so that only resumable temporary files are left behind. */
   async close(): Promise<void> {
     await this.#writer.flush().catch(() => {});
     this.#progress.stop?.();
@@ -317,9 +340,10 @@ class Checkout {
   }
 
   async #settle(place: Place, found: Examined, verdict: Verdict | undefined): Promise<void> {
-    const { item, directory, existing } = place;
+    const { item, index, directory, existing } = place;
     const { dryRun } = this.deps.flags;
     const differences = 'failure' in found ? (['content'] as const) : found;
+    this.#trusted.onCompared(index, differences.length === 0);
     const attribute = attributeOf(differences);
     if (directory === undefined && (!dryRun || isAtOrBelow(item.path, this.#kept))) {
       if (!this.#kept.has(item.path)) this.sum.failed++;
@@ -347,7 +371,7 @@ class Checkout {
       if (item.kind === 'symlink') this.#placeSymlink(item, name, directory, replaces);
       else if (item.kind === 'file') {
         if (attribute === undefined || !changeAttributes(directory.path, name, item, replaces)) {
-          await this.#writer.add({ item, name, directory, replaces, hasFile: existing === 'file' });
+          await this.#writer.add({ item, index, name, directory, replaces, hasFile: existing === 'file' });
           return;
         }
         this.sum[`${attribute}sChanged`]++;
@@ -383,7 +407,7 @@ class Checkout {
     const { dryRun, delete: removes } = this.deps.flags;
     try {
       if (typeof name === 'string' && isTemporaryName(name)) {
-        if (dryRun) return;
+        if (dryRun || this.#writer.resumes(name)) return;
         directory.makeWritable();
         directory.remove(name);
       } else if (!removes || this.deps.preserved.has(extra)) {

@@ -18,6 +18,8 @@ export interface CheckoutFlags {
   readonly delete?: boolean | undefined;
   /** Overwrite local changes. */
   readonly force?: boolean | undefined;
+  /** `false` hashes every file, even if its attributes are unchanged since the last checkout. */
+  readonly cache?: boolean | undefined;
   /** Only report what would change. */
   readonly dryRun?: boolean | undefined;
 }

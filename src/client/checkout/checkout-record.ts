@@ -3,7 +3,7 @@
 // stored it and the server still has that whole tree. If the cache is lost, every entry that differs from the tree
 // counts as a local change.
 
-import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashesEqual, hashHex } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import type { DirectoryClient } from '../directory-client.js';
@@ -16,6 +16,7 @@ import {
   statCachePath,
   writeStatCache,
 } from '../sync/stat-cache.js';
+import type { TrustedFiles } from './trusted-files.js';
 
 export interface CheckoutRecordDeps {
   readonly client: DirectoryClient;
@@ -35,16 +36,19 @@ export function contentOf(item: TreeItem): string {
 
 export class CheckoutRecord {
   readonly #file: string;
-  readonly #before: StatCache | undefined;
+  /** What the last checkout has recorded. */
+  readonly before: StatCache | undefined;
   #earlier: readonly StatCacheEntry[] = [];
   #known: Promise<ReadonlySet<string>> | undefined;
   #paths: Promise<ReadonlySet<string>> | undefined;
   #tree: readonly StatCacheEntry[] = [];
+  #repeated: ReadonlySet<number> | undefined;
   #hasBegun = false;
+  #hasWarned = false;
 
   constructor(private readonly deps: CheckoutRecordDeps) {
     this.#file = checkoutRecordPath(deps.directory);
-    this.#before = StatCache.read(this.#file, deps.directory);
+    this.before = StatCache.read(this.#file, deps.directory);
   }
 
   async has(path: string, content: string): Promise<boolean> {
@@ -66,8 +70,8 @@ export class CheckoutRecord {
     const tree: StatCacheEntry[] = [];
     for await (const item of this.deps.items()) tree.push({ item, stats: undefined, isReliable: false });
     this.#tree = tree;
-    const now = new Set(tree.map(({ item }) => keyOf(item)));
-    this.#earlier = entriesOf(this.#before).filter(({ item }) => !now.has(keyOf(item)));
+    const now = new Set(this.before && tree.map(({ item }) => keyOf(item)));
+    this.#earlier = entriesOf(this.before).filter(({ item }) => !now.has(keyOf(item)));
     this.#write([...tree, ...this.#earlier]);
   }
 
@@ -75,7 +79,7 @@ export class CheckoutRecord {
   removedFiles(): TreeFile[] {
     const { directory } = this.deps;
     const removed = new Map<string, TreeFile>();
-    for (const memory of [StatCache.read(statCachePath(directory), directory), this.#before]) {
+    for (const memory of [StatCache.read(statCachePath(directory), directory), this.before]) {
       for (let i = 0; memory !== undefined && i < memory.count; i++) {
         const item = canBeBase(memory.sizeOf(i)) ? memory.entry(i).item : undefined;
         if (item?.kind === 'file') removed.set(item.path, item);
@@ -85,17 +89,32 @@ export class CheckoutRecord {
     return [...removed.values()];
   }
 
+  /** Whether several files of the tree may have this content. Call after `begin`. */
+  readonly isRepeated = (digest: Digest): boolean => {
+    if (this.#repeated === undefined) {
+      const all = Float64Array.from(this.#tree, ({ item }) =>
+        item.kind === 'file' ? shortHash(item.digest) : 0,
+      ).sort();
+      this.#repeated = new Set(all.filter((each, i) => each === all[i + 1]));
+    }
+    return this.#repeated.has(shortHash(digest));
+  };
+
   /** Call when the checkout has finished. Drops the earlier records, except at and below the paths in `kept`. */
-  async finish(kept: ReadonlySet<string>): Promise<void> {
-    const last = this.#before?.tree;
-    if (!this.#hasBegun && last !== undefined && hashesEqual(last, this.deps.tree)) return;
+  async finish(kept: ReadonlySet<string>, trusted?: Pick<TrustedFiles, 'hasNew' | 'statsOf'>): Promise<void> {
+    const last = this.before?.tree;
+    if (!this.#hasBegun && !trusted?.hasNew && last !== undefined && hashesEqual(last, this.deps.tree)) return;
     await this.begin();
     const rest = this.#earlier.filter(({ item }) => isAtOrBelow(item.path, kept));
-    if (rest.length < this.#earlier.length) this.#write([...this.#tree, ...rest]);
+    const tree = this.#tree.map(({ item }, index) => {
+      const stats = item.kind === 'file' ? trusted?.statsOf(index, item) : undefined;
+      return { item, stats, isReliable: stats !== undefined };
+    });
+    this.#write([...tree, ...rest]);
   }
 
   async #read(): Promise<ReadonlySet<string>> {
-    const entries = [...entriesOf(this.#before), ...(await this.#synced())];
+    const entries = [...entriesOf(this.before), ...(await this.#synced())];
     return new Set(entries.map(({ item }) => keyOf(item)));
   }
 
@@ -115,9 +134,18 @@ export class CheckoutRecord {
     try {
       writeStatCache(this.#file, { directory: this.deps.directory, tree: this.deps.tree, entries });
     } catch (error) {
+      if (this.#hasWarned) return;
+      this.#hasWarned = true;
       this.deps.onWarning(`cannot record the files written here, so the next checkout may need --force: ${error}`);
     }
   }
+}
+
+/** The first 48 bits. */
+function shortHash({ hash }: Digest): number {
+  let bits = 0;
+  for (let i = 0; i < 6; i++) bits = 256 * bits + hash[i]!;
+  return bits;
 }
 
 function keyOf(item: TreeItem): string {

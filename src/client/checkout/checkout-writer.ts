@@ -1,10 +1,9 @@
 // Downloads the files of a checkout. Small files are fetched in batches and written by worker threads; large ones are
-// streamed, as deltas if they have a local base. Content is verified against its digest before the file is renamed
+// streamed by `LargeFiles`. Content is verified against its digest before the file is renamed
 // into place. The bytes in flight are bounded.
 //
 // A per-file error fails only that file. Other errors (connection lost, disk full) abort the checkout.
 
-import { open } from 'node:fs/promises';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, formatHash, hashHex } from '../../base/digest.js';
 import { CairnError, type ErrorCode, lostContent, withMessage } from '../../base/errors.js';
@@ -12,38 +11,24 @@ import { clientLimits } from '../../base/limits/client.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
-import type { DirectoryClient } from '../directory-client.js';
-import { temporaryName } from '../local/temporary-name.js';
 import { unwritable } from '../local/unwritable.js';
-import { writeDownload } from '../local/write-download.js';
+import type { FileStats } from '../sync/file-stats.js';
 import { TransferGroup } from '../transport/transfer-group.js';
-import type { CheckoutBases, NewEntry } from './checkout-bases.js';
 import type { NewFile } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
-import { creationMode, inheritPermissions, replacedFile } from './file-permissions.js';
-import { moveInto, newFileFlags, removeTemporary, setTime } from './place-entry.js';
-import { entryPath } from './safe-directory.js';
+import { LargeFiles, type LargeFilesDeps, type PendingFile } from './large-files.js';
+import { RepeatedBlobs } from './repeated-blobs.js';
 
 /** Blobs and bytes per BatchRead of a checkout. A batch is full when it reaches either. */
 const checkoutBatchCountMax = 512;
 const checkoutBatchBytesMax = mib;
 
-/** A file to be written. The writer releases its directory when that is done. */
-export interface PendingFile extends NewEntry {
-  readonly item: FileItem;
-  /** Stamp of the entry that may be replaced; undefined to replace anything. */
-  readonly replaces: string | undefined;
-}
-
-export interface CheckoutWriterDeps {
-  readonly client: DirectoryClient;
+export interface CheckoutWriterDeps extends LargeFilesDeps {
   readonly workers: EntryWorkers;
-  readonly bases: Pick<CheckoutBases, 'use'>;
   /** The largest number of concurrent transfers. */
   readonly concurrency: number;
-  readonly signal: AbortSignal;
-  onReused(bytes: number): void;
-  onPlaced(item: FileItem): void;
+  /** Gets the result of `placedStats`. */
+  onPlaced(file: PendingFile, stats: FileStats | undefined): void;
   onFailed(item: FileItem, error: CairnError): void;
 }
 
@@ -63,6 +48,8 @@ export class CheckoutWriter {
   readonly #transfers: TransferGroup;
   /** Batches being written by worker threads. A transfer keeps its slot until its batch gets one here. */
   readonly #placing: TaskGroup;
+  readonly #large: LargeFiles;
+  readonly #small: RepeatedBlobs;
   #batch = new Map<string, SameContent>();
   #batchBytes = 0;
   #batchFiles = 0;
@@ -70,9 +57,19 @@ export class CheckoutWriter {
   constructor(private readonly deps: CheckoutWriterDeps) {
     this.#transfers = new TransferGroup(deps.concurrency);
     this.#placing = new TaskGroup(deps.workers.threads + 1);
+    this.#large = new LargeFiles(deps);
+    this.#small = new RepeatedBlobs(
+      (digests) => deps.client.readBatch(digests, { signal: deps.signal }),
+      deps.isRepeated,
+    );
   }
 
-  /** Applies backpressure. Rejects with the error that aborted the checkout. */
+  /** Whether a file that was added continues the temporary file with this name. */
+  resumes(name: string): boolean {
+    return this.#large.resumes(name);
+  }
+
+  /** Applies backpressure, and releases the file's directory when it is done. Rejects with the error that aborted the checkout. */
   async add(wanted: PendingFile): Promise<void> {
     const { digest } = wanted.item;
     if (digest.size > clientLimits.batchedBlobBytesMax) {
@@ -138,17 +135,16 @@ export class CheckoutWriter {
     }
     if (this.deps.signal.aborted) throw new CairnError('canceled', 'canceled');
     for (const [i, placed] of (await this.deps.workers.place({ files, bytes })).entries()) {
-      if (placed === undefined) this.#placed(wanted[i]!);
+      if (placed === undefined || 'inode' in placed) this.#placed(wanted[i]!, placed);
       else this.#fail(wanted[i]!, new CairnError(placed.code, placed.message));
     }
   }
 
   /** Returns the verified bytes of each blob, or undefined where its files were reported as failed. */
   async #fetch(batch: readonly SameContent[]): Promise<(Uint8Array | undefined)[]> {
-    const { client, signal } = this.deps;
     try {
       const digests = batch.map(({ digest }) => digest);
-      const blobs = await client.readBatch(digests, { signal });
+      const blobs = await this.#small.read(digests);
       for (const [i, blob] of blobs.entries())
         if (blob === undefined) this.#failEquals(batch[i]!, absent(batch[i]!.digest));
       return blobs;
@@ -166,32 +162,19 @@ export class CheckoutWriter {
   }
 
   async #stream(wanted: PendingFile): Promise<void> {
-    const { item, directory, name, replaces } = wanted;
+    const { item } = wanted;
     if (!this.#makeWritable(wanted)) return;
-    const temporary = temporaryName();
-    const path = entryPath(directory.path, temporary);
-    const { client, bases, onReused, signal } = this.deps;
-    let isFetched = false;
+    let ofServer: CairnError | undefined;
+    const explain = (error: CairnError) => {
+      ofServer = unfetched(item, error);
+      return ofServer;
+    };
     try {
-      const replaced = replacedFile(directory.path, name);
-      const file = await open(path, newFileFlags, creationMode(item, replaced));
-      try {
-        await bases.use(wanted, (like) => writeDownload(file, client.get(item.digest, { like, onReused, signal })));
-        setTime(file.fd, item);
-        inheritPermissions(file.fd, item, replacedFile(directory.path, name) ?? replaced);
-      } finally {
-        await file.close();
-      }
-      isFetched = true;
-      moveInto(directory.path, temporary, name, replaces);
+      this.#placed(wanted, await this.#large.write(wanted, explain));
     } catch (error) {
-      removeTemporary(directory.path, temporary);
-      if (signal.aborted) throw new CairnError('canceled', 'canceled');
-      const ofServer = !isFetched && error instanceof CairnError;
-      this.#fail(wanted, ofServer ? unfetched(item, error) : unwritable(formatPath(item.path), error));
-      return;
+      if (this.deps.signal.aborted) throw new CairnError('canceled', 'canceled');
+      this.#fail(wanted, ofServer ?? unwritable(formatPath(item.path), error));
     }
-    this.#placed(wanted);
   }
 
   #makeWritable(wanted: PendingFile): boolean {
@@ -204,9 +187,9 @@ export class CheckoutWriter {
     }
   }
 
-  #placed({ item, directory }: PendingFile): void {
-    directory.release();
-    this.deps.onPlaced(item);
+  #placed(file: PendingFile, stats: FileStats | undefined): void {
+    this.deps.onPlaced(file, stats);
+    file.directory.release();
   }
 
   #failEquals({ files }: SameContent, error: CairnError): void {

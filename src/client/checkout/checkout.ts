@@ -21,7 +21,7 @@ export interface CheckedOutTree extends Readonly<CheckoutSum> {
 }
 
 export async function checkout(
-  deps: Pick<CheckoutContext, 'client' | 'signal'>,
+  deps: Pick<CheckoutContext, 'client' | 'clock' | 'signal'>,
   source: ResolvedTree,
   directory: string,
   options: CheckoutOptions,
@@ -32,6 +32,7 @@ export async function checkout(
     deleteExcluded: true,
     force: true,
     dryRun: true,
+    cache: true,
     onPreview: true,
     exclude: true,
     signal: true,
@@ -41,7 +42,7 @@ export async function checkout(
     onReused: true,
   });
   // A value such as 'false' must not destroy files.
-  for (const flag of ['delete', 'deleteExcluded', 'force', 'dryRun'] as const) {
+  for (const flag of ['delete', 'deleteExcluded', 'force', 'dryRun', 'cache'] as const) {
     if (typeof (options[flag] ?? false) !== 'boolean') throw wrongType(flag, 'a boolean', options[flag]);
   }
   let firstError: CairnError | undefined;

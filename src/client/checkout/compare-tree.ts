@@ -1,5 +1,5 @@
-// Compares the entries of a directory with a tree. Contents are always hashed, because equal size and time prove
-// nothing. Worker threads hash a few batches ahead; results keep the order of the walk.
+// Compares the entries of a directory with a tree. Contents are hashed, unless the caller knows that they are
+// unchanged. Worker threads hash a few batches ahead; results keep the order of the walk.
 
 import { hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -16,11 +16,12 @@ export async function* compare(
   steps: AsyncIterable<Step>,
   workers: EntryWorkers,
   signal: AbortSignal,
+  isUnchanged: (place: Place) => boolean = () => false,
 ): AsyncGenerator<readonly Compared[]> {
   const ahead: Promise<Compared[]>[] = [];
   for await (const { batch, pause } of inBatches(steps)) {
     if (signal.aborted) throw new CairnError('canceled', 'canceled');
-    const compared = examineBatch(batch, workers);
+    const compared = examineBatch(batch, workers, isUnchanged);
     compared.catch(() => {});
     ahead.push(compared);
     while (ahead.length > (pause ? 0 : workers.threads * commandLimits.hashTasksAheadCountMax))
@@ -29,14 +30,22 @@ export async function* compare(
   for (const compared of ahead) yield await compared;
 }
 
-async function examineBatch(batch: readonly Step[], workers: EntryWorkers): Promise<Compared[]> {
-  const wanted = batch.flatMap((step) => {
-    return step !== 'pause' && 'place' in step && compareByType(step.place) === undefined ? expected(step.place) : [];
+async function examineBatch(
+  batch: readonly Step[],
+  workers: EntryWorkers,
+  isUnchanged: (place: Place) => boolean,
+): Promise<Compared[]> {
+  const wanted: (ExpectedFile | ExpectedLink)[] = [];
+  const known = batch.map((step) => {
+    if (step === 'pause' || 'extra' in step) return undefined;
+    const found = compareByType(step.place) ?? (isUnchanged(step.place) ? [] : undefined);
+    if (found === undefined) wanted.push(...expected(step.place));
+    return found;
   });
   const results = (wanted.length > 0 ? await workers.examine(wanted) : []).values();
-  return batch.map((step) => {
+  return batch.map((step, i) => {
     if (step === 'pause' || 'extra' in step) return step;
-    return { place: step.place, found: compareByType(step.place) ?? results.next().value! };
+    return { place: step.place, found: known[i] ?? results.next().value! };
   });
 }
 

@@ -6,6 +6,7 @@ import { hashHex } from '../../base/digest.js';
 import { isError } from '../../base/errors.js';
 import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
 import { unwritable } from '../local/unwritable.js';
+import type { FileStats } from '../sync/file-stats.js';
 import { hasPermissions } from './file-permissions.js';
 import { type FileAttributes, hasTime, placeFile, stampOf } from './place-entry.js';
 import { changeMode, entryPath, errorName, grantOwner } from './safe-directory.js';
@@ -59,8 +60,11 @@ export interface PlaceTask {
   readonly bytes: Uint8Array;
 }
 
-/** Undefined on success. */
-export type Placed = { readonly code: 'no_space' | 'failed_precondition'; readonly message: string } | undefined;
+/** A failure, or the result of `placedStats`. */
+export type Placed =
+  | FileStats
+  | { readonly code: 'no_space' | 'failed_precondition'; readonly message: string }
+  | undefined;
 
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = constants;
 /** O_NONBLOCK keeps the open of a FIFO from blocking. */
@@ -178,8 +182,7 @@ export function place({ files, bytes }: PlaceTask): Placed[] {
   return files.map((file) => {
     if (full !== undefined) return full;
     try {
-      placeFile(file.directory, file.name, file, bytes.subarray(file.start, file.end), file.replaces);
-      return undefined;
+      return placeFile(file.directory, file.name, file, bytes.subarray(file.start, file.end), file.replaces);
     } catch (error) {
       const { code, message } = unwritable(file.path, error);
       const failed: Placed = { code: code === 'no_space' ? code : 'failed_precondition', message };

@@ -44,7 +44,7 @@ export function inheritPermissions(fd: number, permissions: FilePermissions, rep
 }
 
 /** Some file systems have neither owners nor modes. A failure leaves the file more private. */
-function succeeds(change: () => void): boolean {
+export function succeeds(change: () => void): boolean {
   try {
     change();
     return true;

@@ -8,17 +8,20 @@ import {
   constants,
   fchmodSync,
   fstatSync,
+  futimesSync,
   lstatSync,
   openSync,
   readdirSync,
   renameSync,
   rmSync,
+  type Stats,
   symlinkSync,
   writeSync,
 } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { setTreeTime, treeTimeOf } from '../local/file-time.js';
 import { temporaryName } from '../local/temporary-name.js';
+import { type FileStats, fileStats } from '../sync/file-stats.js';
 import {
   creationMode,
   type FilePermissions,
@@ -26,6 +29,7 @@ import {
   inheritedMode,
   inheritPermissions,
   replacedFile,
+  succeeds,
 } from './file-permissions.js';
 import { type EntryName, entryPath, errorName, SafeDirectory } from './safe-directory.js';
 
@@ -58,34 +62,59 @@ export function deepStampOf(directory: string, name: string): string {
   }
 }
 
-/** `replaces` is the stamp of the entry that may be replaced; undefined to replace anything. */
+/** `replaces` is the stamp of the entry that may be replaced; undefined to replace anything. Returns the result of `placedStats`. */
 export function placeFile(
   directory: string,
   name: string,
   attributes: FileAttributes,
   bytes: Uint8Array,
   replaces?: string,
-): void {
+): FileStats | undefined {
   const temporary = temporaryName();
   const replaced = replaces === '' ? undefined : replacedFile(directory, name);
   const fd = openSync(entryPath(directory, temporary), newFileFlags, creationMode(attributes, replaced));
   try {
+    let written: Stats;
     try {
       for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at);
-      setTime(fd, attributes);
+      written = stampWritten(fd, attributes);
       inheritPermissions(fd, attributes, replaced);
     } finally {
       closeSync(fd);
     }
     moveInto(directory, temporary, name, replaces);
+    return placedStats(directory, name, written);
   } catch (error) {
     removeTemporary(directory, temporary);
     throw error;
   }
 }
 
-/** Sets the modification time; call it after the last write. Returns false on EPERM, which does not fail the file. */
-export function setTime(fd: number, { modifiedAt }: FileAttributes): boolean {
+/** More than the resolution with which Node sets and reads times. */
+const backdatingMilliseconds = 0.005;
+
+/**
+ * Call it after the last write. Sets the tree's time, or else moves the time back by microseconds, so that any later write
+ * changes it, even within the same tick of the clock. Returns the attributes from before.
+ */
+export function stampWritten(fd: number, attributes: FileAttributes): Stats {
+  const written = fstatSync(fd);
+  if (attributes.modifiedAt !== undefined) setTime(fd, attributes);
+  // A file system with coarse times would go back by a whole tick.
+  else if (!Number.isInteger(written.mtimeMs)) {
+    succeeds(() => futimesSync(fd, written.atimeMs / 1000, (written.mtimeMs - backdatingMilliseconds) / 1000));
+  }
+  return written;
+}
+
+/** The attributes of a file that was moved into place, if they prove that nothing has written to it since `stampWritten`. */
+export function placedStats(directory: string, name: string, written: Stats): FileStats | undefined {
+  const stats = lstatSync(entryPath(directory, name), { throwIfNoEntry: false });
+  return stats?.ino === written.ino && stats.mtimeMs < written.mtimeMs ? fileStats(stats) : undefined;
+}
+
+/** Sets the modification time. Returns false on EPERM, which does not fail the file. */
+function setTime(fd: number, { modifiedAt }: FileAttributes): boolean {
   try {
     if (modifiedAt !== undefined) setTreeTime(fd, modifiedAt);
     return true;

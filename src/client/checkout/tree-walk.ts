@@ -12,6 +12,8 @@ export const openDirectoriesCountMax = 512;
 /** A tree entry and its location. The receiver must release `directory`. */
 export interface Place {
   readonly item: TreeItem;
+  /** The item's position among those that are walked. */
+  readonly index: number;
   readonly name: string;
   /** The parent directory, or the directory itself for an empty one; undefined if it could not be entered. */
   readonly directory: SafeDirectory | undefined;
@@ -67,7 +69,9 @@ interface Level {
 export async function* walkBeside(items: AsyncIterable<TreeItem>, deps: WalkDeps): AsyncGenerator<Step> {
   const hasTooManyOpen = () => (deps.root?.openCount ?? 0) >= openDirectoriesCountMax;
   const levels = [openLevel('', deps.root?.retain(), deps.foldsCase)];
+  let index = -1;
   for await (const item of items) {
+    index++;
     let level = levels.at(-1)!;
     for (; !item.path.startsWith(level.prefix); level = levels.at(-1)!) yield* leave(levels.pop()!);
     let slash = item.path.indexOf('/', level.prefix.length);
@@ -81,11 +85,11 @@ export async function* walkBeside(items: AsyncIterable<TreeItem>, deps: WalkDeps
       if (hasTooManyOpen()) yield 'pause';
       const { level: inside, existing } = await enter(level, name, deps);
       levels.push(inside);
-      yield { place: { item, name, directory: inside.directory?.retain(), existing } };
+      yield { place: { item, index, name, directory: inside.directory?.retain(), existing } };
     } else {
       const existing = claim(level, name, deps);
       const directory = existing === 'clash' ? undefined : level.directory?.retain();
-      yield { place: { item, name, directory, existing: existing === 'clash' ? undefined : existing } };
+      yield { place: { item, index, name, directory, existing: existing === 'clash' ? undefined : existing } };
     }
   }
   while (levels.length > 0) yield* leave(levels.pop()!);

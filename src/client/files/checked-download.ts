@@ -88,7 +88,8 @@ export async function openFileCheck(manifest: NamedManifest | undefined, deps: C
   };
 }
 
-async function* checked(
+/** Yields only bytes that match the chunks. */
+export async function* checked(
   pieces: AsyncIterable<Uint8Array>,
   chunks: AsyncIterator<PlacedChunk>,
   engine: HashEngine,

@@ -1,6 +1,7 @@
 // What the downloads of Node and browsers share: the version that a response names, and the option `to`.
 
 import { CairnError } from '../../base/errors.js';
+import type { Resumption } from '../transport/resumption.js';
 import type { FileEntry } from './file-shapes.js';
 import { filePath, query } from './http-call.js';
 
@@ -31,13 +32,22 @@ export interface DownloadedContent {
   readonly manifest?: string | undefined;
 }
 
-/** Consumes a download while it arrives. The download ends when the promise settles. */
-export type DownloadConsumer<T> = (pieces: AsyncIterable<Uint8Array>, content: DownloadedContent) => Promise<T>;
+/**
+ * Consumes a download while it arrives. The download ends when the promise settles. In Node, a whole file
+ * has a `resumption`, for a consumer that has its first bytes already.
+ */
+export type DownloadConsumer<T> = (
+  pieces: AsyncIterable<Uint8Array>,
+  content: DownloadedContent,
+  resumption?: Resumption,
+) => Promise<T>;
 
 /** A download that has begun. Its owner must call `destroy`. */
 export interface Download {
   readonly content: DownloadedContent;
   readonly pieces: AsyncGenerator<Uint8Array>;
+  /** The path that names the version of a whole file. */
+  readonly path?: string;
   destroy(): void;
 }
 

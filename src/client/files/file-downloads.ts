@@ -4,12 +4,14 @@ import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { systemClock } from '../../base/clock.js';
+import { hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { isLargeBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
 import { hashArgument, wrongType } from '../arguments.js';
 import { pathArgument } from '../local/path-argument.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
+import type { Resumption } from '../transport/resumption.js';
 import { AdaptiveBody, streamOf, type WholeResponse } from './adaptive-body.js';
 import type { DownloadFileOptions } from './basic-file-client.js';
 import { type BatchDownloaded, downloadParts } from './batch.js';
@@ -94,8 +96,54 @@ export class FileDownloads {
     const consumer =
       typeof target === 'string' ? await (await import('../local/file-writer.js')).fileWriter(target) : target;
     const usedBase = base !== undefined && (await isLargeBase(base)) ? base : undefined;
-    const download = await this.#begin(file, { like: usedBase, ...options }, to !== undefined);
-    return consumer ? consume(download, consumer) : Buffer.concat(await consume(download, allPieces));
+    let isDelta = false;
+    const onReused = (bytes: number) => {
+      isDelta = true;
+      options.onReused?.(bytes);
+    };
+    const download = await this.#begin(file, { ...options, like: usedBase, onReused }, to !== undefined);
+    if (consumer === undefined) return Buffer.concat(await consume(download, allPieces));
+    return consume(download, (pieces, content) =>
+      consumer(
+        pieces,
+        content,
+        this.#resumption(download, options, () => isDelta),
+      ),
+    );
+  }
+
+  #resumption(
+    { content, path, destroy }: Download,
+    { signal, onReused }: DownloadAllOptions,
+    isDelta: () => boolean,
+  ): Resumption | undefined {
+    const { size, manifest } = content;
+    if (size === undefined || manifest === undefined || path === undefined) return undefined;
+    const [root, deps] = [hashArgument(manifest, 'file.manifest'), this.#checkDeps(signal)];
+    return {
+      hex: hashHex(root),
+      size,
+      signal,
+      onReused,
+      isDelta,
+      rest: (from) => this.#rest(path, size, from, signal),
+      async *verify(pieces) {
+        destroy();
+        yield* (await openFileCheck({ root }, deps)).check(pieces);
+      },
+    };
+  }
+
+  /** Yields a file from this offset, unverified. */
+  #rest(path: string, size: number, from: number, signal: AbortSignal | undefined): AsyncGenerator<Uint8Array> {
+    return resumedDownload({
+      size: size - from,
+      signal,
+      open: async (start, tag) => {
+        const response = await this.#request(path, { start: from + start, signal }, tag);
+        return from + start === 0 ? this.#adaptive(response, size, signal) : response;
+      },
+    });
   }
 
   async stream(file: string, options: DownloadFileOptions): Promise<Readable> {
@@ -146,7 +194,7 @@ export class FileDownloads {
     const content = { size: file.file_size, manifest: file.manifest };
     if (isWhole(options) && file.file_size === 0) return emptyDownload(content);
     if (isWhole(options) && options.like !== undefined && this.deps.deltas !== undefined)
-      return { content, pieces: this.#downloadDelta(file, options.like, options), destroy() {} };
+      return { content, path: pathOf(file), pieces: this.#downloadDelta(file, options.like, options), destroy() {} };
     return this.#read(await this.#request(pathOf(file), options), options, file);
   }
 
@@ -172,7 +220,7 @@ export class FileDownloads {
         signal,
         open: (start, tag) => this.#request(path, { start, signal }, tag),
       });
-      return { content, pieces: check(pieces), destroy };
+      return { content, path, pieces: check(pieces), destroy };
     } catch (error) {
       first.body.destroy();
       throw error;
@@ -250,15 +298,7 @@ export class FileDownloads {
       if (manifest === undefined) return yield* this.all(file, { signal });
       const hash = hashArgument(manifest, 'file.manifest');
       const { check } = await openFileCheck({ root: hash }, this.#checkDeps(signal));
-      const rest = (from: number) =>
-        resumedDownload({
-          size: size - from,
-          signal,
-          open: async (start, tag) => {
-            const response = await this.#request(pathOf(file), { start: from + start, signal }, tag);
-            return from + start === 0 ? this.#adaptive(response, size, signal) : response;
-          },
-        });
+      const rest = (from: number) => this.#rest(pathOf(file), size, from, signal);
       const client = await this.deps.deltas!.client();
       const pieces = client.download({ content: { kind: 'manifest', hash }, size, base, rest, onReused, signal });
       yield* (await this.deps.deltas!.readHold(hash)).during(check(pieces), size);

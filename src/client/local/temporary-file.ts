@@ -5,9 +5,17 @@
 import { constants, type Stats } from 'node:fs';
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
+import { type ErrorCode, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { loadLockAddon } from '../../base/node/lock-addon.js';
-import { systemRandom, uniqueName } from '../../base/random.js';
+import { temporaryName } from './temporary-name.js';
+
+const interruptions: readonly ErrorCode[] = ['canceled', 'unavailable', 'timeout', 'overloaded', 'unauthenticated'];
+
+/** Whether a later run can continue after this failure. */
+export function isInterruption(error: unknown): boolean {
+  return interruptions.includes(errorCode(error));
+}
 
 export class TemporaryFile {
   #file: FileHandle;
@@ -25,9 +33,13 @@ export class TemporaryFile {
     this.#file = file;
   }
 
-  static async create(target: string, mode: number): Promise<TemporaryFile> {
-    const stem = `${dirname(target)}/${basename(target).slice(0, 50)}`;
-    const path = `${stem}.${uniqueName(systemRandom)}.part`;
+  static create(target: string, mode: number): Promise<TemporaryFile> {
+    return TemporaryFile.createIn(dirname(target), mode, basename(target).slice(0, 50));
+  }
+
+  static async createIn(directory: string, mode: number, prefix = ''): Promise<TemporaryFile> {
+    const stem = `${directory}/${prefix}`;
+    const path = stem + temporaryName();
     return new TemporaryFile(stem, path, mode, await open(path, 'wx', mode));
   }
 
@@ -47,7 +59,7 @@ export class TemporaryFile {
   async resume(contentId: string): Promise<void> {
     const fresh = this.#file;
     if (!tryLock(fresh)) return;
-    const path = `${this.stem}.${contentId}.part`;
+    const path = this.stem + temporaryName(contentId);
     const claimed = await claim(path, this.mode, await fresh.stat()).catch(() => undefined);
     if (claimed === undefined) return;
     this.#file = claimed.file;

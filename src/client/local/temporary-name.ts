@@ -4,14 +4,15 @@ import { hashHex } from '../../base/digest.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
 
-const temporaryPattern = /^\.cairn-[0-9a-f]{32}\.part$/;
+const temporaryPattern = /\.cairn-[0-9a-f]{32}\.part$/;
 
-/** Prefix of this thread's temporary names; a counter makes them unique. */
-const ownPrefix = `.cairn-${uniqueName(systemRandom).slice(8)}`;
+/** This thread's names start with these digits; a counter makes them unique. */
+const ownDigits = uniqueName(systemRandom).slice(8);
 let temporaryCount = 0;
 
-export function temporaryName(): string {
-  return `${ownPrefix}${(temporaryCount++ % 2 ** 32).toString(16).padStart(8, '0')}.part`;
+/** `id` has 32 hex digits, and is new by default. */
+export function temporaryName(id = ownDigits + (temporaryCount++ % 2 ** 32).toString(16).padStart(8, '0')): string {
+  return `.cairn-${id}.part`;
 }
 
 /** A new temporary name, and the prefix by which a later process finds all that were made for the same subject. */
@@ -21,5 +22,10 @@ export function temporaryNameFor(subject: string): { readonly name: string; read
 }
 
 export function isTemporaryName(name: string): boolean {
-  return temporaryPattern.test(name);
+  return temporaryPattern.exec(name)?.index === 0;
+}
+
+/** Also true for the temporary file of a download, which starts with the name of its target. */
+export function isUnfinished(name: string): boolean {
+  return name.endsWith('.part') && temporaryPattern.test(name);
 }

@@ -6,16 +6,13 @@ import { constants, createReadStream, type Stats } from 'node:fs';
 import { chmod, chown, type FileHandle, open, readlink, rename, stat } from 'node:fs/promises';
 import { dirname, isAbsolute } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
-import { TemporaryFile } from './temporary-file.js';
+import { isInterruption, TemporaryFile } from './temporary-file.js';
 import { unwritable } from './unwritable.js';
 
 /** Writes and closes `file`. It is at `path` until the work calls `stopResuming`, which keeps later runs from continuing it. */
 export type FileWork = (file: FileHandle, path: string, stopResuming: () => Promise<void>) => Promise<void>;
-
-/** The failures after which a later run can continue. */
-const interruptions: readonly ErrorCode[] = ['canceled', 'unavailable', 'timeout', 'overloaded', 'unauthenticated'];
 
 /**
  * If `work` fails, an existing file is unchanged, unless it had to be overwritten in place. With a `contentId`, interrupted
@@ -43,7 +40,7 @@ export async function writeWhole(path: string, work: FileWork, contentId?: strin
       await temporary.stopResuming();
       await moveOver(temporary.path, target, old);
     } catch (error) {
-      isInterrupted = interruptions.includes(errorCode(error));
+      isInterrupted = isInterruption(error);
       throw error;
     } finally {
       await temporary.close(isInterrupted);

@@ -33,7 +33,7 @@ export interface NamedTree {
 }
 
 /** The tree that a name or a digest refers to. Only a name has omissions. */
-export type ResolvedTree = Pick<NamedTree, 'tree' | 'omissions'> & { readonly name?: string };
+export type ResolvedTree = Pick<NamedTree, 'tree' | 'omissions'> & Partial<Pick<NamedTree, 'name' | 'version'>>;
 
 export interface NameOptions extends CallOptions {
   /** The host that the tree comes from. Informational only. */

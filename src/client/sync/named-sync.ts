@@ -11,11 +11,19 @@ import type { DirectoryClient } from '../directory-client.js';
 import type { NamedTree } from '../services/named-tree-client.js';
 import { joinHold } from '../services/shared-holds.js';
 import { directoryBytes } from './directory-bytes.js';
+import { saveOrigin } from './directory-origin.js';
+import {
+  latestVersion,
+  nothingRemoved,
+  type RemovedEntries,
+  removedEntries,
+  warnOfLostWork,
+} from './replaced-version.js';
 import { type Excludes, omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 export interface NamedSync {
-  readonly result: SyncResult;
+  readonly result: SyncResult & RemovedEntries;
   /** Undefined if the tree equals the last one. */
   readonly named: NamedTree | undefined;
 }
@@ -31,20 +39,27 @@ export async function syncWithName(
   last: BlobHash | undefined,
   excludes?: Excludes,
 ): Promise<NamedSync> {
-  const { client, signal } = deps;
+  const { client, signal, expectedVersion } = deps;
   const names = await client.namedTrees();
   await names.checkQuota(name, () => directoryBytes(deps.directory, deps), { signal });
   for (let round = 1; ; round++) {
+    const latest = await latestVersion(deps, name);
     const release = await holdParts(client, signal);
     try {
       const result = await syncDirectory({ ...deps, name, asParts: true });
       const { tree } = result;
-      if (last !== undefined && hashesEqual(last, tree)) return { result, named: undefined };
+      if (last !== undefined && hashesEqual(last, tree))
+        return { result: { ...result, ...nothingRemoved }, named: undefined };
       const omitted = omissionsOf(excludes, result.skippedPaths);
       try {
-        const named = await names.set(name, tree, { host: hostname(), omissions: truncateOmissions(omitted), signal });
+        const named = await names.set(name, tree, {
+          host: hostname(),
+          omissions: truncateOmissions(omitted),
+          expectedVersion,
+          signal,
+        });
         if (!coversOmissions(named.omissions, omitted)) deps.onWarning(name, unrecordedWarning);
-        return { result, named };
+        return { result: { ...result, ...(await reportReplaced(deps, named, latest)) }, named };
       } catch (error) {
         // The root itself may be what is missing.
         const isIncomplete = ['failed_precondition', 'not_found'].includes(errorCode(error));
@@ -54,6 +69,24 @@ export async function syncWithName(
       release();
     }
   }
+}
+
+/** `latest` is the version from before the sync. */
+async function reportReplaced(
+  deps: SyncDeps,
+  named: NamedTree,
+  latest: NamedTree | undefined,
+): Promise<RemovedEntries> {
+  const { client, signal, directory } = deps;
+  const { name, version, tree } = named;
+  let replaced = latest?.version === version ? undefined : latest;
+  // Another client has added a version meanwhile.
+  if (version > (latest?.version ?? 0) + 1) {
+    replaced = await (await client.namedTrees()).find(`${name}@${version - 1}`, { signal }).catch(() => latest);
+  }
+  if (replaced !== undefined) warnOfLostWork(deps, replaced);
+  saveOrigin(directory, named, false);
+  return replaced === undefined ? nothingRemoved : removedEntries(deps, replaced, tree);
 }
 
 async function holdParts(client: DirectoryClient, signal: AbortSignal): Promise<() => void> {

@@ -45,14 +45,19 @@ export class ReliableTimes {
 
   /** Valid only for a file read after construction, or after the last `writeOut`. */
   has({ mtime, ctime, device }: FileStats, path: string): boolean {
-    let since = this.#since.get(device);
-    if (since === undefined) {
-      since = this.#startedAt - this.delayOf(path);
-      this.#since.set(device, since);
-    }
     // Whole seconds suggest a file system with a granularity of one or two seconds.
     const tick = ctime % 1000 === 0 ? 2000 : fileTimeGranularityMilliseconds;
-    return Math.max(mtime, ctime) < since - tick;
+    return Math.max(mtime, ctime) < this.#sinceOf(device, path) - tick;
+  }
+
+  /** Whether the first write through a new memory mapping of the file would change its times. */
+  showsWrites({ device }: FileStats, path: string): boolean {
+    return Number.isFinite(this.#sinceOf(device, path));
+  }
+
+  #sinceOf(device: number, path: string): number {
+    if (!this.#since.has(device)) this.#since.set(device, this.#startedAt - this.delayOf(path));
+    return this.#since.get(device)!;
   }
 
   /** Forces writeback of the directory's file system, giving up after a timeout. */

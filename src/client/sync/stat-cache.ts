@@ -8,7 +8,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { concatBytes } from '../../base/bytes.js';
-import { type BlobHash, hashesEqual, hashHex, hashLength, toDigest, toHash } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashesEqual, hashHex, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { gib } from '../../base/units.js';
 import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
@@ -181,6 +181,11 @@ export class StatCache {
   /** Whether unchanged stats guarantee unchanged content. */
   isReliable(index: number): boolean {
     return (this.columns.marks[index]! & flags.reliable) !== 0;
+  }
+
+  hasDigest(index: number, { hash, size }: Digest): boolean {
+    const { hashes, sizes } = this.columns;
+    return sizes[index] === size && hashesEqual(hashes.subarray(hashLength * index, hashLength * (index + 1)), hash);
   }
 
   isFile(index: number): boolean {

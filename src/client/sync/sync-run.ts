@@ -54,6 +54,8 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOpt
   readonly times?: boolean | undefined;
   /** Store the blobs as collectable, for a tree that will be named. */
   readonly asParts?: boolean | undefined;
+  /** For a named sync: the latest version that it may replace. 0 requires a new name. */
+  readonly expectedVersion?: number | undefined;
   /** Minimum number of durable replicas of each blob. */
   readonly copiesMin?: number | undefined;
   /** How long mmap writes may leave timestamps unchanged; by default derived from the kernel's settings. */
@@ -258,7 +260,8 @@ class SyncRun {
       return true;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      this.#problem(item.path, error);
+      const advice = item.kind === 'symlink' ? '; "cairn cache save" keeps any link' : '';
+      this.#problem(item.path, new CairnError(error.code, error.message + advice));
       return false;
     }
   }

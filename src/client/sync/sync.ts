@@ -2,10 +2,11 @@
 
 import { setMaxListeners } from 'node:events';
 import { formatPath } from '../../base/text/escape-controls.js';
-import { checkOptionNames, type HashInput, pathArgument, stringArgument } from '../arguments.js';
+import { checkOptionNames, type HashInput, pathArgument, stringArgument, wrongArgument } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
 import { syncWithName } from './named-sync.js';
 import { realDirectory } from './real-directory.js';
+import { nothingRemoved, type RemovedEntries } from './replaced-version.js';
 import { saveOmissions } from './saved-omissions.js';
 import { statCachePath } from './stat-cache.js';
 import { type Excludes, excludesArgument, omissionsOf } from './sync-excludes.js';
@@ -15,6 +16,8 @@ import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 export interface SyncOptions extends DirectoryOptions {
   /** Stores the tree as the next version of this name. Its blobs are collected once no version needs them. */
   readonly name?: string | undefined;
+  /** Compare-and-swap: throws `failed_precondition` unless this is the latest version of `name`. 0 requires a new name. */
+  readonly expectedVersion?: number | undefined;
   /** The base tree for deltas; by default the latest version of `name`, or the directory's last sync or checkout. */
   readonly like?: HashInput | undefined;
   /** Records modification times, which a checkout restores. This changes the digest. */
@@ -25,7 +28,7 @@ export interface SyncOptions extends DirectoryOptions {
   readonly copiesMin?: number | undefined;
 }
 
-export interface SyncedTree extends SyncResult {
+export interface SyncedTree extends SyncResult, RemovedEntries {
   /** The version of `name`, if one was given. */
   readonly version: number | undefined;
 }
@@ -37,6 +40,7 @@ export async function sync(
 ): Promise<SyncedTree> {
   checkOptionNames(options, {
     name: true,
+    expectedVersion: true,
     like: true,
     times: true,
     cache: true,
@@ -48,7 +52,13 @@ export async function sync(
     onProgress: true,
     onReused: true,
   });
-  const { name, times, copiesMin, cache = true, onReused, onWarning } = options;
+  const { name, expectedVersion, times, copiesMin, cache = true, onReused, onWarning } = options;
+  if (
+    expectedVersion !== undefined &&
+    (name === undefined || !Number.isSafeInteger(expectedVersion) || expectedVersion < 0)
+  ) {
+    throw wrongArgument('expectedVersion', 'must be a version number, and needs a name');
+  }
   const directory = realDirectory(pathArgument(path, 'directory'));
   const excludes = excludesArgument(options.exclude);
   const failed = new AbortController();
@@ -63,6 +73,7 @@ export async function sync(
     reader,
     directory,
     times,
+    expectedVersion,
     copiesMin,
     onReused,
     memory: cache ? statCachePath(directory) : undefined,
@@ -84,7 +95,7 @@ export async function sync(
 }
 
 async function run(deps: SyncDeps, name: string | undefined, excludes: Excludes | undefined): Promise<SyncedTree> {
-  if (name === undefined) return { ...(await syncDirectory(deps)), version: undefined };
+  if (name === undefined) return { ...(await syncDirectory(deps)), ...nothingRemoved, version: undefined };
   const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined, excludes);
   return { ...result, version: named?.version };
 }

@@ -7,6 +7,7 @@ import { type Dirent, readdirSync, readlinkSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { unreadable } from '../local/file-chunks.js';
+import { isUnfinished } from '../local/temporary-name.js';
 
 /** Longer paths are reported, since macOS rejects them. */
 export const portablePathBytesMax = 1024;
@@ -116,7 +117,7 @@ class Walk {
 
   #belongs(parent: string, entry: Dirent): boolean {
     const { isExcluded } = this.options;
-    if (isExcluded?.(join(parent, entry.name), entry.isDirectory())) return false;
+    if (isUnfinished(entry.name) || isExcluded?.(join(parent, entry.name), entry.isDirectory())) return false;
     if (entry.isFile() || entry.isDirectory() || entry.isSymbolicLink()) return true;
     const path = join(parent, entry.name);
     this.options.onProblem(path, new CairnError('failed_precondition', `${path} is ${kindOf(entry)}, left out`));

@@ -1,7 +1,7 @@
 // An interrupted or killed checkout leaves no partial file under a real name, and a rerun completes it.
 
-import { chmod, mkdir, mkdtemp, readdir, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { chmod, mkdir, mkdtemp, readdir, stat, symlink, writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { isTemporaryName } from '../../../src/client/local/temporary-name.js';
@@ -63,6 +63,12 @@ async function filesOf(out: string): Promise<string[]> {
   return entries.filter((entry) => entry.isFile()).map((entry) => entry.name);
 }
 
+/** A temporary file may stay only if it has a part of a large file. */
+async function expectOnlyResumable(out: string): Promise<void> {
+  const left = (await readdir(out, { recursive: true })).filter((path) => isTemporaryName(basename(path)));
+  for (const path of left) expect((await stat(join(out, path))).size, path).toBeGreaterThan(12_000);
+}
+
 /** Polls until the checkout has made progress. Polls slowly, because a scan costs as much as the writes. */
 async function writesMore(out: string, before: number): Promise<void> {
   await expect.poll(async () => (await filesOf(out)).length, { interval: 200 }).toBeGreaterThan(before + 20);
@@ -88,8 +94,7 @@ describe('an interrupted checkout', () => {
         child.kill(signal);
         expect((await ended).code).toBe(code);
         await proxy.close();
-        const left = (await filesOf(out)).filter(isTemporaryName);
-        if (signal !== 'SIGKILL') expect(left).toEqual([]);
+        if (signal !== 'SIGKILL') await expectOnlyResumable(out);
         const found = await snapshot(out);
         const wrong = Object.keys(found).filter((path) => {
           return !isTemporaryName(path.split('/').at(-1)!) && found[path] !== 'directory' && found[path] !== want[path];
@@ -116,7 +121,7 @@ describe('an interrupted checkout', () => {
     proxy.cutAll();
     expect((await ended).code).toBe(exitCodes.unreachable);
     await proxy.close();
-    expect((await filesOf(out)).filter(isTemporaryName)).toEqual([]);
+    await expectOnlyResumable(out);
     expect((await runCairn(['checkout', tree, out], { server: server.url })).code).toBe(exitCodes.ok);
     expect(await snapshot(out)).toEqual(want);
   });

@@ -122,15 +122,15 @@ describe('writeWhole', () => {
 describe('writeWhole with a content id', () => {
   it.each([symlinkSync, linkSync])('does not write through a link at the resumable name (%#)', async (link) => {
     writeFileSync(path('other'), 'other');
-    link(path('other'), path('file.id.part'));
+    link(path('other'), path('file.cairn-id.part'));
     await writeWhole(path('file'), writeNew, 'id');
     expect(['file', 'other'].map((name) => readFileSync(path(name), 'utf8'))).toEqual(['new', 'other']);
   });
 
   it('does not continue a file that is more readable than the target', async () => {
     writeFileSync(path('file'), 'old', { mode: 0o600 });
-    writeFileSync(path('file.id.part'), 'earlier bytes');
-    chmodSync(path('file.id.part'), 0o644);
+    writeFileSync(path('file.cairn-id.part'), 'earlier bytes');
+    chmodSync(path('file.cairn-id.part'), 0o644);
     await writeWhole(path('file'), writeNew, 'id');
     expect(readFileSync(path('file'), 'utf8')).toBe('new');
     expect(readdirSync(path('.'))).toEqual(['file']);

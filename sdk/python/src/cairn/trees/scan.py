@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from collections.abc import Callable
 from pathlib import Path
@@ -15,6 +16,9 @@ from ..formats.tree_entry import TreeEntry
 from ..limits import PIECE_BYTES, TREE_TIME_MS_MAX, TREE_TIME_MS_MIN
 from .omissions import Omissions
 from .patterns import Patterns
+
+_UNFINISHED = re.compile(r"\.cairn-[0-9a-f]{32}\.part\Z")
+"""The temporary files of interrupted downloads."""
 
 
 def scan(
@@ -30,7 +34,7 @@ def scan(
             path = prefix + child.name
             if exclude is not None and exclude(path):
                 excluded.append(path)
-            elif not ignore.match(path, child.is_dir(follow_symlinks=False)):
+            elif not _UNFINISHED.search(path) and not ignore.match(path, child.is_dir(follow_symlinks=False)):
                 paths.append(path)
         if prefix and not paths:
             entries.append(TreeEntry(prefix[:-1]))
