@@ -222,7 +222,7 @@ export class BlobClient {
     const small = digests
       .filter((digest) => digest !== undefined)
       .filter(({ size }) => size <= clientLimits.batchReadBytesMax);
-    const read = (await batchRead(await this.#blobs(), this.#hashEngine, small, signal)).values();
+    const read = (await batchRead(this.#connection.call, this.#hashEngine, small, signal)).values();
     const all: (Bytes | undefined)[] = [];
     for (const digest of digests) {
       if (digest === undefined) all.push(undefined);

@@ -11,6 +11,7 @@ import { blobArgument, type HashInput, pathArgument } from './arguments.js';
 import type { LocatedStat } from './blob-inventory.js';
 import type { PutOptions, PutResult } from './blob-writer.js';
 import { resumed, verifiedWhole } from './blobs/download.js';
+import type { EntryDeps } from './cache/entry-options.js';
 import type { RestoreCacheOptions, RestoredCache } from './cache/restore-cache.js';
 import type { SaveCacheOptions, SavedCache } from './cache/save-cache.js';
 import type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
@@ -142,37 +143,37 @@ export class CairnClient extends ManagingClient {
    * Saves files and directories as a cache entry under `NAMESPACE/NAME`, and uploads only what the server lacks. Throws
    * `no_space` if the entry cannot fit, and `already_exists` if a write-once key has other content.
    */
-  async saveCache(key: string, paths: readonly string[], options: SaveCacheOptions = {}): Promise<SavedCache> {
-    const { signal, release } = this.pending.link(options.signal);
-    try {
-      const { saveCache } = await import('./cache/save-cache.js');
-      return await saveCache(await this.#entryDeps(signal), key, paths, options);
-    } finally {
-      release();
-    }
+  saveCache(key: string, paths: readonly string[], options: SaveCacheOptions = {}): Promise<SavedCache> {
+    return this.#withEntries(options, async (deps) =>
+      (await import('./cache/save-cache.js')).saveCache(deps, key, paths, options),
+    );
   }
 
   /**
    * Restores paths that `saveCache` has saved, over what exists there. Resolves to undefined for a miss. Neither a miss
    * nor an error changes the paths. Restores of the same path must not overlap.
    */
-  async restoreCache(
+  restoreCache(
     key: string,
     paths: readonly string[],
     options: RestoreCacheOptions = {},
   ): Promise<RestoredCache | undefined> {
-    const { signal, release } = this.pending.link(options.signal);
-    try {
-      const { restoreCache } = await import('./cache/restore-cache.js');
-      return await restoreCache(await this.#entryDeps(signal), key, paths, options);
-    } finally {
-      release();
-    }
+    return this.#withEntries(options, async (deps) =>
+      (await import('./cache/restore-cache.js')).restoreCache(deps, key, paths, options),
+    );
   }
 
-  async #entryDeps(signal: AbortSignal) {
-    const { EntryClient } = await import('./services/entry-client.js');
-    return { client: this, entries: new EntryClient(await this.generated()), clock: this.#clock, signal };
+  async #withEntries<T>(options: CallOptions, work: (deps: EntryDeps) => Promise<T>): Promise<T> {
+    const { signal, release } = this.pending.link(options.signal);
+    // On a busy machine, the meters can take a slow link for a fast one, which would quadruple the time.
+    const endCompressing = this.#connection.beginCompressing?.();
+    try {
+      const { EntryClient } = await import('./services/entry-client.js');
+      return await work({ client: this, entries: new EntryClient(this.#connection.call), clock: this.#clock, signal });
+    } finally {
+      endCompressing?.();
+      release();
+    }
   }
 
   /** Returns the client for named files. It has this client's addresses and options, and is closed with it. */

@@ -37,6 +37,8 @@ export interface ClientTransport extends BlobConnection, GrpcCalls {
   /** What the transport was opened with. Absent between the nodes of a cluster. */
   readonly settings?: TransportSettings;
   readonly deltas?: Deltas<DeltaClient> | undefined;
+  /** Compresses on any link, unless that is turned off, until the returned function is called. */
+  beginCompressing?(): () => void;
   traffic(): Traffic;
 }
 
@@ -97,6 +99,12 @@ export function openNodeTransport(
       },
     },
     concurrency: () => attempts.call(({ lease }) => lease.concurrency(), { mayRetry: isBrokenConnection }),
+    beginCompressing() {
+      for (const { link } of servers) link.compressingCount++;
+      return () => {
+        for (const { link } of servers) link.compressingCount--;
+      };
+    },
     traffic: () => totalTraffic(servers.map(({ link }) => link)),
     close() {
       attempts.pending.close();

@@ -7,8 +7,8 @@ import type { Upstream } from './upstream.js';
 
 export function tierEntries(upstream: Pick<Upstream, 'call'>, calls: Pick<ForwardedCalls, 'findHit'>): CacheEntries {
   return {
-    async newest(prefix, signal) {
-      const request = { prefixes: [formatEntryKey(prefix)], skipsNamespaceFallback: true };
+    async newest(prefix, skippedKeys, signal) {
+      const request = { prefixes: [formatEntryKey(prefix)], skippedKeys, skipsNamespaceFallback: true };
       try {
         const found = await upstream.call(({ entries }, linked) => entries.find(request, linked), signal);
         return found === undefined ? [] : [parseEntryKey(found.key)];

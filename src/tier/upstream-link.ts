@@ -43,7 +43,7 @@ export class UpstreamLink {
     );
     this.blobs = new CairnClient(transport);
     this.tier = new TierClient(transportOver(transport));
-    this.entries = new EntryClient(transportOver(transport));
+    this.entries = new EntryClient(transport.call);
     this.storage = new RemoteStorageClient(transportOver(transport));
     this.#background = openNodeTransport(url, { ...credentials, retryCount: 0, background: true }, clock);
     this.backgroundStorage = new RemoteStorageClient(transportOver(this.#background));

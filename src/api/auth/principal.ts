@@ -153,7 +153,10 @@ export function forRequest(principal: Principal): Principal {
 /** Like `authorize`, for an operation on one name. `logged` is what the audit log calls the target of a write. */
 export function authorizeName(principal: Principal, operation: GrantOperation, name: string, logged = name): void {
   if (!needsName(principal, widened(operation))) return;
-  if (!allows(principal, operation, name)) throw refusal(principal, widened(operation), ` for ${JSON.stringify(name)}`);
+  if (!allows(principal, operation, name)) {
+    const narrower = operation === 'cache' ? ' (a "cache" grant is enough)' : '';
+    throw refusal(principal, widened(operation), ` for ${JSON.stringify(name)}${narrower}`);
+  }
   if (principal.writes && widened(operation) === 'write' && logsWrite(principal, operation, name))
     principal.writes.add(logged);
   if (operation !== 'delete' || principal.operations.has('admin')) return;

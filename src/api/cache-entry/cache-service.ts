@@ -19,6 +19,7 @@ import { callStateKey, principalOf, protectionOf } from '../rpc/call/call-state.
 import { type RpcService, rpcService } from '../rpc/call/rpc-service.js';
 
 const prefixesCountMax = 16;
+const skippedKeysCountMax = 16;
 
 interface Call extends Cancelable {
   readonly principal: Principal;
@@ -53,17 +54,20 @@ export function cacheService(deps: GatewayReading, entries: CacheEntries): RpcSe
 
 async function findEntry(deps: GatewayReading, entries: CacheEntries, request: FindEntryRequest, call: Call) {
   refuseTooMany(request.prefixes.length, prefixesCountMax, 'prefixes');
+  const { skippedKeys } = request;
+  refuseTooMany(skippedKeys.length, skippedKeysCountMax, 'skipped keys');
   const readable = (name: CacheKeyName) =>
     keysToRead(call.principal, name).slice(0, request.skipsNamespaceFallback ? 1 : undefined);
   const prefixes = request.prefixes.flatMap((text) => readable(parseEntryKey(text, 'prefix')));
   if (request.key !== '' || prefixes.length === 0) {
     const name = parseEntryKey(request.key);
-    const hit = await lookUp(deps, readable(name), call);
-    deps.countLookup(name.namespace, hit !== undefined);
+    const keys = readable(name).filter((each) => !skippedKeys.includes(formatEntryKey(each)));
+    const hit = keys.length > 0 ? await lookUp(deps, keys, call) : undefined;
+    if (skippedKeys.length === 0) deps.countLookup(name.namespace, hit !== undefined);
     if (hit !== undefined) return responseOf(hit, true);
   }
   for (const prefix of prefixes) {
-    for (const name of await entries.newest(prefix, call.signal)) {
+    for (const name of await entries.newest(prefix, skippedKeys, call.signal)) {
       const hit = await lookUp(deps, [name], call);
       if (hit !== undefined) return responseOf(hit, false);
     }

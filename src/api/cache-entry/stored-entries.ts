@@ -1,6 +1,6 @@
 // The cache entries of a server that is not a tier.
 
-import { type EntryLimit, entryTooLarge } from '../../base/names/cache-entry.js';
+import { type EntryLimit, entryTooLarge, formatEntryKey } from '../../base/names/cache-entry.js';
 import { evictedEntry } from '../../format/entry/entry-tree.js';
 import type { KvStore } from '../../meta/kv.js';
 import { nameOfKey, readCacheKey } from '../../names/cache-key/cache-key.js';
@@ -29,7 +29,8 @@ export function storedEntries(deps: StoredEntriesDeps): CacheEntries {
     },
   });
   return {
-    newest: (prefix) => order.newest(prefix),
+    newest: async (prefix, skippedKeys) =>
+      (await order.newest(prefix)).filter((name) => !skippedKeys.includes(formatEntryKey(name))),
     async limitOf(name) {
       refuseWrites();
       const quota = await keyQuotas.limitOf(nameOfKey(name));

@@ -2,11 +2,12 @@
 
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
-import { formatHash } from '../../base/digest.js';
+import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorReason } from '../../base/errors.js';
+import { isEntry, parseEntryKey } from '../../base/names/cache-entry.js';
 import { defaultInstanceName } from '../../base/names/namespace.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
-import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';
 import { type WriterFlags, writerColumn, writerOption } from '../command/writer-option.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -22,7 +23,7 @@ function parseNamespace(text: string): string {
 function withRetention<Args extends unknown[]>(
   work: (retention: RetentionClient, context: CommandContext, ...args: Args) => Promise<void>,
 ) {
-  return withContext(async (context, ...args: Args) => {
+  return withBackgroundContext(async (context, ...args: Args) => {
     try {
       await work(await context.client.retention(), context, ...args);
     } catch (cause) {
@@ -72,13 +73,15 @@ export function addCacheCommand(program: Command): void {
     .action(withRetention(clear));
   addClientCommand(cache, 'rm', {
     summary: 'delete keys',
-    examples: ['cairn cache rm http/gradle 5d41402abc4b2a76b9719d911017c592'],
+    details: ['A single argument is the key of a saved directory, as "cache save" takes it.'],
+    examples: ['cairn cache rm http/gradle 5d41402abc4b2a76b9719d911017c592', 'cairn cache rm ci/npm-3f2a'],
   })
     .argument('<namespace>', namespaceHelp, parseNamespace)
-    .argument('<key...>', 'key as "cache ls NAMESPACE" prints it')
+    .argument('[key...]', 'key as "cache ls NAMESPACE" prints it')
     .action(
-      withRetention(async (retention, { signal, fail }, namespace: string, keys: string[]) => {
-        for (const key of keys) {
+      withRetention(async (retention, { signal, fail }, first: string, keys: string[]) => {
+        const names = keys.length === 0 ? [parseEntryKey(first)] : keys.map((key) => ({ namespace: first, key }));
+        for (const { namespace, key } of names) {
           if (await retention.deleteCacheKey(namespace, key, { signal })) continue;
           fail(new CairnError('not_found', `${JSON.stringify(namespace)} has no key ${JSON.stringify(key)}`), { key });
         }
@@ -105,13 +108,20 @@ async function listKeys(
   let isEmpty = true;
   for await (const { key, value, writtenAt, writer } of retention.cacheKeys(namespace, { signal })) {
     isEmpty = false;
+    const size = isEntry({ namespace, key }) ? await entryBytes(context, value) : value.size;
     const time = formatTime(writtenAt);
-    if (json)
-      output.line(JSON.stringify({ key, writtenAt: time, size: value.size, digest: formatHash(value.hash), writer }));
-    else output.line([time, value.size, formatPath(key), ...writerColumn(flags, writer)].join('\t'));
+    if (json) output.line(JSON.stringify({ key, writtenAt: time, size, digest: formatHash(value.hash), writer }));
+    else output.line([time, size, formatPath(key), ...writerColumn(flags, writer)].join('\t'));
     await output.ready();
   }
   if (isEmpty) throw noKeys(namespace);
+}
+
+/** The size of an entry's files and index before compression, or 0 if it has just been evicted. */
+async function entryBytes({ client, signal }: CommandContext, root: Digest): Promise<number> {
+  const { TreeReader } = await import('../../format/tree/tree-reader.js');
+  const [node] = await client.readBatch([root], { signal });
+  return node === undefined ? 0 : (await TreeReader.open(async () => node, root.hash)).fileBytes;
 }
 
 async function clear(
@@ -140,5 +150,8 @@ async function clear(
 }
 
 function noKeys(namespace: string): CairnError {
-  return new CairnError('not_found', `${JSON.stringify(namespace)} has no keys: "cache ls" lists the namespaces`);
+  return new CairnError(
+    'not_found',
+    `${JSON.stringify(namespace)} has no keys: "cache ls" lists the namespaces; those of saved directories start with dir/`,
+  );
 }

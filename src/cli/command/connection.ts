@@ -68,7 +68,7 @@ export async function connection(flags: ConnectionFlags): Promise<Connection> {
   if (token !== undefined || cert !== undefined) {
     const isFromVariable = token !== undefined && flags.token === undefined;
     const advice = isFromVariable
-      ? `the token comes from $CAIRN_TOKEN: unset it and ${credentialsAdvice}`
+      ? `the token comes from $CAIRN_TOKEN${token === '' ? ', which is empty' : ''}: unset it and ${credentialsAdvice}`
       : credentialsAdvice;
     return { ...place, options: { ...options, token }, credentialsAdvice: advice };
   }

@@ -1,17 +1,14 @@
 // Batch reads and writes of small blobs, with a status per blob.
 
-import type { Client } from '@connectrpc/connect';
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import type { BlobService } from '../../gen/cairn/v1/blob_service_pb.js';
 import type { HashEngine } from '../../lib/blake3/hash-engine.js';
 import type { Call, UploadOptions } from '../transport/blob-connection.js';
 import { codeOfStatus, isBrokenConnection, toCairnError } from '../transport/error-codes.js';
-import { decodeBatchResults, withCopiesMin } from '../transport/message.js';
+import { decodeBatchItems, decodeBatchResults, encodeDigests, withCopiesMin } from '../transport/message.js';
 import { remoteError } from '../transport/remote-error.js';
-import { encodeDigest } from '../transport/wire.js';
 import type { BlobPack } from './blob-pack.js';
 
 /**
@@ -57,7 +54,7 @@ const deferred = Symbol('deferred');
  * match the digest. Each blob must be at most `batchReadBytesMax`.
  */
 export async function batchRead(
-  service: Client<typeof BlobService>,
+  call: Call,
   engine: HashEngine,
   digests: readonly Digest[],
   signal: AbortSignal | undefined,
@@ -65,7 +62,7 @@ export async function batchRead(
   const found: (Uint8Array | undefined)[] = [];
   while (found.length < digests.length) {
     const requested = nextRun(digests, found.length);
-    const results = await readOnce(service, engine, requested, signal);
+    const results = await readOnce(call, engine, requested, signal);
     const full = results.indexOf(deferred);
     if (full === 0)
       throw new CairnError('too_large', `${formatHash(requested[0]!.hash)} is too large for a batch read`);
@@ -86,20 +83,20 @@ function nextRun(digests: readonly Digest[], start: number): readonly Digest[] {
 }
 
 async function readOnce(
-  service: Client<typeof BlobService>,
+  call: Call,
   engine: HashEngine,
   digests: readonly Digest[],
   signal: AbortSignal | undefined,
 ): Promise<(Uint8Array | undefined | typeof deferred)[]> {
   try {
-    const result = await service.batchRead({ digests: digests.map(encodeDigest) }, signal && { signal });
-    checkCount(result.items.length, digests.length);
-    return result.items.map(({ data, status }, i) => {
-      const code = status?.code ? codeOfStatus(status.code) : undefined;
+    const items = decodeBatchItems(await call('/cairn.v1.BlobService/BatchRead', encodeDigests(digests), signal));
+    checkCount(items.length, digests.length);
+    return items.map(({ data, code: status, message }, i) => {
+      const code = status === 0 ? undefined : codeOfStatus(status);
       if (code === undefined) return verified(engine, digests[i]!, data);
       if (code === 'not_found') return undefined;
       if (code === codeOfStatus(8)) return deferred;
-      throw remoteError(code, status?.message ?? '');
+      throw remoteError(code, message);
     });
   } catch (error) {
     throw toCairnError(error, signal);

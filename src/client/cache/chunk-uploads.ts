@@ -15,12 +15,12 @@ const batchesInFlightCountMax = 16;
 
 export class ChunkUploads {
   uploadedBytes = 0;
+  mayQuery = true;
   readonly #tasks = new TaskGroup(batchesInFlightCountMax);
   readonly #seen = new Set<string>();
   #batch: NamedBlob[] = [];
   /** Includes duplicates, so that a run of them neither blocks the event loop nor keeps many buffers alive. */
   #batchBytes = 0;
-  #mayQuery = true;
 
   constructor(
     private readonly client: Pick<BlobClient, 'missing' | 'putSmall'>,
@@ -66,7 +66,7 @@ export class ChunkUploads {
 
   /** A caller that may not read sends everything. */
   async #missing(batch: NamedBlob[]): Promise<NamedBlob[]> {
-    if (!this.#mayQuery) return batch;
+    if (!this.mayQuery) return batch;
     try {
       const digests = batch.map(({ digest }) => digest);
       const missing = new Set(
@@ -75,7 +75,7 @@ export class ChunkUploads {
       return batch.filter(({ digest }) => missing.has(hashKey(digest.hash)));
     } catch (error) {
       if (errorCode(error) !== 'permission_denied') throw error;
-      this.#mayQuery = false;
+      this.mayQuery = false;
       return batch;
     }
   }

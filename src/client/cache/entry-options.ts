@@ -1,5 +1,6 @@
 // What the save and the restore of a cache entry share.
 
+import type { Clock } from '../../base/clock.js';
 import type { BlobClient } from '../blob-client.js';
 import type { DirectoryOptions } from '../local/directory-options.js';
 import type { EntryClient } from '../services/entry-client.js';
@@ -7,6 +8,7 @@ import type { EntryClient } from '../services/entry-client.js';
 export interface EntryDeps {
   readonly client: BlobClient;
   readonly entries: EntryClient;
+  readonly clock: Pick<Clock, 'now'>;
   readonly signal: AbortSignal;
 }
 

@@ -2,12 +2,13 @@
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { type Digest, digestKey } from '../../base/digest.js';
+import { freeBuffer } from '../../base/node/buffers.js';
 import { mib } from '../../base/units.js';
 import { evictedEntry } from '../../format/entry/entry-tree.js';
 import type { BlobClient } from '../blob-client.js';
 
 const batchBytes = mib;
-const batchesInFlightCountMax = 4;
+const batchesInFlightCountMax = 8;
 /** Memory for the chunks that occur again later in the list. Further ones travel again. */
 const repeatedBytesMax = 64 * mib;
 
@@ -19,7 +20,10 @@ interface Step {
   readonly isKept: boolean;
 }
 
-/** Yields verified chunks. Throws `not_found` if one is missing. Leaving the loop cancels the calls in flight. */
+/**
+ * Yields verified chunks, each valid until the next is requested. Throws `not_found` if one is missing. Leaving the loop
+ * cancels the calls in flight.
+ */
 export async function* fetchChunks(
   client: Pick<BlobClient, 'readBatch'>,
   digests: readonly Digest[],
@@ -41,7 +45,8 @@ export async function* fetchChunks(
   const kept = new Map<string, Uint8Array>();
   try {
     for (let batch = ahead.shift(); batch !== undefined; batch = ahead.shift()) {
-      const fetched = (await batch.reading).values();
+      const blobs = await batch.reading;
+      const fetched = blobs.values();
       ahead.push(...startNext());
       // The request must leave before the consumer blocks the thread.
       await yieldTurn(signal);
@@ -53,6 +58,8 @@ export async function* fetchChunks(
         else if (!wasKept) kept.set(key, new Uint8Array(bytes));
         yield bytes;
       }
+      // Each response has a buffer of its own.
+      if (blobs[0] !== undefined) freeBuffer(new Uint8Array(blobs[0].buffer));
     }
   } finally {
     ended.abort();

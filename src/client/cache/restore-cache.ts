@@ -2,7 +2,6 @@
 // decides only what is inside the paths. Where they are is up to the caller.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import type { Clock } from '../../base/clock.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { parseEntryKey } from '../../base/names/cache-entry.js';
@@ -17,11 +16,15 @@ import { malformedEntry, readEntryChunks } from '../../format/entry/entry-tree.j
 import { arrayArgument, checkOptionNames, stringArgument } from '../arguments.js';
 import { collect } from '../blobs/collect.js';
 import { progressOf } from '../local/directory-options.js';
+import type { FoundEntry } from '../services/entry-client.js';
 import type { EntryDeps, EntryOptions, EntrySum } from './entry-options.js';
 import { type EntryPath, entryPaths } from './entry-paths.js';
 import { fetchChunks } from './fetch-chunks.js';
 import { RootExtraction } from './root-extraction.js';
 import { StagedPath } from './staged-path.js';
+
+/** The entries that a restore tries if they turn out to be damaged, or to have other paths. */
+const triedEntriesCountMax = 8;
 
 export interface RestoreCacheOptions extends EntryOptions {
   /** Prefixes of keys. After a miss, the newest entry with the first prefix that matches is restored. */
@@ -33,10 +36,6 @@ export interface RestoredCache extends EntrySum {
   readonly isExact: boolean;
 }
 
-interface RestoreDeps extends EntryDeps {
-  readonly clock: Pick<Clock, 'now'>;
-}
-
 interface SavedPath {
   readonly path: EntryPath;
   readonly root: EntryRoot;
@@ -44,7 +43,7 @@ interface SavedPath {
 }
 
 export async function restoreCache(
-  deps: RestoreDeps,
+  deps: EntryDeps,
   key: string,
   given: readonly string[],
   options: RestoreCacheOptions,
@@ -54,8 +53,18 @@ export async function restoreCache(
   const prefixes = [...arrayArgument(options.fallbacks ?? [], 'fallbacks', stringArgument)];
   for (const prefix of prefixes) parseEntryKey(prefix, 'prefix');
   const paths = entryPaths(given, options.cwd);
-  const found = await deps.entries.find({ key, prefixes }, deps.signal);
-  if (found === undefined) return undefined;
+  for (const skippedKeys: string[] = []; skippedKeys.length < triedEntriesCountMax; ) {
+    const found = await deps.entries.find({ key, prefixes, skippedKeys }, deps.signal);
+    if (found === undefined) break;
+    const restored = await restoreEntry(deps, found, paths, options);
+    if (restored !== undefined) return restored;
+    skippedKeys.push(found.key);
+  }
+  return undefined;
+}
+
+/** Undefined if the entry is unusable. */
+async function restoreEntry(deps: EntryDeps, found: FoundEntry, paths: readonly EntryPath[], options: EntryOptions) {
   const hold = deps.client.readHold({ kind: 'tree', hash: found.tree.hash });
   void hold.begin();
   try {
@@ -97,7 +106,7 @@ async function readEntry(
   });
 }
 
-async function writePaths({ client, signal, clock }: RestoreDeps, saved: readonly SavedPath[], options: EntryOptions) {
+async function writePaths({ client, signal, clock }: EntryDeps, saved: readonly SavedPath[], options: EntryOptions) {
   const { onWarning = () => {} } = options;
   const progress = progressOf(options);
   const digests = saved.flatMap(({ chunks }) => chunks);

@@ -51,6 +51,7 @@ export async function saveCache(
     onWarning('the server is not a cache, so it never frees the space of an entry: see serve --cache');
   const roots = scanned.map(({ root }) => root);
   const [index, sum] = [encodeEntryIndex(roots), sumOfRoots(roots)];
+  if (sum.files === 0) onWarning('the entry has no files');
   if (sum.bytes > limit.bytesMax) await refuseOversized(scanned, limit, signal);
   const progress = progressOf(options);
   progress.expect(sum.bytes);
@@ -61,6 +62,8 @@ export async function saveCache(
     bytesUploaded += uploads.uploadedBytes;
     try {
       await entries.save(key, tree, signal);
+      if (!uploads.mayQuery)
+        onWarning('everything was sent: finding out what the server has needs the "read" permission');
       return { key, bytesUploaded, ...sum };
     } catch (error) {
       if (errorCode(error) !== 'not_found') throw error;

@@ -12,7 +12,9 @@ const restartRemainingBytesMin = 256 * kib;
 const restartRepeatedBytesMax = 8 * mib;
 
 export class Link implements Traffic {
-  readonly mode: CompressionMode;
+  readonly #mode: CompressionMode;
+  /** While it is positive, `auto` means `always`. */
+  compressingCount = 0;
   readonly up = new LinkMeter(idleMilliseconds);
   readonly down = new LinkMeter(idleMilliseconds);
   /** Undefined until a response has shown it. Servers before 0.3.0 do not support zstd. */
@@ -24,9 +26,13 @@ export class Link implements Traffic {
   /** Takes the `compression` option. Throws `invalid_argument` for an unknown value. */
   constructor(compression: CompressionMode | boolean | undefined) {
     const mode = compression ?? true;
-    this.mode = mode === true ? 'auto' : mode === false ? 'never' : mode;
+    this.#mode = mode === true ? 'auto' : mode === false ? 'never' : mode;
     if (compressionModes.includes(this.mode)) return;
     throw new CairnError('invalid_argument', `compression must be auto, always or never, not ${JSON.stringify(mode)}`);
+  }
+
+  get mode(): CompressionMode {
+    return this.#mode === 'auto' && this.compressingCount > 0 ? 'always' : this.#mode;
   }
 
   get compressesRequests(): boolean {

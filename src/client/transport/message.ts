@@ -170,6 +170,23 @@ export function decodeBatchResults(message: Uint8Array): BatchItemResult[] {
   return results;
 }
 
+/** `BatchReadResponse`. The data are views into the message. */
+export function decodeBatchItems(response: Uint8Array): { data: Uint8Array; code: number; message: string }[] {
+  const items: ReturnType<typeof decodeBatchItems> = [];
+  const reader = new Reader(response);
+  while (reader.next()) {
+    if (reader.field !== 1) continue;
+    const item = { data: response.subarray(0, 0), code: 0, message: '' };
+    const fields = new Reader(reader.bytes());
+    while (fields.next()) {
+      if (fields.field === 2) item.data = fields.bytes();
+      else if (fields.field === 3) readStatus(fields.bytes(), item);
+    }
+    items.push(item);
+  }
+  return items;
+}
+
 interface StatItem {
   readonly size: number;
   readonly localPath: string | undefined;
@@ -208,18 +225,22 @@ export function decodeTransportDetails(message: Uint8Array): { authToken: string
 }
 
 function decodeBatchResult(item: Uint8Array): BatchItemResult {
-  let [existed, code, message] = [false, 0, ''];
+  const result = { existed: false, code: 0, message: '' };
   const reader = new Reader(item);
   while (reader.next()) {
-    if (reader.field === 3) existed = reader.number !== 0;
-    if (reader.field !== 2) continue;
-    const status = new Reader(reader.bytes());
-    while (status.next()) {
-      if (status.field === 1) code = status.number;
-      else if (status.field === 2) message = new TextDecoder().decode(status.bytes());
-    }
+    if (reader.field === 3) result.existed = reader.number !== 0;
+    else if (reader.field === 2) readStatus(reader.bytes(), result);
   }
-  return { existed, code, message };
+  return result;
+}
+
+/** `ItemStatus`. */
+function readStatus(status: Uint8Array, into: { code: number; message: string }): void {
+  const reader = new Reader(status);
+  while (reader.next()) {
+    if (reader.field === 1) into.code = reader.number;
+    else if (reader.field === 2) into.message = new TextDecoder().decode(reader.bytes());
+  }
 }
 
 function decodeStat(item: Uint8Array): StatItem | undefined {
@@ -249,7 +270,7 @@ function decodeDigest(bytes: Uint8Array): Digest {
 }
 
 /** Iterates over the fields of a protobuf message. Throws `internal` if it is truncated or malformed. */
-class Reader {
+export class Reader {
   field = 0;
   /** The field's value, or the length of its bytes. */
   number = 0;

@@ -44,7 +44,7 @@ export function keyExists(): CairnError {
 /** What cache entries need beyond the lookup of a key. The caller must be authorized. */
 export interface CacheEntries {
   /** Keys of the prefix's namespace that start with it, newest first. They may miss. */
-  newest(prefix: CacheKeyName, signal: AbortSignal): Promise<CacheKeyName[]>;
+  newest(prefix: CacheKeyName, skippedKeys: readonly string[], signal: AbortSignal): Promise<CacheKeyName[]>;
   limitOf(name: CacheKeyName, signal: AbortSignal): Promise<EntryLimit>;
   /** Throws `not_found` if a blob of the tree is missing. */
   save(name: KeyWrite, tree: Digest, signal: AbortSignal): Promise<void>;

@@ -37,12 +37,15 @@ describe.each(['a server', 'a tier'])('through %s', (kind) => {
     await root.delete([digestBlob(Buffer.from('ci/a-2'))]);
     expect(await restoredKey(client, 'ci/a-2', 'ci/a-')).toBe('ci/a-3');
     await saveDeps(client, 'ci/a-1');
+    await client.saveCache('ci/x', ['other'], { cwd: await jobWith({ other: 'another path' }) });
     expect(await restoredKey(client, 'ci/x', 'ci/')).toBe('ci/a-1');
   });
 
   it('follows grants, fallbacks and the write-once rule', async () => {
     const { root, client, scoped } = await start();
     await saveDeps(await scoped({ 'web/main': ['cache'] }), 'web/main/a-1');
+    const { value } = await (await root.retention()).cacheKeys('dir/web/main').next();
+    expect(kind === 'a tier' ? value.writer.caller : value.writer).toMatchObject({ account: 'root' });
     const job = await scoped({ 'web/main': ['read'], 'web/pr': ['read', 'cache'] });
     expect(await restoredKey(job, 'web/pr/7/a-1')).toBe('web/main/a-1');
     expect(await restoredKey(job, 'web/pr/7/a-2', 'web/pr/7/a-')).toBe('web/main/a-1');
@@ -62,7 +65,7 @@ describe.each(['a server', 'a tier'])('through %s', (kind) => {
     await saveDeps(client, 'small/text', textBytes(random, 600_000));
     await failsWith('no_space', saveDeps(client, 'small/big', random.bytes(600_000)));
     await failsWith('no_space', saveDeps(client, 'ci/big', random.bytes(5_000_000)));
-    expect(client.traffic().sentBytes).toBeLessThan(2_000_000);
+    expect(client.traffic().sentBytes).toBeLessThan(400_000);
     for (const key of ['ci/old', 'small/text']) expect(await restoredKey(client, key)).toBe(key);
     await saveDeps(client, 'small/next', random.bytes(400_000));
     const hits = () => Promise.all(['small/text', 'small/next'].map((key) => restoredKey(client, key)));

@@ -145,7 +145,7 @@ it.each([
 });
 
 it('exits with 0 only for the exact key, and prints the restored one', async () => {
-  const cwd = await jobWith({ 'deps/x': 'x' });
+  const cwd = await jobWith({ 'deps/x': 'x'.repeat(5000) });
   const cache = (...args: string[]) => runCairn(['cache', ...args], { server: served.url, cwd });
   const stdout = 'cli/@types/n-1\n';
   expect(await cache('save', 'cli/@types/n-1', 'deps')).toMatchObject({ code: 0 });
@@ -154,7 +154,9 @@ it('exits with 0 only for the exact key, and prints the restored one', async () 
     code: 3,
     stdout,
   });
-  expect(await cache('ls', 'dir/cli/@types', '--json')).toMatchObject({ stdout: expect.stringContaining('"n-1"') });
-  expect(await cache('rm', 'dir/cli/@types', 'n-1')).toMatchObject({ code: 0 });
+  expect(await cache('ls', 'dir/cli/@types', '--json')).toMatchObject({
+    stdout: expect.stringMatching(/"n-1".*"size":5\d{3},/),
+  });
+  expect(await cache('rm', 'cli/@types/n-1')).toMatchObject({ code: 0 });
   expect(await cache('restore', 'cli/@types/n-1', 'deps')).toMatchObject({ code: 3, stdout: '' });
 });
