@@ -101,7 +101,7 @@ export function stampWritten(fd: number, attributes: FileAttributes): Stats {
   const written = fstatSync(fd);
   if (attributes.modifiedAt !== undefined) setTime(fd, attributes);
   // A file system with coarse times would go back by a whole tick.
-  else if (!Number.isInteger(written.mtimeMs)) {
+  else if (written.mtimeMs % 10 !== 0) {
     succeeds(() => futimesSync(fd, written.atimeMs / 1000, (written.mtimeMs - backdatingMilliseconds) / 1000));
   }
   return written;
