@@ -1,8 +1,8 @@
 // Compares the entries of a directory with a tree. Contents are hashed, unless the caller knows that they are
 // unchanged. Worker threads hash a few batches ahead; results keep the order of the walk.
 
+import { yieldTurn } from '../../base/async/interruptible.js';
 import { hashHex } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
 import type { Examined, ExpectedFile, ExpectedLink } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
@@ -18,23 +18,28 @@ export async function* compare(
   signal: AbortSignal,
   isUnchanged: (place: Place) => boolean = () => false,
 ): AsyncGenerator<readonly Compared[]> {
-  const ahead: Promise<Compared[]>[] = [];
+  const ahead: (Compared[] | Promise<Compared[]>)[] = [];
   for await (const { batch, pause } of inBatches(steps)) {
-    if (signal.aborted) throw new CairnError('canceled', 'canceled');
+    // Unchanged files wait for nothing, but signals and the renewal of the read hold need the event loop.
+    await yieldTurn(signal);
     const compared = examineBatch(batch, workers, isUnchanged);
-    compared.catch(() => {});
+    if (!Array.isArray(compared)) compared.catch(() => {});
     ahead.push(compared);
-    while (ahead.length > (pause ? 0 : workers.threads * commandLimits.hashTasksAheadCountMax))
+    // Batches that wait for nothing would only make V8 grow its young generation.
+    while (
+      Array.isArray(ahead[0]) ||
+      ahead.length > (pause ? 0 : workers.threads * commandLimits.hashTasksAheadCountMax)
+    )
       yield await ahead.shift()!;
   }
   for (const compared of ahead) yield await compared;
 }
 
-async function examineBatch(
+function examineBatch(
   batch: readonly Step[],
   workers: EntryWorkers,
   isUnchanged: (place: Place) => boolean,
-): Promise<Compared[]> {
+): Compared[] | Promise<Compared[]> {
   const wanted: (ExpectedFile | ExpectedLink)[] = [];
   const known = batch.map((step) => {
     if (step === 'pause' || 'extra' in step) return undefined;
@@ -42,11 +47,14 @@ async function examineBatch(
     if (found === undefined) wanted.push(...expected(step.place));
     return found;
   });
-  const results = (wanted.length > 0 ? await workers.examine(wanted) : []).values();
-  return batch.map((step, i) => {
-    if (step === 'pause' || 'extra' in step) return step;
-    return { place: step.place, found: known[i] ?? results.next().value! };
-  });
+  const merged = (results: Iterator<Examined>) =>
+    batch.map((step, i) => {
+      if (step === 'pause' || 'extra' in step) return step;
+      return { place: step.place, found: known[i] ?? results.next().value! };
+    });
+  return wanted.length === 0
+    ? merged([].values())
+    : workers.examine(wanted).then((results) => merged(results.values()));
 }
 
 /** The result if the entry's type decides it; undefined if the entry must be read. */

@@ -102,8 +102,13 @@ it('blames the names that fill a cache, in the refusal and in the health report'
   const health = async () => (await server.request('/api/v1/health')).text();
   await sync('first', 16);
   await expect(sync('second', 8)).rejects.toThrow('names');
-  await expect.poll(async () => (await client.usage()).bytes).toBeLessThan(3_300_000);
+  const collected = async () => {
+    for await (const _ of (await client.retention()).collect());
+    return (await client.usage()).bytes;
+  };
+  await expect.poll(collected).toBeLessThan(3_300_000);
   expect(await health()).toContain('cache_full_of_names');
   await (await client.namedTrees()).delete('first');
+  await collected();
   await expect.poll(health).not.toContain('cache_full');
 });
