@@ -2,7 +2,7 @@
 
 import { concatBytes } from '../../base/bytes.js';
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
-import { CairnError, errorReason } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import type { EntryLimit } from '../../base/names/cache-entry.js';
 import type { Writer } from '../../base/names/writer.js';
 import { EnvelopeWriter, envelopeHeadBytes, envelopeOf, numberLength } from '../../base/network/envelope.js';
@@ -97,7 +97,7 @@ function encodeField(field: number, value: Value): Uint8Array {
 }
 
 function explainOldServer(cause: unknown): never {
-  if (errorReason(cause) !== 'old_server') throw cause;
+  if (errorCode(cause) !== 'unimplemented') throw cause;
   const message = 'the server is too old to cache directories: upgrade it to 0.6.0';
   throw new CairnError('unimplemented', message, { cause, reason: 'old_server' });
 }
