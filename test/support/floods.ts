@@ -183,6 +183,7 @@ export const floods: readonly Flood[] = [
 
   // Files.
   flood('POST /api/v1/files', storeFile),
+  route('PUT /files/{name...}', (name) => `/files/${name}`),
   flood('POST /api/v1/files/batch', async (caller, name, content) => {
     const { text } = await caller.http('POST /api/v1/files/batch', formOf({ name, content }), formHeaders);
     if (!text.includes('"succeeded":1')) throw new Error(text);
