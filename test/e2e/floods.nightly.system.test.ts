@@ -28,6 +28,7 @@ const storeNoBlob = [
   'CacheService/CheckEntry',
   'DELETE /api/v1/tus/{upload_id}',
   'MKCOL /cache/{namespace}/{key...}',
+  'POST /api/v1/uploads/check',
   'POST /lfs/{repository...}/locks',
   'POST /lfs/{repository...}/locks/verify',
   'POST /lfs/{repository...}/locks/{id}/unlock',
