@@ -143,6 +143,7 @@ export class AccountStore {
       const isRemovable =
         otherAdmin !== undefined || !account.roles.includes('admin') || (evenTheLast && (await this.count()) === 1);
       if (!isRemovable) throw lastAdmin(name);
+      await this.#thinShortTokens(name);
       const { succeeded } = await this.#change(name, {
         compares: [
           unchanged(account.item.key, account.item),
@@ -158,6 +159,18 @@ export class AccountStore {
     });
     this.#shortAllowances.delete(name);
     await revokeDescendants(this.deps, name);
+  }
+
+  /** Deletes short tokens until one transaction can delete the rest, so that none survives to a later account of this name. */
+  async #thinShortTokens(name: string): Promise<void> {
+    const range = prefixRange(tokenKey(name, shortIdStart));
+    for (;;) {
+      const { items, more } = await this.deps.kv.range(range, { limit: metadataLimits.kvPageCountMax, keysOnly: true });
+      if (!more) return;
+      await this.#change(name, {
+        success: [{ kind: 'delete', range: { start: range.start, end: items.at(-1)!.key } }],
+      });
+    }
   }
 
   /**

@@ -11,6 +11,7 @@ import { callerKey, principalKey } from '../../../src/api/rpc/call/call-state.js
 import { accountService } from '../../../src/api/rpc/services/account-service.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { AccountService, Operation } from '../../../src/gen/cairn/v1/account_service_pb.js';
 import { prefixRange } from '../../../src/meta/keys.js';
 import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
@@ -274,6 +275,13 @@ describe('short scoped tokens', () => {
     await test.accounts.close();
     await test.kv.txn({ success: [{ kind: 'delete', range: { start: tokenKey('ann', backend.id) } }] });
     expect(await isValid(visitor)).toBe(false);
+  });
+
+  it('end with their account, even if one transaction cannot delete them all', async () => {
+    lowerLimits(metadataLimits, { kvDeletedCountMax: 280, kvPageCountMax: 256 });
+    await many((await create(basic('ann'))).bearer, 300);
+    await as(basic('root')).deleteUser({ username: 'ann' });
+    expect(await rowsCount()).toBe(0);
   });
 
   it('have a limit, which a visitor cannot use up', async () => {
