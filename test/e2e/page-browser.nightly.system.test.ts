@@ -359,7 +359,7 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expect.poll(() => page.evaluate('scrollY')).toBe(position);
   });
 
-  it('previews a file without an extension by its stored type', async () => {
+  it('previews and shares a file without an extension by its stored type', async () => {
     const show = async (content: string | Uint8Array, contentType: string) => {
       const { file_id: id } = await files.upload(`typed/${content.length}`, content, { contentType });
       await page.goto(`${served.url}/#/file/${id}`);
@@ -368,6 +368,11 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expect.poll(() => page.evaluate('document.querySelector(".viewer img")?.naturalWidth')).toBe(640);
     await show(Uint8Array.of(0x61, 0xe9, 0x62), 'text/plain; charset=windows-1251');
     await page.getByText('aйb').waitFor();
+    await button('Share').click();
+    await page.getByLabel('Show in the browser').check();
+    const shared = async () => fetch(await page.locator('dialog input[readonly]').inputValue(), { method: 'HEAD' });
+    await expect.poll(async () => (await shared()).headers.get('content-disposition')).toMatch(/^inline/);
+    await button('Close').click();
   });
 
   it('starts the list in the top third of a phone, and shows the ends of long names', async () => {

@@ -63,6 +63,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await expectUsable(page);
 
     await page.setViewportSize(narrowAndDark.viewport);
+    await page.getByRole('button', { name: 'Menu' }).click();
     await page.getByLabel('Theme').selectOption('Dark theme');
     await page.getByLabel('Language').selectOption('zh');
     await page.getByRole('figure', { name: '命中率' }).locator('canvas').waitFor();
@@ -129,6 +130,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     expect(await page.locator('body').textContent()).not.toMatch(/mobile|Overview|Permission denied/);
     await expectUsable(page);
 
+    await page.getByRole('button', { name: 'Menu' }).click();
     await page.getByRole('link', { name: 'Accounts' }).click();
     const grantsOfNewToken = async (label: string) => {
       await page.getByLabel('Label').fill(label);

@@ -20,15 +20,20 @@ export function ShareLink({ target }: { readonly target: LinkTarget | (() => Pro
   const [link, setLink] = useState<Link>();
   const [error, setError] = useState<CairnError>();
   const [chosen, setChosen] = useState(hours[0]!);
+  const [isFile, setFile] = useState(false);
+  const [isInline, setInline] = useState(false);
   const lastRequest = useRef(0);
-  const make = async (lifetime: number) => {
+  const make = async (lifetime: number, inline = isInline) => {
     const request = ++lastRequest.current;
     setChosen(lifetime);
+    setInline(inline);
     setLink(undefined);
     setError(undefined);
     try {
       const found = typeof target === 'function' ? await target() : target;
-      const made = await (await blobs.access()).createLink(found, 3600 * lifetime);
+      setFile('file' in found);
+      const wanted = 'file' in found ? { ...found, inline } : found;
+      const made = await (await blobs.access()).createLink(wanted, 3600 * lifetime);
       if (request === lastRequest.current) setLink(made);
     } catch (failure) {
       if (request === lastRequest.current) setError(toFailure(failure));
@@ -55,6 +60,12 @@ export function ShareLink({ target }: { readonly target: LinkTarget | (() => Pro
               options={hours.map((each) => [`${each}`, texts.share.hours(each)])}
               onChoose={(value) => void make(Number(value))}
             />
+            {isFile && (
+              <label class="check">
+                <input type="checkbox" checked={isInline} onChange={() => void make(chosen, !isInline)} />
+                {texts.share.inline}
+              </label>
+            )}
             {error && <Failure error={error} />}
             {link && (
               <p>

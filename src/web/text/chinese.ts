@@ -215,6 +215,7 @@ export const chinese: Texts = {
   share: {
     action: '分享',
     title: '分享链接',
+    inline: '在浏览器中显示',
     text: '任何持有此链接的人都可以读取此版本。',
     textWithLogin: '任何持有此链接的人都可以读取此版本。退出登录后链接即失效；如需更长的有效期，请使用“cairn link”。',
     lifetime: '有效期',

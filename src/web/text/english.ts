@@ -222,6 +222,7 @@ export const english = {
   share: {
     action: 'Share',
     title: 'Share a link',
+    inline: 'Show in the browser',
     text: 'Anyone with the link can read this version.',
     textWithLogin:
       'Anyone with the link can read this version. It ends earlier if you log out; "cairn link" makes longer ones.',
