@@ -87,7 +87,8 @@ export class Links {
   ): Promise<{ token: string; expiresAt: number }> {
     if (!(seconds > 0 && seconds <= linkSecondsMax)) {
       const days = linkSecondsMax / (24 * 3600);
-      throw new CairnError('invalid_argument', `the lifetime of a link must be from 1 second to ${days} days`);
+      const hint = stableSeconds > 0 ? '; that of a stable link is two periods unless you set it' : '';
+      throw new CairnError('invalid_argument', `the lifetime of a link must be from 1 second to ${days} days${hint}`);
     }
     const operation = target.kind === 'upload' ? 'cache' : target.kind === 'uploadFile' ? 'write' : 'read';
     if (stableSeconds > 0 && operation !== 'read')

@@ -197,7 +197,7 @@ function refusal(principal: Principal, operation: Operation, target: string): Ca
   // Many clients send their credentials only when they are challenged.
   if (isAnonymous(principal)) return noCredentials();
   const { name, roles } = principal;
-  const holder = operationsOf(roles).includes(operation) ? 'this token of ' : '';
+  const holder = principal.isLimited || operationsOf(roles).includes(operation) ? 'this token of ' : '';
   const own = target === '' ? [] : namespacesOf(principal, operation as DataOperation)!;
   const hint = own.length === 0 ? '' : `; it has that only in ${own.join(', ')}`;
   const message = `${holder}${JSON.stringify(name)} lacks the "${operation}" permission${target}${hint}`;

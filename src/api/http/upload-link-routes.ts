@@ -62,7 +62,7 @@ export function uploadLinkPuts(deps: UploadLinkDeps & UploadPartDeps): ApiRoute[
         throw new CairnError('invalid_argument', 'this link takes an unencoded body with a Content-Length');
       }
       const options = { expectedSize, ...uploadOptions(call), ...allowedUpload(target, expectedSize, type) };
-      const file = await storeBody(deps.files, exchange, target.name, options);
+      const file = await storeBody(deps.files, exchange, target.name, options).catch(withoutUsage);
       return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(listedFileData(file)), {
         'cache-control': 'no-store',
       });
@@ -91,7 +91,7 @@ export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRo
         ...allowedUpload(target, size, type),
       };
       cluster.refuseWrites();
-      return sessionData(await uploads.create(target.name, size, options));
+      return sessionData(await uploads.create(target.name, size, options).catch(withoutUsage));
     },
   });
   const complete = apiRoute({
@@ -136,6 +136,12 @@ async function admit({ links, authorizer }: UploadLinkDeps, { exchange, path }: 
   if (exchange.method === 'PUT' || exchange.method === 'POST') authorizeName(exchange.principal, 'write', target.name);
   const terms = [maker.name, target.name, target.bytesMax, target.contentType, target.overwrite];
   return { target, uploadId: `u_${hash('sha256', JSON.stringify(terms)).slice(0, 32)}` };
+}
+
+/** The holder of a link must not learn what a namespace uses, and cannot follow the advice for its owner. */
+function withoutUsage(cause: unknown): never {
+  if (!(cause instanceof CairnError && cause.code === 'no_space' && cause.subject?.kind === 'namespace')) throw cause;
+  throw new CairnError('no_space', 'the file does not fit into the remaining quota', { cause, subject: cause.subject });
 }
 
 /** Throws unless the link allows this size and type. Returns the options that the link decides. */

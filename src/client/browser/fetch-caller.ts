@@ -6,7 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
-import { kib } from '../../base/units.js';
+import { kib, mib } from '../../base/units.js';
 import { type FileCalls, type HttpCall, mayRetry } from '../files/http-call.js';
 import { dataOf, textOf } from '../files/read-body.js';
 import { responseError } from '../files/response-error.js';
@@ -111,7 +111,7 @@ export class FetchCaller implements FileCalls {
         // A caller that resumes the interrupted response should use another server.
         this.#attempts.leave(address);
         if (over.signal.aborted) throw new CairnError('timeout', `${address.host} is not responding`, { cause });
-        throw new CairnError('unavailable', unreachable(address), { cause });
+        throw new CairnError('unavailable', unreachable(address, bytesSent), { cause });
       } finally {
         stop();
       }
@@ -141,6 +141,8 @@ async function* piecesOf(
   for (let next = await awaited(reader.read()); !next.done; next = await awaited(reader.read())) yield next.value;
 }
 
-function unreachable({ host }: Address): string {
-  return `cannot reach ${host}: is the server running, and does its --cors-origin include this page's origin?`;
+function unreachable({ host }: Address, bytesSent: number): string {
+  // nginx's default limit. Its refusal has no CORS headers, so a page cannot see the status.
+  const hint = bytesSent > mib ? ` Does a proxy refuse bodies of ${bytesSent} bytes?` : '';
+  return `cannot reach ${host}: is the server running, and does its --cors-origin include this page's origin?${hint}`;
 }

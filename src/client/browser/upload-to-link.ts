@@ -17,8 +17,8 @@ import { UploadSession } from '../files/upload-session.js';
 import { sourceError } from '../transport/error-codes.js';
 import { type BrowserOptions, FetchCaller } from './fetch-caller.js';
 
-/** With the default backoff, an upload outlasts about half a minute without a network. */
-const linkRetriesCount = 10;
+/** With the default backoff, a session outlasts about half a minute without a network. */
+const sessionRetriesCount = 10;
 const path = '/session';
 
 export interface LinkUploadOptions
@@ -38,16 +38,17 @@ export async function uploadToLink(
   if (!/^https?:.*\/links\/upload\/[\w.-]+$/.test(stringArgument(url, 'url')))
     throw wrongArgument('url', 'is not a link that uploads a file');
   const blob = content instanceof Blob ? content : new Blob([new Uint8Array(bytesArgument(content, 'content'))]);
-  const calls = new FetchCaller([url], { retryCount: linkRetriesCount, ...options }, systemClock, systemRandom);
   const upload = blob.size > clientLimits.smallFileBytesMax ? uploadInSession : uploadWhole;
-  return upload(calls, blob, { ...options, contentType: options.contentType || blob.type || undefined });
+  return upload(url, blob, { ...options, contentType: options.contentType || blob.type || undefined });
 }
 
-async function uploadWhole(
-  calls: FetchCaller,
-  blob: Blob,
-  { contentType, onProgress, signal }: LinkUploadOptions,
-): Promise<FileEntry> {
+function callerFor(url: string, options: LinkUploadOptions): FetchCaller {
+  return new FetchCaller([url], options, systemClock, systemRandom);
+}
+
+async function uploadWhole(url: string, blob: Blob, options: LinkUploadOptions): Promise<FileEntry> {
+  const { contentType, onProgress, signal } = options;
+  const calls = callerFor(url, options);
   const headers = { 'idempotency-key': uniqueName(systemRandom), ...(contentType && { 'content-type': contentType }) };
   const body = await read(blob, 0, blob.size);
   const stored = await calls.data<FileEntry>({ method: 'PUT', path: '', headers, body, isIdempotent: true, signal });
@@ -55,10 +56,10 @@ async function uploadWhole(
   return stored;
 }
 
-function uploadInSession(calls: FetchCaller, blob: Blob, options: LinkUploadOptions): Promise<FileEntry> {
+function uploadInSession(url: string, blob: Blob, options: LinkUploadOptions): Promise<FileEntry> {
   const { onProgress, signal } = options;
   return discardOnCancel(options, async (own) => {
-    const session = await own((outlasting) => openSession(calls, blob, { ...options, signal: outlasting }));
+    const session = await own((outlasting) => openSession(url, blob, { ...options, signal: outlasting }));
     if (session.uploadedSize > 0) onProgress?.(session.uploadedSize);
     while (session.uploadedSize < blob.size) {
       await session.uploadChunk(await read(blob, session.uploadedSize, clientLimits.filePartBytes), signal, onProgress);
@@ -71,14 +72,14 @@ function uploadInSession(calls: FetchCaller, blob: Blob, options: LinkUploadOpti
   });
 }
 
-async function openSession(
-  calls: FetchCaller,
-  blob: Blob,
-  { contentType, signal }: LinkUploadOptions,
-): Promise<UploadSession> {
+async function openSession(url: string, blob: Blob, options: LinkUploadOptions): Promise<UploadSession> {
+  const { contentType, signal } = options;
+  const calls = callerFor(url, { retryCount: sessionRetriesCount, ...options });
   const sender = uniqueName(systemRandom);
   try {
-    const earlier = new UploadSession({ calls, sender, path }, await calls.data<SessionState>(getCall(path, signal)));
+    // The first request gives up sooner, because a wrong address or origin is the likelier cause.
+    const found = await callerFor(url, options).data<SessionState>(getCall(path, signal));
+    const earlier = new UploadSession({ calls, sender, path }, found);
     const isAlike =
       earlier.fileSize === blob.size && (contentType === undefined || earlier.contentType === contentType);
     if (isAlike && (await isBeginningOf(earlier, blob, signal))) return earlier;

@@ -126,6 +126,8 @@ export class AccessClient {
     if (!Number.isFinite(Number(lifetime))) throw wrongType('seconds', 'a number', seconds);
     const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(lifetime)), stableSeconds };
     refuseMisplaced(target, others);
+    if (seconds === undefined && Object(target).seconds)
+      throw wrongArgument('seconds', 'is the second argument of createLink');
     // A digest already identifies one version, as in the results of `sync` and `find`.
     const version =
       request.target.case === 'treeName' ? /@(\d+)$/.exec(request.target.value)?.[1] : Object(target).version;

@@ -97,6 +97,8 @@ describe.each([0, 1])('with %i workers', (workers) => {
   });
 
   it.each([
+    { uploadFile: 'users/a/' },
+    { uploadFile: 'users/a/../b' },
     { bytesMax: -1 },
     { bytesMax: undefined },
     { contentType: 'image/*' },
@@ -148,7 +150,10 @@ describe.each([0, 1])('with %i workers', (workers) => {
 
   it('obeys the quota, and frees it when the upload is canceled', async () => {
     const { url, sessions } = await newLink();
-    await expect(uploadToLink(url, new Uint8Array(6 * mib))).rejects.toMatchObject({ code: 'no_space' });
+    await expect(uploadToLink(url, new Uint8Array(6 * mib))).rejects.toMatchObject({
+      code: 'no_space',
+      message: expect.not.stringMatching(/\d/),
+    });
     await interrupt(url, true);
     expect(await sessions()).toHaveLength(1);
     await interrupt(url, false);

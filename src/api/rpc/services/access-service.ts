@@ -173,6 +173,10 @@ async function findTarget(
       const { name, overwrite } = value;
       const [bytesMax, contentType] = [Number(value.bytesMax), value.contentType || undefined];
       checkFileName(name);
+      // Applications build the name from their users' input, and no archive or checkout could hold such a file.
+      if (/(^|\/)\.{0,2}(\/|$)/.test(name)) {
+        throw new CairnError('invalid_argument', `${JSON.stringify(name)} has an empty, "." or ".." segment`);
+      }
       checkContentType(contentType);
       if (contentType !== undefined && mediaTypeOf(contentType) === undefined) {
         throw new CairnError('invalid_argument', 'content_type must be one type without a wildcard, such as image/png');
