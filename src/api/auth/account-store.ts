@@ -1,6 +1,7 @@
 // Stores accounts and their long-lived tokens in the metadata, using optimistic concurrency. Invariant: if any account
 // exists, at least one is an admin. So the first account must be an admin, and the last admin cannot be removed.
 
+import { SingleFlight } from '../../base/async/single-flight.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
@@ -37,6 +38,8 @@ export const emailCharactersMax = 254;
 export const tokensPerAccountCountMax = 256;
 /** The part of an account's remaining short tokens that one server creates before it counts them again. */
 const shortTokensUncountedShare = 1 / 8;
+/** With this many of them left, the count begins in the background, so that no caller waits for it. */
+const shortTokensEarlyCount = 4000;
 /** Expired tokens that the creation of one token deletes. Each takes up to two operations, and so does the new one. */
 const expiredTokensDeletedCountMax = metadataLimits.kvOperationsCountMax / 2 - 1;
 /** Attempts at an account update that conflicts with concurrent updates. */
@@ -80,6 +83,7 @@ export interface AccountStoreDeps {
 export class AccountStore {
   /** By account: the short tokens that this server may create before it counts them again. */
   readonly #shortAllowances = new Map<string, number>();
+  readonly #shortCounts = new SingleFlight<void>();
 
   constructor(private readonly deps: AccountStoreDeps) {}
 
@@ -280,14 +284,20 @@ export class AccountStore {
   /** Like `#admitLasting`, in amortized constant time. */
   async #admitShort(name: string, now: number): Promise<LongLivedToken[]> {
     const firstAlive = tokenKey(name, shortIdPrefix(now + 1000));
-    let allowance = this.#shortAllowances.get(name) ?? 0;
-    if (allowance === 0) {
-      const count = await this.deps.kv.count({ ...prefixRange(tokenKey(name)), start: firstAlive });
-      allowance = Math.ceil((accessLimits.shortTokensPerAccountCountMax - count) * shortTokensUncountedShare);
-      if (allowance <= 0) throw new CairnError('no_space', `${name} has ${count} short tokens: shorten their lifetime`);
-    }
-    this.#shortAllowances.set(name, allowance - 1);
+    const recount = () => this.#shortCounts.run(name, () => this.#renewAllowance(name, firstAlive));
+    while (!this.#shortAllowances.get(name)) await recount();
+    const left = this.#shortAllowances.get(name)! - 1;
+    this.#shortAllowances.set(name, left);
+    // After a failure, the caller that finds none left counts again.
+    if (left === shortTokensEarlyCount) recount().catch(() => {});
     return this.#tokensIn(name, { start: tokenKey(name, shortIdStart), end: firstAlive }, expiredTokensDeletedCountMax);
+  }
+
+  async #renewAllowance(name: string, firstAlive: Uint8Array): Promise<void> {
+    const count = await this.deps.kv.count({ ...prefixRange(tokenKey(name)), start: firstAlive });
+    const free = accessLimits.shortTokensPerAccountCountMax - count;
+    if (free <= 0) throw new CairnError('no_space', `${name} has ${count} short tokens: shorten their lifetime`);
+    this.#shortAllowances.set(name, Math.ceil(free * shortTokensUncountedShare));
   }
 
   async token(name: string, id: string): Promise<LongLivedToken | undefined> {

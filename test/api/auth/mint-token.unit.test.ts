@@ -284,6 +284,13 @@ describe('short scoped tokens', () => {
     expect(await rowsCount()).toBe(0);
   });
 
+  it('are counted once for concurrent callers', async () => {
+    const count = vi.spyOn(test.kv, 'count');
+    const token = { label: '', operations: [], expiresAt: test.clock.now() + 9000, isShort: true };
+    await Promise.all(Array.from({ length: 8 }, () => test.accounts.accountStore.createToken('ann', token)));
+    expect(count).toHaveBeenCalledTimes(1);
+  });
+
   it('have a limit, which a visitor cannot use up', async () => {
     lowerLimits(accessLimits, { shortTokensPerAccountCountMax: 10 });
     const backend = await create(basic('ann'));
