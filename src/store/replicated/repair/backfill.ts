@@ -144,11 +144,15 @@ async function* fetchAndDelete(
     const isUndecided = ({ digest }: HeldBlob) => found.undecided.has(hashKey(digest.hash));
     awaited ??= [...found.undecided.values()][0];
     const here = window.filter(({ holders }) => holders.includes(self));
+    const missing = window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob));
+    // A delete that came before the recording may still be on its way to the sources.
+    const deleting = missing.map(({ digest }) => digest.hash).filter((hash) => local.wasJustDeleted(hash));
+    if (deleting.length > 0) await unlessCanceled(deps.writesSettled(deleting), signal);
     const standalone = await findStandalone(deps, window, sources);
     const copied = await fetchBlobs(
       // Fetching what a replica lacks is a repair, which is never rate-limited.
       isJoining ? deps : { ...deps, throttle: async () => {} },
-      window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),
+      missing,
       { recording, standalone },
       signal,
     );

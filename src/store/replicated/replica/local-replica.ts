@@ -9,6 +9,8 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { boundedMap } from '../../../base/memory/bounded-map.js';
 import type {
   BlobSource,
   BlobStat,
@@ -78,6 +80,8 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   readonly #writes = new InFlightChanges();
   /** A write of one of their blobs waits for them. */
   readonly #deletions = new Set<Deletion>();
+  /** By `hashKey`. */
+  readonly #lastDeleted = boundedMap<string, true>(protocolLimits.batchItemsCountMax);
   readonly #pendingDeletes: PendingDeletes;
   readonly #leases: StoredLeases | undefined;
   #changesCount = 0;
@@ -99,6 +103,11 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     const recording: OpenRecording = { partition, written: new Set(), deleted: new Set() };
     this.#recordings.add(recording);
     return { ...recording, stop: () => void this.#recordings.delete(recording) };
+  }
+
+  /** Whether the blob is among the last `batchItemsCountMax` that this replica was told to delete. */
+  wasJustDeleted(hash: BlobHash): boolean {
+    return this.#lastDeleted.has(hashKey(hash));
   }
 
   /** Whether an admitted write to the partition is in flight. */
@@ -256,6 +265,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   override async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     // Record first, so that a concurrent backfill cannot miss the delete.
     this.#record(hashes, 'deleted', 'written');
+    for (const hash of hashes) this.#lastDeleted.set(hashKey(hash), true);
     return this.#counted(super.delete(hashes, options));
   }
 
