@@ -77,8 +77,8 @@ export function routes(deps: RoutesDeps): Route[] {
             const { status, reason, awaited = [] } = serving;
             // Without a quorum no account can be verified, so this is an operator's only source of information.
             const waiting = awaited.length > 0 && { waiting_for: awaited };
-            // Such a tier refuses reads too.
-            const shown = reason === 'upstream_unusable' ? 'unavailable' : status;
+            // Such a server refuses reads too.
+            const shown = reason === 'upstream_unusable' || reason === 'disk_stalled' ? 'unavailable' : status;
             const body = status === 'read_only' ? { status: shown, reason, ...waiting } : { status };
             return jsonResponse(status === 'serving' ? 200 : 503, body, { 'cache-control': 'no-store' });
           },

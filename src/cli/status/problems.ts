@@ -37,7 +37,7 @@ function ofReadiness(
   const failing = { part: 'server', code: reason, state: 'failing' } as const;
   if (status === 'serving') return [];
   if (status === 'draining') return [{ ...failing, message: 'the server is stopping', advice: 'start it again' }];
-  if (status === 'unavailable') {
+  if (status === 'unavailable' && reason !== 'disk_stalled') {
     const advice = "read this tier's log, and fix the cause; a new token in --upstream-token-file needs no restart";
     return [{ ...failing, part: 'upstream', message: refusal.message, advice }];
   }

@@ -88,8 +88,8 @@ export function slowReplicaCheck({ map, clock, behindAt }: SlowReplicaCheckDeps)
   const findingOf = (nodeId: string): Finding => ({
     code: 'slow_replica',
     state: 'degraded',
-    message: `${nodeId} is much slower than the other replicas, so writes continue without it`,
-    advice: `check the disk and the load of ${nodeId}${nodeId === map.self ? '' : `, and the link from ${map.self} to it`}`,
+    message: `recent writes have continued without ${nodeId}, because it responded much later than the other replicas`,
+    advice: `if no other condition explains it, check the disk and the load of ${nodeId}${nodeId === map.self ? '' : `, and the link from ${map.self} to it`}`,
   });
   return {
     part: 'replicas',

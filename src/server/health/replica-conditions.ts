@@ -96,7 +96,13 @@ export function voterConditions({ nodes }: ClusterView, voters: readonly string[
   }));
 }
 
-export function replicaConditions({ nodes, map, replicationFactor, acceptsWrites }: ClusterView): Condition[] {
+export function replicaConditions({
+  nodes,
+  map,
+  replicationFactor,
+  responds,
+  acceptsWrites,
+}: ClusterView): Condition[] {
   if (map === undefined) return [];
   const { partitions } = map.placement;
   const known = new Set(nodes.map(({ nodeId }) => nodeId));
@@ -124,7 +130,10 @@ export function replicaConditions({ nodes, map, replicationFactor, acceptsWrites
     const message = `${share(withoutQuorum.length)} have no quorum of replicas, and refuse writes`;
     add({ code: 'no_write_quorum', state: 'failing', message, advice: 'bring back the nodes that this report names' });
   }
-  const full = nodes.filter(({ capabilities }) => capabilities.includes(lacksSpace)).map(({ nodeId }) => nodeId);
+  const full = nodes
+    .filter(({ capabilities }) => capabilities.includes(lacksSpace))
+    .map(({ nodeId }) => nodeId)
+    .filter(responds);
   const makeSpace = `free space on ${full.join(', ')}, or add a node; the replicas then recover automatically`;
   const repairing = partitions.filter(
     ({ replicas, joining }, index) =>

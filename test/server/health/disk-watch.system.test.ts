@@ -28,6 +28,10 @@ describeWith('a server whose disk stalls', 'Linux and cc', stallingDisks, () => 
           await expect
             .poll(() => Promise.all([put(), ...['healthz', 'readyz', 'livez'].map(probe)]))
             .toEqual([503, 503, 503, 200]);
+          expect(await (await fetch(`${url}/healthz`)).json()).toEqual({
+            status: 'unavailable',
+            reason: 'disk_stalled',
+          });
           await expect(client.put('content')).rejects.toMatchObject({ code: 'unavailable' });
           expect((await runCairn(['status'], { server: url })).stdout).toContain(`the disk of ${data}`);
           resume();
