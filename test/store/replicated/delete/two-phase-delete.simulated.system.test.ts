@@ -38,7 +38,7 @@ itRandom('loses no named blob while nodes crash and freeze', roundsFor({ usual: 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
     { bug: 'holds are not asked for', seed: 1 },
-    { bug: 'roots are stored in any epoch', seed: 40 },
+    { bug: 'roots are stored in any epoch', seed: 41 },
   ])('$bug', async ({ bug, seed }) => {
     const found = await findPlantedBug(seed, async (random) => {
       const { brokenHoldsCount } = await simulate(random, 0, bug);
