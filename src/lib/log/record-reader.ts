@@ -7,6 +7,7 @@ import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { ByteRange } from '../../base/range.js';
 import { verifyBlocks } from './block-checksums.js';
 import type { OpenFile } from './file-system.js';
+import { readPromptly } from './read-promptly.js';
 import {
   decodeRecordHeader,
   headIsValid,
@@ -131,9 +132,7 @@ export class RecordReader {
     const { file } = this.#segment;
     const length = to - from;
     const bytes = scratch !== undefined && scratch.length >= length ? scratch.subarray(0, length) : newBytes(length);
-    const position = this.payloadOffset + from;
-    const isRead = length <= storeLimits.promptReadBytesMax && file.readNow?.(bytes, position) === length;
-    return isRead ? bytes : bytes.subarray(0, await file.read(bytes, position));
+    return bytes.subarray(0, await readPromptly(file, bytes, this.payloadOffset + from));
   }
 
   /** Copies the whole payload to the beginning of `target`, if it came with the head. Returns its length; fails like `read`. */

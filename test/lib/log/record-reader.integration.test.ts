@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import type { FileSystem, OpenFile } from '../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
@@ -75,6 +75,17 @@ describe('a record opened synchronously', () => {
     expect(Buffer.compare(bytes, record.payload.subarray(70_000, 150_000))).toBe(0);
     expect(bytes.buffer).toBe(scratch.buffer);
     await reader.close();
+  });
+
+  it('reads a short range that spans two blocks without the thread pool', async () => {
+    const read = vi.fn();
+    const create = async (path: string) => ({ ...(await readyFileSystem.create(path)), read });
+    const { log } = await openLog({ ...readyFileSystem, create }, { directory });
+    const reader = log.openRecordNow(await append(log, numbered(1, 200_000)), storeLimits.recordHeadReadBytes)!;
+    expect(await reader.read({ start: 1, end: storeLimits.blockBytes + 1 })).toHaveLength(storeLimits.blockBytes);
+    expect(read).not.toHaveBeenCalled();
+    await reader.close();
+    await log.close();
   });
 
   it('is undefined if its head needs another read, or is damaged', async () => {
