@@ -1,10 +1,24 @@
 // `KvStore` across the thread channel. The watcher pulls one batch at a time, so a slow watcher delays no other call.
 
+import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRange, KvStore, WatchBatch, WatchOptions } from '../../meta/kv.js';
+import type { KeyRange, KvStore, RangeOptions, RangePage, WatchBatch, WatchOptions } from '../../meta/kv.js';
 import type { Remote } from './channel.js';
 
-export interface KvService extends Omit<KvStore, 'watch' | 'close'> {
+/** A page with all keys and values in one array, because each typed array costs a buffer on both sides. */
+interface PackedPage extends Omit<RangePage, 'items'> {
+  readonly bytes: Uint8Array;
+  readonly rows: readonly (readonly [
+    keyBytes: number,
+    valueBytes: number,
+    createRevision: number,
+    revision: number,
+    version: number,
+  ])[];
+}
+
+export interface KvService extends Omit<KvStore, 'range' | 'watch' | 'close'> {
+  range(range: KeyRange, options?: RangeOptions): Promise<PackedPage>;
   /** Returns the id of the new watch. */
   openWatch(range: KeyRange, options: Omit<WatchOptions, 'signal'>): number;
   nextBatch(id: number): Promise<WatchBatch>;
@@ -20,7 +34,7 @@ export function kvService(kv: KvStore, exited?: AbortSignal): KvService {
   let nextId = 0;
   return {
     get: (...args) => kv.get(...args),
-    range: (...args) => kv.range(...args),
+    range: (...args) => kv.range(...args).then(packed),
     count: (...args) => kv.count(...args),
     txn: (txn) => kv.txn(txn),
     compact: (revision) => kv.compact(revision),
@@ -44,7 +58,7 @@ export function kvProxy(remote: Remote<KvService>): Omit<KvStore, 'close'> {
   const { get, range, count, txn, compact, status } = remote;
   return {
     get,
-    range,
+    range: (...args) => range(...args).then(unpacked),
     count,
     txn,
     compact,
@@ -66,6 +80,30 @@ export function kvProxy(remote: Remote<KvService>): Omit<KvStore, 'close'> {
       }
     },
   };
+}
+
+function packed({ items, ...page }: RangePage): PackedPage {
+  return {
+    ...page,
+    bytes: concatBytes(items.flatMap(({ key, value }) => [key, value])),
+    rows: items.map((item) => [item.key.length, item.value.length, item.createRevision, item.revision, item.version]),
+  };
+}
+
+function unpacked({ bytes, rows, ...page }: PackedPage): RangePage {
+  let end = 0;
+  const next = (length: number) => {
+    end += length;
+    return bytes.subarray(end - length, end);
+  };
+  const items = rows.map(([keyBytes, valueBytes, createRevision, revision, version]) => ({
+    key: next(keyBytes),
+    value: next(valueBytes),
+    createRevision,
+    revision,
+    version,
+  }));
+  return { ...page, items };
 }
 
 function throwIfCanceled(signal: AbortSignal | undefined): void {
