@@ -4,8 +4,6 @@ import { type Figures, findFigures } from './summary.js';
 
 interface Choice {
   readonly label: string;
-  /** The first words of the summary's label, if that is another. */
-  readonly headline?: string;
   /** The first words of the peer's row or column in RESULTS.md. */
   readonly peer: string;
   /** What the two programs do alike, and what only one of them does. */
@@ -14,40 +12,43 @@ interface Choice {
 
 export interface ComparisonRow extends Choice, Figures {}
 
-const asCaches = 'Both compress. Only Cairn checks a token, and syncs directories.';
-const ranges = { label: 'Ranges of 64 KiB in a 4 GiB blob, per second', headline: 'Ranges of 64 KiB in a cold 4 GiB' };
+const asJobs = { peer: 'tar, zstd and curl', conditions: 'Both use the same server, and keep nothing on the client.' };
+const asClusters = {
+  peer: 'Garage',
+  conditions: 'Both sync, and check credentials. Only Cairn runs consensus for names.',
+};
 
 const choices: readonly Choice[] = [
-  { label: 'Full cache: CPU seconds for the same lookups', peer: 'bazel-remote', conditions: asCaches },
-  { label: 'Full cache: peak memory, MiB', peer: 'bazel-remote', conditions: asCaches },
+  {
+    label: 'gRPC downloads of 4 KiB, per second',
+    peer: 'bazel-remote',
+    conditions: 'From the page cache. Only Cairn checks checksums.',
+  },
+  {
+    label: 'Ranges of 64 KiB from /files/NAME, per second',
+    peer: 'nginx',
+    conditions: 'Only Cairn checks a token and checksums. nginx has one worker.',
+  },
   {
     label: 'Bazel 9 build from the cache, actions per second',
     peer: 'bazel-remote',
     conditions: 'Both compress. Only Cairn checks a token and checksums.',
   },
+  { label: 'Restore of node_modules at 100 Mbit/s, seconds', ...asJobs },
+  { label: 'Save after one dependency has changed, seconds', ...asJobs },
   {
-    label: 'HTTP GETs of 4 KiB, per second',
-    peer: 'bazel-remote, uncompressed',
-    conditions: 'Neither compresses. Only Cairn checks a token and checksums.',
+    label: 'Upload of a 4 MiB file, µs of CPU time',
+    peer: 'MinIO',
+    conditions: 'Both sync, and check credentials. Only Cairn deduplicates.',
   },
-  { peer: 'MinIO', conditions: 'From the page cache. Both check credentials and checksums.', ...ranges },
-  { peer: 'nginx', conditions: 'Only Cairn checks a token and checksums. nginx has one worker.', ...ranges },
-  {
-    label: 'Repeated sync of 50,000 files, per second',
-    peer: 'restic',
-    conditions: 'No file has changed. Only restic encrypts, and it has no server.',
-  },
-  {
-    label: 'Two versions of three packages: MiB on disk',
-    peer: 'restic',
-    conditions: 'Both compress and deduplicate, Cairn after an hour. Only restic encrypts.',
-  },
+  { label: 'Three replicas: upload of a 4 KiB file, µs of CPU time', ...asClusters },
+  { label: 'Three replicas: peak memory of a node, MiB', ...asClusters },
 ];
 
 /** Omits a row whose scenario or peer was not recorded. */
 export function compareWithPeers(results: string): ComparisonRow[] {
   return choices.flatMap((choice) => {
-    const figures = findFigures(results, choice.headline ?? choice.label, choice.peer);
+    const figures = findFigures(results, choice.label, choice.peer);
     return figures === undefined ? [] : [{ ...choice, ...figures }];
   });
 }

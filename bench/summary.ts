@@ -46,6 +46,48 @@ const headlines: readonly Headline[] = [
     rows('Build: 300 actions from', 'Cairn'),
   ],
   ['HTTP GETs of 4 KiB, per second', 'higher', 'bazel-remote', rows('Small reads over HTTP', 'GET, by default')],
+  [
+    'gRPC downloads of 4 KiB, per second',
+    'higher',
+    'bazel-remote',
+    rows('Small downloads over gRPC', 'Download over gRPC, by default'),
+  ],
+  [
+    'Restore of node_modules at 100 Mbit/s, seconds',
+    'lower',
+    'tar, zstd and curl',
+    columns('Directory cache', 'directory', '`node_modules` | restore, s', '`cairn cache`'),
+  ],
+  [
+    'Save after one dependency has changed, seconds',
+    'lower',
+    'tar, zstd and curl',
+    columns('Directory cache', 'directory', '`node_modules` | save after the change, s', '`cairn cache`'),
+  ],
+  [
+    'Upload of a 4 MiB file, µs of CPU time',
+    'lower',
+    'MinIO',
+    columns('File stores: named files on one', 'µs', 'put 4 MiB'),
+  ],
+  [
+    'Three replicas: upload of a 4 KiB file, µs of CPU time',
+    'lower',
+    'Garage',
+    columns('File stores: named files on three', 'µs', 'put 4 KiB |'),
+  ],
+  [
+    'Three replicas: peak memory of a node, MiB',
+    'lower',
+    'Garage',
+    columns('File stores: named files on three', 'µs', 'peak memory'),
+  ],
+  [
+    'Ranges of 64 KiB from /files/NAME, per second',
+    'higher',
+    'nginx',
+    rows('Ranges of 64 KiB by name: one', 'by file name'),
+  ],
   ['Upload at a round trip of 60 ms, MiB/s', 'higher', 'bazel-remote', columns('Distance', 'MiB', '96 MiB up | used')],
   [
     'Ranges of 64 KiB in a cold 4 GiB blob, per second',
@@ -116,10 +158,10 @@ function rows(title: string, ours: string): Lookup {
 }
 
 /** For a table with a column for each program. */
-function columns(title: string, head: string, row: string): Lookup {
+function columns(title: string, head: string, row: string, ours = 'Cairn'): Lookup {
   return (results, peer) => {
     const table = tableOf(results, title, head);
-    return ['Cairn', peer].map((name) => cellsOf(table, row)[cellsOf(table, head).indexOf(name)]);
+    return [ours, peer].map((name) => cellsOf(table, row)[cellsOf(table, head).indexOf(name)]);
   };
 }
 

@@ -6,22 +6,22 @@ import { readProjectFile } from '../support/source-tree.js';
 
 const recorded = compareWithPeers(readProjectFile(resultsFile));
 
-const sample = compareWithPeers(`## Full cache
+const sample = compareWithPeers(`## File stores: named files on one server
 
-| at a steady rate | Cairn | bazel-remote |
-| CPU seconds | 4,000 | 1,000 |
+| µs of CPU time | Cairn | MinIO |
+| put 4 MiB | 4,000 (9) | 1,000 (8) |
 
-## Small reads over HTTP
+## Small downloads over gRPC
 
-| responses per second | median |
-| GET, by default | 400 |
-| bazel-remote, by default | 10 |
-| bazel-remote, uncompressed | 100 |`);
+| downloads per second | median |
+| Download over gRPC, one thread | 10 |
+| Download over gRPC, by default | 400 |
+| bazel-remote, ByteStream.Read | 100 |`);
 
 it('has a ratio above 1 only where Cairn is better, and omits what was not recorded', () => {
   expect(sample.map(({ peer, ratio }) => [peer, ratio])).toEqual([
-    ['bazel-remote', 0.25],
-    ['bazel-remote, uncompressed', 4],
+    ['bazel-remote', 4],
+    ['MinIO', 0.25],
   ]);
 });
 
