@@ -173,16 +173,18 @@ export type Measured = Pick<ServerProcess, 'pid'>;
 
 /**
  * User and system time of the running threads, from their `schedstat` in nanoseconds, and of the children that have
- * exited, from the 16th and 17th field of proc(5)'s `stat` in ticks of 10 ms.
+ * exited, from the 16th and 17th field of proc(5)'s `stat` in ticks of 10 ms. Once threads have ended, as Garage's do, only
+ * its 14th and 15th field have the whole time.
  */
 export async function processorSeconds({ pid }: Measured): Promise<number> {
   const fields = (await readFile(`/proc/${pid}/stat`, 'utf8')).split(') ')[1]!.split(' ');
-  let seconds = (Number(fields[13]) + Number(fields[14])) / 100;
+  const secondsAt = (at: number) => (Number(fields[at]) + Number(fields[at + 1])) / 100;
+  let seconds = 0;
   for (const thread of await readdir(`/proc/${pid}/task`)) {
     const statistics = await readFile(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').catch(() => '0');
     seconds += Number.parseInt(statistics, 10) / 1e9;
   }
-  return seconds;
+  return Math.max(seconds, secondsAt(11)) + secondsAt(13);
 }
 
 export async function counterOf({ pid }: Measured, file: string, name: string): Promise<number> {
