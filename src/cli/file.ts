@@ -33,6 +33,7 @@ import { getRecursively, putRecursively, type RecursiveFlags } from './folder/re
 import { type RemoveFlags, removeFolders } from './folder/remove-folders.js';
 import { nameFiles } from './terminal/file-names.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
+import { uploadProgress } from './terminal/progress.js';
 
 interface FileFlags extends RecursiveFlags, RemoveFlags {
   readonly recursive?: boolean;
@@ -393,7 +394,6 @@ async function putFiles(
     const isLarge = size > clientLimits.smallFileBytesMax;
     const progress = context.startProgress(formatPath(name));
     progress.expect(size);
-    let before = 0;
     const meter = new TransferMeter(client, 'sent');
     try {
       const stored = await client.uploadFile(name, path, {
@@ -402,10 +402,7 @@ async function putFiles(
         like: manifest !== undefined ? { manifest } : isLarge ? rememberedBase(path) : undefined,
         signal: context.signal,
         onReused: meter.onReused,
-        onProgress(bytes) {
-          progress.advance(bytes - before);
-          before = bytes;
-        },
+        onProgress: uploadProgress(progress),
       });
       show(context, { ...stored, transfer: meter.counts() }, `${stored.file_id}\t${formatPath(stored.file_name)}`);
       if (!context.json && meter.hasSaved(size)) {

@@ -13,6 +13,7 @@ import { readSmallFile } from '../../client/local/small-file.js';
 import { isUnfinished } from '../../client/local/temporary-name.js';
 import { warnChanged } from '../files/changed-file.js';
 import { formatPath } from '../terminal/format.js';
+import { uploadProgress } from '../terminal/progress.js';
 import type { FilePair, FolderTransfer } from './folder-transfer.js';
 
 type PutOptions = Pick<UploadFileOptions, 'ifExists' | 'copiesMin'>;
@@ -115,11 +116,7 @@ async function putBatch(transfer: FolderTransfer, files: readonly LocalFile[], o
 }
 
 async function putSingle(transfer: FolderTransfer, file: LocalFile, options: PutOptions): Promise<void> {
-  let before = 0;
-  const onProgress = (bytes: number) => {
-    transfer.progress.advance(bytes - before);
-    before = bytes;
-  };
+  const onProgress = uploadProgress(transfer.progress);
   const { signal } = transfer.context;
   report(transfer, await transfer.client.uploadFile(file.name, file.path, { ...options, onProgress, signal }));
   if (changedStats(file) !== undefined) warnChanged(transfer.context, file.path);

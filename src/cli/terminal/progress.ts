@@ -17,6 +17,16 @@ export interface Progress {
 
 const silent: Progress = { expect: () => {}, advance: () => {}, stop: () => {} };
 
+/** The `onProgress` of one upload. Undefined without a bar, because reporting progress takes more and smaller parts. */
+export function uploadProgress(progress: Progress): ((bytes: number) => void) | undefined {
+  if (progress === silent) return undefined;
+  let before = 0;
+  return (bytes) => {
+    progress.advance(bytes - before);
+    before = bytes;
+  };
+}
+
 export interface ProgressDeps {
   readonly clock: Clock;
   readonly output: Output;

@@ -121,7 +121,7 @@ export class UploadSessions {
       throw noSize('chunk_size', partBytesMax);
     }
     await this.#catalog.checkNew({ name, ifExists });
-    await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
+    if (copiesMin) await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
     const { kv, clock, random, chunking } = this.deps;
     if (options.uploadId !== undefined) {
       await this.abort(options.uploadId).catch((error: unknown) => {
