@@ -116,7 +116,10 @@ it('all other write routes refuse conditions', async () => {
       .map((method) => ({ method: method.toUpperCase(), path: path.replaceAll(/\{\w+\}/g, '1') })),
   );
   const others = all.filter(
-    ({ path }) => !/\/(files|files\/1|files\/stored|uploads\/1|restore|rename|complete)$/.test(path),
+    ({ method, path }) =>
+      // A link's session has the handlers of `uploads/1`.
+      (method === 'POST' || !path.endsWith('/session')) &&
+      !/\/(files|files\/1|files\/stored|uploads\/1|restore|rename|complete)$/.test(path),
   );
   expect(others.length).toBeGreaterThan(5);
   for (const { method, path } of [
