@@ -16,6 +16,7 @@ import { awaitFileCheck, blobOf, hasNoticedFiles, type Upload, unreadable, uploa
 
 const random = seededRandom(1);
 const [harmed, other, third] = ['master-1', 'master-2', 'master-3'] as const;
+const isNamedFile = ({ path }: Upload) => path.startsWith('/files/');
 
 describe('a cluster of three', () => {
   const cluster = useCluster(() => ({ flags: ['--gateway', 'http'] }));
@@ -29,11 +30,11 @@ describe('a cluster of three', () => {
     stored.push(...uploads.filter((each) => !stored.includes(each)));
   }
 
-  /** The uploads that should have a file on the node, and have none. */
+  /** The uploads that should have a file on the node, and have none. The chunks of named files are in its log. */
   async function withoutFile(name: string, uploads: readonly Upload[]): Promise<string[]> {
     const files = (await readdir(join(cluster().directory, name), { recursive: true })).join();
     const lacks = ({ bytes }: Upload) => bytes.length > 65_536 && !files.includes(basename(blobOf(bytes).path));
-    return uploads.filter(lacks).map(({ path }) => path);
+    return uploads.filter((each) => !isNamedFile(each) && lacks(each)).map(({ path }) => path);
   }
 
   it('stores an upload whose file all replicas have lost', async () => {
@@ -114,7 +115,11 @@ describe('a cluster of three', () => {
     expect(await withoutFile(harmed, stored)).toEqual([]);
     const client = connect(urlOf(other));
     const blobs = stored.filter(({ path }) => path.startsWith('/blobs/')).map(({ bytes }) => digestBlob(bytes));
-    const lacking = () => client.missing(blobs, { copiesMin: 3 });
+    const chunks = stored.filter(isNamedFile).map(({ bytes }) => digestBlob(bytes));
+    const lacking = async () => [
+      ...(await client.missing(blobs, { copiesMin: 3 })),
+      ...(await client.missing(chunks, { copiesMin: 3, asParts: true })),
+    ];
     await expect
       .poll(lacking)
       .toEqual([])

@@ -31,7 +31,8 @@ for (const sync of ['fsync', 'fdatasync']) record(fs, sync, (fd) => `sync ${fs.r
 const { connect } = http2;
 http2.connect = (...args) => {
   const session = connect(...args);
-  record(session, 'request', (headers) => `call ${headers[':path']}`);
+  // A worker's connection to its main thread is not one between nodes.
+  if (`${args[0]}`.includes('127.0.0.1')) record(session, 'request', (headers) => `call ${headers[':path']}`);
   return session;
 };
 record(Worker.prototype, 'postMessage', (messages) => [messages].flat().map(raftLine).join('\n'));
