@@ -140,6 +140,7 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
         ['GET /trees/{tree}/', undefined, { accept: 'text/html' }],
         ['DELETE /api/v1/files/{file_id}'],
         ['POST /api/v1/uploads', { file_name: 'fuzz/upload', file_size: 19, chunk_size: 1024, content_type: 'a/b' }],
+        ['POST /api/v1/uploads/check', { file_name: 'fuzz/upload', file_size: 19 }],
         ['PUT /api/v1/uploads/{upload_id}?offset=0', blob],
         ['POST /api/v1/uploads/{upload_id}/complete'],
         ['DELETE /api/v1/uploads/{upload_id}'],
