@@ -16,7 +16,7 @@ import { awaitFileCheck, blobOf, hasNoticedFiles, type Upload, unreadable, uploa
 
 const random = seededRandom(1);
 const [harmed, other, third] = ['master-1', 'master-2', 'master-3'] as const;
-const isNamedFile = ({ path }: Upload) => path.startsWith('/files/');
+const isBlob = ({ path }: Upload) => path.startsWith('/blobs/');
 
 describe('a cluster of three', () => {
   const cluster = useCluster(() => ({ flags: ['--gateway', 'http'] }));
@@ -30,11 +30,11 @@ describe('a cluster of three', () => {
     stored.push(...uploads.filter((each) => !stored.includes(each)));
   }
 
-  /** The uploads that should have a file on the node, and have none. The chunks of named files are in its log. */
+  /** The uploads that should have a file on the node, and have none. Chunks and short values are in its log. */
   async function withoutFile(name: string, uploads: readonly Upload[]): Promise<string[]> {
     const files = (await readdir(join(cluster().directory, name), { recursive: true })).join();
     const lacks = ({ bytes }: Upload) => bytes.length > 65_536 && !files.includes(basename(blobOf(bytes).path));
-    return uploads.filter((each) => !isNamedFile(each) && lacks(each)).map(({ path }) => path);
+    return uploads.filter((each) => isBlob(each) && lacks(each)).map(({ path }) => path);
   }
 
   it('stores an upload whose file all replicas have lost', async () => {
@@ -114,11 +114,11 @@ describe('a cluster of three', () => {
     await expect.poll(async () => (await cairn(third, 'cluster', 'ok-to-stop', other)).code).toBe(0);
     expect(await withoutFile(harmed, stored)).toEqual([]);
     const client = connect(urlOf(other));
-    const blobs = stored.filter(({ path }) => path.startsWith('/blobs/')).map(({ bytes }) => digestBlob(bytes));
-    const chunks = stored.filter(isNamedFile).map(({ bytes }) => digestBlob(bytes));
+    const blobs = stored.filter(isBlob).map(({ bytes }) => digestBlob(bytes));
+    const parts = stored.filter((each) => !isBlob(each)).map(({ bytes }) => digestBlob(bytes));
     const lacking = async () => [
       ...(await client.missing(blobs, { copiesMin: 3 })),
-      ...(await client.missing(chunks, { copiesMin: 3, asParts: true })),
+      ...(await client.missing(parts, { copiesMin: 3, asParts: true })),
     ];
     await expect
       .poll(lacking)
