@@ -278,7 +278,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await run('bash', strict, `${job}rm -r /tmp/built\n${job}diff -r docs /tmp/built`)).toBe('ci/v1\n');
   });
 
-  it('saves and restores a directory', async () => {
+  it('save and restore a directory', async () => {
     expect(await bash('cairn cache save', 'docs/guides/ci-cache.md')).toBe('ci/deps-1\nci/deps-1\nexit code 3\n');
   });
 
