@@ -89,7 +89,10 @@ describe('content that can never fit', () => {
       const splice = { blobDigest: { hash: absent, sizeBytes }, chunkDigests: Array(512).fill(remoteDigest(chunk)) };
       await expect(caller.rpc(ContentAddressableStorage).spliceBlob(splice)).rejects.toThrow(cause);
     }
-    await expect(assemble(root, { file: { name: 'web/a' } })).rejects.toThrow('quota');
+    const file = { name: 'web/a' };
+    await expect(assemble(root, { file })).rejects.toThrow('size of this cache');
+    const digest = { blake3: randomBytes(32), sizeBytes: BigInt(8 * mib) };
+    await expect(assemble(root, { file, digest })).rejects.toThrow('quota');
   });
 
   it('is refused by the replicas of a cluster', async () => {
