@@ -68,6 +68,11 @@ export class ChunkWriter {
     }
   }
 
+  /** Resolves when no call of the sink is in flight. */
+  async written(): Promise<void> {
+    await this.#writing;
+  }
+
   /** Passes the complete chunks that the sink has not received to `save`, which stores them together with the tail. */
   async flush<T>(save: (last: ChunkBatch, tail: Tail) => Promise<T>): Promise<T> {
     await this.#writing;

@@ -39,8 +39,11 @@ export interface UploadOptions {
 }
 
 export interface VersionSink extends ChunkSink {
-  /** Throws if maintenance, a precondition or a quota refuses the version now. The first write includes this check. */
-  check(): Promise<void>;
+  /**
+   * Throws if maintenance, a precondition or a quota refuses a version of this size now. The first write includes this check.
+   * Returns whether the name has a quota.
+   */
+  check(bytes: number): Promise<boolean>;
   /** Stores the last chunks and the manifest, and then adds the version. */
   commit(last: ChunkBatch): Promise<StoredFile>;
 }
@@ -79,7 +82,13 @@ export class PendingVersion extends StoringSink implements VersionSink {
     this.#endHold = deps.retention.hold(this.#referrer);
   }
 
-  async check(): Promise<void> {
+  async check(bytes: number): Promise<boolean> {
+    if (!this.#isChecked) await this.#checkFirst();
+    await this.#reserve(bytes);
+    return this.#reservation !== undefined;
+  }
+
+  async #checkFirst(): Promise<void> {
     this.deps.refuseWrites();
     this.deps.rules.checkSize?.(this.options.expectedSize ?? 0);
     await this.catalog.checkNew(this.#added);
@@ -123,7 +132,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
   }
 
   async #admit({ length }: Uint8Array): Promise<void> {
-    if (!this.#isChecked) await this.check();
+    if (!this.#isChecked) await this.#checkFirst();
     this.#receivedBytes += length;
     await this.#reserve(this.#receivedBytes);
   }

@@ -32,11 +32,18 @@ export async function uploadFile(
   const writer = new ChunkWriter({ sink, chunking, budget, expectedBytes, wholeHash });
   try {
     // A refusal should come before the client sends the bytes. If they are here already, the first write checks.
-    if (!isInMemory) await sink.check();
+    const hasQuota = !isInMemory && (await sink.check(0));
+    // A small quota should not wait for the first batch, so an unknown size is also checked whenever it has doubled.
+    let checkedSize = hasQuota && expectedSize === undefined ? 0 : Infinity;
     let size = 0;
     for await (const piece of piecesOf(source, signal)) {
       size += piece.length;
       if (expectedSize !== undefined && size > expectedSize) throw wrongSize(expectedSize, size);
+      if (size > 2 * checkedSize) {
+        await writer.written();
+        await sink.check(size);
+        checkedSize = size;
+      }
       await writer.take(piece);
     }
     if (expectedSize !== undefined && size < expectedSize) throw wrongSize(expectedSize, size);

@@ -44,7 +44,7 @@ export interface UploadService extends SessionLookups {
   spill(id: number, bytes: ArrayBuffer): Promise<void>;
   endSpill(id: number, sha256: Uint8Array): Promise<void>;
   close(id: number): Promise<void>;
-  check(id: number): Promise<void>;
+  check(id: number, bytes: number): Promise<boolean>;
   /** Also closes the sink. */
   commit(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<readonly [SentInfo, SentChunk[]]>;
   readTail(id: number, position: number): Promise<Uint8Array>;
@@ -98,7 +98,7 @@ export function uploadService({ files, sessions, maintenance }: SharedUploads): 
     write: (id, bytes, chunks) => call(id, (sink) => withBatch(bytes, chunks, (batch) => sink.write(batch))),
     spill: (id, bytes) => call(id, (sink) => withBytes(bytes, (piece) => sink.spill(piece))),
     endSpill: (id, sha256) => call(id, (sink) => sink.endSpill(sha256)),
-    check: (id) => call(id, (sink: VersionSink) => sink.check()),
+    check: (id, bytes) => call(id, (sink: VersionSink) => sink.check(bytes)),
     async commit(id, bytes, last) {
       const committing = call(id, (sink: VersionSink) => withBatch(bytes, last, (batch) => sink.commit(batch)));
       await close(id);
@@ -162,7 +162,7 @@ export function uploadProxy(
     let isClosed = false;
     notifier.beginVersion(id, name, sent(options));
     return {
-      check: () => remote.check(id),
+      check: (bytes) => remote.check(id, bytes),
       async commit(last) {
         isClosed = true;
         const [info, chunks] = await remote.commit(id, memoryOf(last), last.chunks.map(sentChunk));
