@@ -9,5 +9,6 @@ export interface LockAddon {
 
 /** Undefined if the add-on has no build for this system. */
 export function loadLockAddon(): LockAddon | undefined {
-  return loadAddon('fs-native-extensions');
+  // It calls a function of libuv that Deno lacks, which would end the process.
+  return 'deno' in process.versions ? undefined : loadAddon('fs-native-extensions');
 }
