@@ -3,7 +3,7 @@
 
 import { textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
-import { raftElectionTicks, raftTickMilliseconds } from '../../src/meta/raft/raft-node.js';
+import { raftElectionTicks, raftTickMilliseconds } from '../../src/meta/raft/start-driver.js';
 import { leaderOf, type MetadataServer, startGroup } from '../metadata-servers.js';
 
 const writersPerServer = 2;

@@ -10,20 +10,18 @@ import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import type { Random } from '../../base/random.js';
-import { mib } from '../../base/units.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { membersOf } from '../../lib/raft/configuration.js';
 import type { Message } from '../../lib/raft/message.js';
 import { type NodeId, noNode } from '../../lib/raft/node-id.js';
 import type { RaftStatus } from '../../lib/raft/raft-core.js';
-import { RaftDriver } from '../../lib/raft/raft-driver.js';
-import { raftLimits } from '../../lib/raft/raft-options.js';
-import { emptyLog, recoverRaft } from '../../lib/raft/recovery.js';
+import { emptyLog, type StoredLog } from '../../lib/raft/recovery.js';
 import type { KvCommand, KvOutcome } from '../apply-entries.js';
 import { prefixRange, textKey } from '../keys.js';
 import type { KvState } from '../kv-state.js';
 import { Bootstrap } from './bootstrap.js';
 import { decodeOutcome, encodeCommand, encodeOutcome } from './command-codec.js';
+import { CutOffDetector } from './cut-off-detector.js';
 import { fetchSnapshot } from './fetch-snapshot.js';
 import { ForwardedProposals } from './forwarded-proposals.js';
 import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
@@ -44,22 +42,7 @@ import { RaftLogStore } from './raft-log-store.js';
 import { safeNumber } from './raft-messages.js';
 import type { SnapshotFile } from './snapshot-file.js';
 import { SnapshotStore } from './snapshot-store.js';
-
-/** Pending proposals and reads per node. */
-const raftRequestsMax = 16_384;
-/** Tick length, minimum election timeout, and heartbeat interval. */
-export const raftTickMilliseconds = 50;
-export const raftElectionTicks = 20;
-const raftHeartbeatTicks = 2;
-/** Ticks without a leader after which a node reports that it may be missing changes. Longer than an election. */
-const raftCutOffTicks = 60;
-/** A node whose log accepts no writes applies no changes. After this many ticks it counts as having no leader. */
-const raftStalledTicks = 240;
-/** Interval at which a read resends its ReadIndex request. */
-const raftReadRetryTicks = 10;
-/** Bytes of applied entries retained after log compaction, and the maximum while followers are fetching snapshots. */
-const raftLogKeptBytes = 16 * mib;
-const raftLogPinnedBytesMax = 256 * mib;
+import { type NodeDriver, startDriver } from './start-driver.js';
 
 export interface RaftNodeOptions extends JoinOptions {
   readonly listen: { readonly host: string; readonly port: number };
@@ -106,9 +89,7 @@ function readsRows(command: KvCommand): boolean {
 export class RaftNode implements PeerHost {
   readonly #closing = new AbortController();
   readonly #replacedListeners = new Listeners();
-  readonly #cutOffListeners = new Listeners();
-  #leaderlessTicks = 0;
-  #stalledTicks = 0;
+  readonly #cutOff = new CutOffDetector();
   readonly #leader: LeaderCalls;
   /** Members learned from a greeting, before the replicated group state lists them. */
   readonly #earlyMembers = new Map<NodeId, Member>();
@@ -125,7 +106,7 @@ export class RaftNode implements PeerHost {
   #listener!: PeerListener;
   #log: RaftLogStore | undefined;
   #machine: KvStateMachine | undefined;
-  #driver: RaftDriver<KvOutcome, SnapshotFile> | undefined;
+  #driver: NodeDriver | undefined;
   readonly incarnation: string;
   readonly clock: Clock;
   readonly addresses = new MemberAddresses(() => this.group);
@@ -295,7 +276,7 @@ export class RaftNode implements PeerHost {
       onFailed: (error) => {
         this.#refusal = error;
         onWrongDirectory?.(error.message, probationAdvice(identity.name));
-        this.#cutOffListeners.emit();
+        this.#cutOff.cutOffPermanently();
       },
       onPassed: () =>
         void writeNodeFile(fs, directory, { ...identity, isOnProbation: undefined }).catch((err: unknown) =>
@@ -336,18 +317,6 @@ export class RaftNode implements PeerHost {
     return [...unmet, ...this.deps.options.join];
   }
 
-  #divergence({ subject }: CairnError): CairnError {
-    const other = this.group?.members.find(({ id }) => String(id) === subject?.id)?.name ?? 'another member';
-    const what =
-      this.status().role === 'leader'
-        ? `${other} has acknowledged changes that this node lacks`
-        : `the leader ${other} lacks acknowledged changes that this node has`;
-    return new CairnError(
-      'conflict',
-      `the metadata has diverged, probably because old data directories were restored: ${what}`,
-    );
-  }
-
   get secretPath(): string {
     return secretPath(resolvePath(this.deps.directory));
   }
@@ -368,62 +337,35 @@ export class RaftNode implements PeerHost {
     return { options, metadata, context, bootstrap: this.bootstrap, versionMax: this.#versionMax };
   }
 
-  #start(stored: Parameters<typeof recoverRaft>[0]): void {
-    const { random, clock, logger, onFailed } = this.deps;
-    const machine = this.#machine!;
-    const store = this.#log!;
-    this.#driver = new RaftDriver<KvOutcome, SnapshotFile>(
+  #start(stored: StoredLog): void {
+    const { fs, random, clock, logger, onFailed } = this.deps;
+    this.#driver = startDriver(
       {
-        options: {
-          id: this.self.id,
-          electionTicks: raftElectionTicks,
-          heartbeatTicks: raftHeartbeatTicks,
-          versionMax: this.#versionMax,
-          random: (end) => Math.floor((Buffer.from(random.bytes(6)).readUIntBE(0, 6) / 2 ** 48) * end),
-          limits: raftLimits,
+        id: this.self.id,
+        versionMax: this.#versionMax,
+        log: this.#log!,
+        machine: this.#machine!,
+        clock,
+        random,
+        signal: this.#closing.signal,
+        send: (message) => this.#links.send(message.to, message),
+        fetchSnapshot: (from, index) =>
+          this.#fetchSnapshot(from, index).catch((err: unknown) => {
+            logger.warn({ err, from: this.#addressOf(from) }, 'failed to fetch a snapshot');
+            throw err;
+          }),
+        discardSnapshot: ({ path }) => void fs.remove(path).catch(() => {}),
+        afterTick: (driver) => {
+          this.#cutOff.tick({ leader: driver.leader, isDiskStalled: driver.status().isDiskStalled });
+          this.#leader.endOthers(driver.leader);
         },
-        driver: {
-          requestTicks: metadataLimits.raftRequestTicks,
-          readRetryTicks: raftReadRetryTicks,
-          logKeptBytes: raftLogKeptBytes,
-          logPinnedBytesMax: raftLogPinnedBytesMax,
-          requestsMax: raftRequestsMax,
-        },
-        storage: store,
-        transport: {
-          send: (message) => this.#links.send(message.to, message),
-          fetchSnapshot: (offer, done) => {
-            this.#fetchSnapshot(offer.from, offer.snapshot.index).then(
-              (fetched) => done(undefined, fetched),
-              (error: unknown) => {
-                logger.warn({ err: error, from: this.#addressOf(offer.from) }, 'failed to fetch a snapshot');
-                done(error instanceof CairnError ? error : new CairnError('unavailable', String(error)));
-              },
-            );
-          },
-          discardSnapshot: ({ path }) => void this.deps.fs.remove(path).catch(() => {}),
-        },
-        stateMachine: machine,
-        soon: (callback) => void setImmediate(callback),
-        onFailed: (failure) => {
-          const error = failure.code === 'conflict' ? this.#divergence(failure) : failure;
-          logger.warn({ err: error }, 'this node has stopped participating in its Raft group');
-          onFailed(error);
+        onFailed: (err) => {
+          logger.warn({ err }, 'this node has stopped participating in its Raft group');
+          onFailed(err);
         },
       },
-      recoverRaft(stored, machine.group),
+      stored,
     );
-    let next = clock.monotonic() + raftTickMilliseconds;
-    const tick = () => {
-      if (this.#closing.signal.aborted) return;
-      this.#driver!.tick();
-      this.#countLeaderless();
-      this.#leader.endOthers(this.#driver!.leader);
-      // Compensate for a slightly late timer, but skip missed ticks: a local pause is not silence from the peers.
-      next = Math.max(next + raftTickMilliseconds, clock.monotonic());
-      clock.after(next - clock.monotonic(), tick);
-    };
-    clock.after(raftTickMilliseconds, tick);
   }
 
   /** Identifies this node in its calls to other members. */
@@ -443,7 +385,7 @@ export class RaftNode implements PeerHost {
     return `${this.#memberOf(id)?.name ?? 'a new member'} at ${this.#addressOf(id)}`;
   }
 
-  #fetchSnapshot(from: NodeId, index: number): Promise<SnapshotFile> {
+  async #fetchSnapshot(from: NodeId, index: number): Promise<SnapshotFile> {
     const address = this.#addressOf(from);
     if (address === undefined) throw new CairnError('unavailable', 'the address of the leader is not known');
     const { fs } = this.deps;
@@ -473,17 +415,8 @@ export class RaftNode implements PeerHost {
     return this.#replacedListeners.add(listener);
   }
 
-  /** Calls back once leaderless for `raftCutOffTicks`, immediately if already so. Returns an unsubscribe function. */
   onCutOff(listener: () => void): () => void {
-    if (this.#leaderlessTicks >= raftCutOffTicks || this.#refusal !== undefined) listener();
-    return this.#cutOffListeners.add(listener);
-  }
-
-  #countLeaderless(): void {
-    this.#stalledTicks = this.status().isDiskStalled ? this.#stalledTicks + 1 : 0;
-    const isLeaderless = this.#driver!.leader === noNode || this.#stalledTicks >= raftStalledTicks;
-    this.#leaderlessTicks = isLeaderless ? this.#leaderlessTicks + 1 : 0;
-    if (this.#leaderlessTicks === raftCutOffTicks) this.#cutOffListeners.emit();
+    return this.#cutOff.listen(listener);
   }
 
   receive(message: Message): void {

@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { FollowedRows } from '../../../src/meta/followed-rows.js';
-import { raftTickMilliseconds } from '../../../src/meta/raft/raft-node.js';
+import { raftTickMilliseconds } from '../../../src/meta/raft/start-driver.js';
 import { encodeCacheKey, lookUpCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
 import { type ClusterKeyRecordsDeps, clusterKeyRecordsOf } from '../../../src/server/backend/cluster-key-records.js';
 import { FollowedMap } from '../../../src/store/replicated/placement/followed-map.js';
