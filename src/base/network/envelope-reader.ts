@@ -47,7 +47,7 @@ export class EnvelopeReader {
   #begin(): void {
     const length = this.#head.reduce((sum, byte, at) => (at === 0 ? 0 : sum * 256 + byte), 0);
     if (length > this.bytesMax) {
-      throw new CairnError('too_large', `the server sent a message of ${length} bytes, which is too large`);
+      throw new CairnError('too_large', `a received message has ${length} bytes, which is too large`);
     }
     this.#message = new Uint8Array(length);
     this.#filled = 0;

@@ -21,7 +21,7 @@ import { newFileFlags } from '../checkout/place-entry.js';
 import { unwritable } from '../local/unwritable.js';
 import { formatBytePath, fsPath, toBytePath } from './entry-paths.js';
 
-/** Owners are not restored, so a set-user-ID or set-group-ID file would run as whoever restores it. */
+/** Owners are not restored, so a set-user-ID or set-group-ID file would run as the restoring user. */
 const fileModeBits = 0o1777;
 const directoryModeBits = 0o3777;
 
