@@ -15,6 +15,7 @@ import {
   put,
   putOne,
   text,
+  textAt,
 } from './kv-kit.js';
 
 const names = (test: KvTest, page: RangePage) => page.items.map(({ key }) => test.nameOf(key));
@@ -35,6 +36,14 @@ export function readTests(subject: KvUnderTest): void {
     await deleteOne(kv, key('a'));
     const third = await putOne(kv, key('a'), 'three');
     expect(itemLine(test, (await kv.get(key('a')))!)).toBe(`a=three @${third}..${third} v1`);
+  });
+
+  itOn(subject, 'concurrent reads each get their own key', async ({ kv, key }) => {
+    const keys = Array.from({ length: 150 }, (_, at) => `k${at}`);
+    const stored = keys.filter((_, at) => at % 5 === 0);
+    await kv.txn({ success: stored.map((name) => put(key(name), name)) });
+    const values = await Promise.all(keys.map((name) => textAt(kv, key(name))));
+    expect(values).toEqual(keys.map((name) => (stored.includes(name) ? name : undefined)));
   });
 
   itOn(subject, 'keys and values are bytes', async ({ kv, key }) => {

@@ -252,6 +252,20 @@ describe('a failed write', () => {
   });
 });
 
+it('remembers the keys of recent changes only, and never lists a part of them', async () => {
+  const state = await KvState.open(new ForgetfulRowDb());
+  const first = state.revision;
+  const writes = Array.from({ length: 100 }, (_, write) => Array.from({ length: 32 }, (_, at) => `${write}/${at}`));
+  for (const [at, keys] of writes.entries()) {
+    const txn = { success: keys.map((key) => put(textKey(key))) };
+    await state.apply([{ index: at + 1, command: { kind: 'txn', txn } }]);
+  }
+  const lists = writes.map((_, at) => state.changedKeys(first + at).keys?.toSorted());
+  // It keeps 2,048 keys, and those of the last write.
+  expect(lists).toEqual(writes.map((_, at) => (at < 35 ? undefined : writes.slice(at).flat().sort())));
+  await state.close();
+});
+
 describe('foreign or damaged data', () => {
   it.each([
     ['rows of something else', 'x', 'anything'],
