@@ -32,6 +32,8 @@ const report = process.env.CAIRN_REPORT;
 delete process.env.CAIRN_REPORT;
 
 const minute = 60_000;
+/** Concurrent multi-server files. One at a time, those of `.ci/run --all` would outlast its system tests, and leave the processors idle. */
+const multiServerFiles = process.env.CAIRN_ALL_SEEDS === '1' ? 2 : 1;
 const tags = [{ name: 'random' }];
 
 /** Projects run in the order of `groupOrder`, and concurrently if theirs is equal. */
@@ -48,7 +50,7 @@ function project(tier: Tier, groupOrder: number, isNightly = false): TestProject
       exclude: isNightly ? [] : [nightly],
       sequence: { groupOrder },
       // Servers that compete for the processors miss their heartbeats and elect new leaders. The soak wants such chances.
-      ...(tier === 'multi-server' && process.env.CAIRN_SECONDS === undefined && { maxWorkers: 1 }),
+      ...(tier === 'multi-server' && process.env.CAIRN_SECONDS === undefined && { maxWorkers: multiServerFiles }),
       tags,
       setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts', 'test/support/watch-buffers.ts'],
       testTimeout: timeout,
