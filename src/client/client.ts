@@ -2,7 +2,7 @@
 
 /// <reference types="node" preserve="true" />
 
-export { type BlobHash, type Digest, formatDigest, formatHash, parseHash, toDigest } from '../base/digest.js';
+export { type BlobHash, type Digest, formatDigest, parseHash, toDigest } from '../base/digest.js';
 export { CairnError, type ErrorCode, type ErrorReason } from '../base/errors.js';
 export type { TreeOmissions } from '../base/names/tree-omissions.js';
 export type { Writer } from '../base/names/writer.js';
@@ -26,6 +26,7 @@ export type { UploadFileOptions } from './files/basic-file-client.js';
 export type { BatchDownloaded, BatchUploaded } from './files/batch.js';
 export { FileClient, type FileClientOptions } from './files/file-client.js';
 export type { FileDetails, FileEntry, UploadedFile } from './files/file-shapes.js';
+export { formatHash } from './format-hash.js';
 export type { AccessClient, Link, LinkTarget, NamespaceInfo, NamespaceSettings } from './services/access-client.js';
 export type { AccountClient } from './services/account-client.js';
 export type { BlockClient, BlockVersion, NumberedBlock } from './services/block-client.js';
