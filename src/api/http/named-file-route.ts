@@ -115,7 +115,9 @@ async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, p
   const within = namespacesOf(principal, 'read');
   if (prefix !== '' && (await files.listAfter({ prefix, after: '', pageSize: 1, within })).items.length === 0) {
     authorizeName(principal, 'read', name);
-    throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(name)}`);
+    const suffix = /@(\d+)$/.exec(name);
+    const hint = suffix === null ? '' : `: for a version of a file, write ?version=${suffix[1]}`;
+    throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(name)}${hint}`);
   }
   const headers = { 'cache-control': 'private, no-cache' };
   if (isFolder) {

@@ -1,6 +1,7 @@
 // PUT and DELETE under /files. They do what the form and the deletion by id do, and respond in the same format.
 
 import { type TSchema, Type } from '@sinclair/typebox';
+import { clientLimits } from '../../base/limits/client.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import type { StoredFile } from '../../names/file/file-info.js';
 import { checkFileName } from '../../names/file/file-name.js';
@@ -45,7 +46,9 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
       await Promise.resolve();
       const file = await storeBody(files, exchange, name, { contentType, expectedSize, ...uploadOptions(call) });
       const headers = { 'cache-control': 'no-store', etag: blobTag(file.manifest) };
-      return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(storedFileData(file)), headers);
+      // The chunks of a large file would fill curl's terminal. The libraries need all chunks, but send only small files here.
+      const chunks = file.chunks.filter(({ offset }) => offset < clientLimits.smallFileBytesMax);
+      return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(storedFileData({ ...file, chunks })), headers);
     },
   });
   const remove = apiRoute({
@@ -57,7 +60,12 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
     summary: 'Delete a file and all its versions',
     async handle({ exchange, path, checkTag }) {
       exchange.subjectName = path('name');
-      await files.deleteByName(authorizedName(exchange, 'delete', path('name')), whenFile(checkTag));
+      const name = authorizedName(exchange, 'delete', path('name'));
+      // It may be a guess at how to select a version, or the rest of a name whose question mark is not encoded.
+      const [parameter] = exchange.query.keys();
+      if (parameter !== undefined)
+        throw invalidParameter(parameter, 'is not supported: this call deletes the file with all its versions');
+      await files.deleteByName(name, whenFile(checkTag));
     },
   });
   return [put, remove];

@@ -56,6 +56,23 @@ describe.each([0, 1])('PUT and DELETE under /files with %d workers', (workers) =
     expect(headers).toMatchObject({ etag: first.etag, 'x-file-id': first.data.file_id, 'cairn-file-version': '3' });
   });
 
+  it('lists all chunks of a small file, and only the first of a large one', async () => {
+    const small = (await put('listed', seededRandom(1).bytes(2 ** 20))).data;
+    expect(small.chunks).toHaveLength(small.chunk_count);
+    const large = (await put('listed', seededRandom(1).bytes(7_000_000))).data;
+    expect(large.chunks).toHaveLength(small.chunk_count);
+    expect(large.chunk_count).toBeGreaterThan(small.chunk_count);
+  });
+
+  it.each(['v=1', 'verison=1', '.txt'])('deletes nothing for the query %s', async (query) => {
+    expect(await send('DELETE', `taken?${query}`)).toMatchObject({ status: 400 });
+    expect(String((await get('taken')).body)).toBe('first');
+  });
+
+  it("explains the URL of a version to a caller that writes it like a tree's", async () => {
+    expect(String((await get('taken@1')).body)).toContain('write ?version=1');
+  });
+
   it('stores the content of a compressed body', async () => {
     await put('zipped', gzipSync('text'), { 'content-encoding': 'gzip' });
     expect(String((await get('zipped')).body)).toBe('text');
