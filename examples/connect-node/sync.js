@@ -1,4 +1,5 @@
 // Syncs files as blobs, and reads a range of the first, with a stock Connect client and the four calls of the core protocol.
+// Start a server, and run `npm install && node sync.js FILE...` in this folder.
 
 import { createReadStream } from 'node:fs';
 import { Code, ConnectError, createClient } from '@connectrpc/connect';
