@@ -18,7 +18,7 @@ const valueBytes = 256;
 const keyCountMax = 1000;
 
 export const aboutMetadata = `A put is acknowledged once it is synced to LevelDB, or to the logs of a majority of the nodes. All nodes share one disk and
-the CPUs with the client, which uses less CPU to call our servers than to call etcd directly. A linearizable read over raft or etcd
+the CPUs with the client. It calls etcd through Cairn's adapter, where concurrent reads share a request. A linearizable read over raft or etcd
 confirms that the leader still leads; a stale read does not.`;
 
 interface Engine {
