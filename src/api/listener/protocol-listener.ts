@@ -27,6 +27,7 @@ import { createListener, type Listener } from './acceptor.js';
 import { ownHttp2 } from './http2-server.js';
 import { nodeHttp2 } from './node-http2.js';
 import { closeWithConnection } from './queued-responses.js';
+import { serveHttp1 } from './serve-http1.js';
 import type { TlsServer } from './tls-server.js';
 
 /** Bytes read from a new connection to detect its protocol. */
@@ -201,7 +202,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       }
     },
   });
-  const gets = deps.gets && new PlainGets(deps.gets, (socket) => http1.emit('connection', socket), onException);
+  const gets = deps.gets && new PlainGets(deps.gets, (socket) => serveHttp1(http1, socket), onException);
   const sockets = new Set<Socket>();
   /** Sockets whose protocol is not known yet. */
   const unidentified = new Set<Socket>();
@@ -231,7 +232,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       socket.allowHalfOpen = false;
       http2.serve(socket);
     } else if (gets !== undefined) gets.serve(socket);
-    else http1.emit('connection', socket);
+    else serveHttp1(http1, socket);
   };
 
   const keep = (socket: Socket) => {

@@ -18,21 +18,8 @@ function queueOf(socket: Socket): Set<ServerResponse> {
   if (known !== undefined) return known;
   const queue = new Set<ServerResponse>();
   queues.set(socket, queue);
-  keepParsing(socket);
   socket.once('close', () => {
     for (const response of queue) response.destroy().emit('close');
   });
   return queue;
-}
-
-/**
- * While responses wait, Node pauses the socket and its parser. TLS still delivers the records that it has read, and a
- * paused parser then fails the connection with HPE_PAUSED. Pausing the socket is enough to bound the queue.
- */
-function keepParsing(socket: Socket & { encrypted?: boolean; parser?: { pause?(): void } }): void {
-  const { encrypted, parser } = socket;
-  if (!encrypted || !parser) return;
-  parser.pause = () => {};
-  // Node reuses its parsers.
-  socket.once('close', () => delete parser.pause);
 }
