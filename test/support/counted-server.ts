@@ -1,12 +1,15 @@
 // Server processes whose work is counted, over all their threads. It needs Linux.
 
-import { readFile, writeFile } from 'node:fs/promises';
+import { appendFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type CairnServerProcess, startCairnServer } from './cairn-process.js';
 import { projectRoot } from './project-root.js';
 
+/** Marks the start of a count in the journal. Earlier lines stay, because GC's two syncs may lie on both sides of it. */
+const startLine = 'start';
+
 export interface ServerWork {
-  /** Of files, directories and the metadata. The periodic flush of the index and its progress files are left out. */
+  /** Of files, directories and the metadata. The periodic flush of the index, its progress files and GC's marker are left out. */
   readonly syncs: number;
   /** The input of BLAKE3, which includes manifests and the ETags of JSON responses. */
   readonly hashedBytes: number;
@@ -35,6 +38,16 @@ export async function startCountedServer(directory: string, flags: readonly stri
   return { ...server, count };
 }
 
+/** GC, which first runs a minute after the start, replaces a marker in `log/`, and then syncs that directory once. */
+function withoutGcMarkers(lines: readonly string[]): string[] {
+  const expected = new Set<string>();
+  return lines.filter((line) => {
+    const directorySync = /^(sync .*)\/\.metadata-known\.new$/.exec(line)?.[1];
+    if (directorySync !== undefined) expected.add(directorySync);
+    return !expected.delete(line);
+  });
+}
+
 /** Counts the work of all servers that have `env`, in a file in `directory`. */
 export function workCounter(directory: string): Pick<CountedServer, 'count'> & { env: Record<string, string> } {
   const journal = join(directory, 'work');
@@ -44,9 +57,10 @@ export function workCounter(directory: string): Pick<CountedServer, 'count'> & {
       NODE_OPTIONS: `--require "${join(projectRoot, 'test/support/count-work.cjs')}"`,
     },
     async count(work) {
-      await writeFile(journal, '');
+      await appendFile(journal, `${startLine}\n`);
       await work();
-      const lines = (await readFile(journal, 'utf8')).split('\n');
+      const all = withoutGcMarkers((await readFile(journal, 'utf8')).split('\n'));
+      const lines = all.slice(all.lastIndexOf(startLine));
       const countOf = (pattern: RegExp) => lines.filter((line) => pattern.test(line)).length;
       const hashed = lines.map((line) => Number(/^hash (\d+)/.exec(line)?.[1] ?? 0));
       return {
