@@ -5,8 +5,8 @@ import { posix } from 'node:path';
 import { type Command, Option } from 'commander';
 import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { clientLimits } from '../base/limits/client.js';
 import { fileLimits } from '../base/limits/file.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
 import { resolveRange } from '../base/range.js';
@@ -391,7 +391,7 @@ async function putFiles(
       );
     }
     const { size, mtimeMs } = await ordinaryFile(path);
-    const isLarge = size > clientLimits.smallFileBytesMax;
+    const isLarge = size > protocolLimits.smallFileBytesMax;
     const progress = context.startProgress(formatPath(name));
     progress.expect(size);
     const meter = new TransferMeter(client, 'sent');

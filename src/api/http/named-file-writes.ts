@@ -1,7 +1,7 @@
 // PUT and DELETE under /files. They do what the form and the deletion by id do, and respond in the same format.
 
 import { type TSchema, Type } from '@sinclair/typebox';
-import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import type { StoredFile } from '../../names/file/file-info.js';
 import { checkFileName } from '../../names/file/file-name.js';
@@ -47,7 +47,7 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
       const file = await storeBody(files, exchange, name, { contentType, expectedSize, ...uploadOptions(call) });
       const headers = { 'cache-control': 'no-store', etag: blobTag(file.manifest) };
       // The chunks of a large file would fill curl's terminal. The libraries need all chunks, but send only small files here.
-      const chunks = file.chunks.filter(({ offset }) => offset < clientLimits.smallFileBytesMax);
+      const chunks = file.chunks.filter(({ offset }) => offset < protocolLimits.smallFileBytesMax);
       return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(storedFileData({ ...file, chunks })), headers);
     },
   });

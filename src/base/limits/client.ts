@@ -34,8 +34,6 @@ export const clientLimits = {
   fileConnectionsCount: 16,
   /** Consecutive attempts without progress at an upload part or a download. */
   fileStalledAttemptsCountMax: 5,
-  /** A file of up to this size travels whole, in one request. */
-  smallFileBytesMax: mib,
   /** Initial size of an upload part. */
   filePartBytes: 8 * mib,
   /** Shorter bodies are not compressed. */

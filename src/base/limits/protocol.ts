@@ -37,6 +37,8 @@ export const protocolLimits = {
   linkSeconds: 3600,
   /** Longest deadline that a caller may set: the limit of Node's timers. */
   callMillisecondsMax: 2 ** 31 - 1,
+  /** Clients send a file of up to this size whole, in one request, whose response lists all its chunks. */
+  smallFileBytesMax: mib,
   /** Largest blob. Larger files are split into chunks. */
   blobBytesMax: 1024 * gib,
   /** Longest path or link target in a tree, as on Linux file systems. */

@@ -3,6 +3,7 @@
 
 import { constants, type FileHandle, open, stat } from 'node:fs/promises';
 import { clientLimits } from '../limits/client.js';
+import { protocolLimits } from '../limits/protocol.js';
 import { transferLimits } from '../limits/transfer.js';
 
 /** A path, or a file that the caller has opened and will close. */
@@ -30,7 +31,7 @@ export async function openLocalBase(file: LocalFile, downloadBytes: number): Pro
 /** For a named file, a delta from a smaller base saves less than its requests cost. */
 export async function isLargeBase(file: LocalFile): Promise<boolean> {
   const stats = await (typeof file === 'string' ? stat(file) : file.stat()).catch(() => undefined);
-  return stats !== undefined && stats.size > clientLimits.smallFileBytesMax;
+  return stats !== undefined && stats.size > protocolLimits.smallFileBytesMax;
 }
 
 async function baseOver(

@@ -5,6 +5,7 @@ import { type Bytes, concatBytes } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { systemRandom } from '../../base/random.js';
 import { wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
@@ -44,7 +45,7 @@ export class FileClient extends BasicFileClient {
     this.checkUpload(given);
     const isBlob = content instanceof Blob;
     const options = { keepOnCancel: false, contentType: isBlob ? content.type : undefined, ...given };
-    if (isBlob && content.size > clientLimits.smallFileBytesMax)
+    if (isBlob && content.size > protocolLimits.smallFileBytesMax)
       return this.uploadStream(name, content.size, content, options);
     const source = sourceArgument(content, 'content');
     const bytes =
@@ -53,7 +54,7 @@ export class FileClient extends BasicFileClient {
         : await this.#caller.pending.run(options.signal, (signal) => gather(interruptible(source, signal)));
     const inSession = () => this.uploadStream(name, bytes.length, bytes, options);
     // `fetch` refuses a view of shared or resizable memory, so it gets a copy.
-    return bytes.length > clientLimits.smallFileBytesMax
+    return bytes.length > protocolLimits.smallFileBytesMax
       ? inSession()
       : this.uploadSmall(name, new Uint8Array(bytes), options, inSession);
   }

@@ -5,6 +5,7 @@ import { TaskGroup } from '../../base/async/task-group.js';
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
 import { type CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import { manifestOf } from '../../format/chunk/manifest-of.js';
@@ -141,7 +142,7 @@ async function refuseOverQuota(
   { name, content }: FileToStore,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  if (!(content?.size > clientLimits.smallFileBytesMax)) return;
+  if (!(content?.size > protocolLimits.smallFileBytesMax)) return;
   try {
     await files.checkQuota(name, content.size, { signal });
   } catch (error) {

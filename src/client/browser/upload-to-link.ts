@@ -5,6 +5,7 @@ import { systemClock } from '../../base/clock.js';
 import { hashHex, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import { stringArgument, wrongArgument } from '../arguments.js';
@@ -38,7 +39,7 @@ export async function uploadToLink(
   if (!/^https?:.*\/links\/upload\/[\w.-]+$/.test(stringArgument(url, 'url')))
     throw wrongArgument('url', 'is not a link that uploads a file');
   const blob = content instanceof Blob ? content : new Blob([new Uint8Array(bytesArgument(content, 'content'))]);
-  const upload = blob.size > clientLimits.smallFileBytesMax ? uploadInSession : uploadWhole;
+  const upload = blob.size > protocolLimits.smallFileBytesMax ? uploadInSession : uploadWhole;
   return upload(url, blob, { ...options, contentType: options.contentType || blob.type || undefined });
 }
 

@@ -4,6 +4,7 @@ import { throwIfCanceled, unlessCanceled } from '../../base/async/interruptible.
 import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { fileLimits } from '../../base/limits/file.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
 import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { kib } from '../../base/units.js';
 import { type ContentInput, piecesArgument, sourceArgument } from '../content-argument.js';
@@ -71,7 +72,7 @@ export class FileUploads {
   async #uploadSized(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
     const { size } = source;
     const wantsDelta = options.like !== undefined && size >= deltaFileBytesMin;
-    if (size > clientLimits.smallFileBytesMax || wantsDelta) return this.resumable(name, source, options);
+    if (size > protocolLimits.smallFileBytesMax || wantsDelta) return this.resumable(name, source, options);
     const content = source.read(0);
     const bytes =
       content instanceof Uint8Array
