@@ -100,7 +100,7 @@ function stopSignal(): Promise<void> {
   });
 }
 
-function hint({ listeners }: RunningServer, { data, ui, upstream, gateways }: ServerConfig): string {
+function hint({ listeners }: RunningServer, { data, ui, upstream, cache, gateways }: ServerConfig): string {
   const http = listeners.find(({ protocol }) => protocol !== 'grpc')?.url;
   const grpc = listeners.find(({ protocol }) => protocol !== 'http')?.url;
   const server = grpc === undefined || grpc === 'http://127.0.0.1:9000' ? '' : ` --server ${grpc}`;
@@ -111,7 +111,7 @@ function hint({ listeners }: RunningServer, { data, ui, upstream, gateways }: Se
     http && `  curl --data-binary @README.md ${http}/blobs`,
   ];
   const forCache = [http && `  curl -T README.md ${http}/cache/demo/readme`, grpc && `  ${command} cache ls${server}`];
-  const lines = gateways.includes('http') && upstream === undefined ? forCache : forBlobs;
+  const lines = cache !== undefined && gateways.includes('http') && upstream === undefined ? forCache : forBlobs;
   const page = http === undefined || !ui || upstream !== undefined ? '' : `Or open ${http} in a browser.\n`;
   return `The data directory is ${resolvePath(data)}\nTry, from another terminal:\n${lines.filter(Boolean).join('\n')}\n${page}`;
 }

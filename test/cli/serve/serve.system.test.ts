@@ -30,6 +30,19 @@ describe('serve', () => {
     expect(server.stdout().split('\n')).toHaveLength(2);
   });
 
+  it.each([
+    { flags: '--cache 1GiB', path: '/cache/demo/readme' },
+    { flags: '--gateway all', path: '/blobs' },
+    { flags: '--max-size 1GiB', path: '/blobs' },
+  ])('suggests an upload to $path with $flags', async ({ flags, path }) => {
+    const server = await startCairnServer(['--data', join(directory, 'data'), ...flags.split(' ')], {
+      ownProcess: true,
+    });
+    await expect.poll(() => server.stderr()).toContain('Try, from another terminal');
+    await server.stop();
+    expect(server.stderr()).toContain(`README.md ${server.url}${path}\n`);
+  });
+
   it('prints a line for each listener, in order', async () => {
     const server = await startCairnServer([
       ...['--listen', 'grpc=127.0.0.1:0', '--listen', 'http=127.0.0.1:0', '--data', join(directory, 'data')],
