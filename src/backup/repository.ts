@@ -257,8 +257,14 @@ export class BackupRepository {
   }
 
   /** Finds the newest snapshot, or the one selected by a number or a date (`at`). Throws `not_found`. */
-  find(at?: string): Promise<NamedTree> {
-    return this.#names.find(at === undefined ? backupName : `${backupName}@${at}`);
+  async find(at?: string): Promise<NamedTree> {
+    try {
+      return await this.#names.find(at === undefined ? backupName : `${backupName}@${at}`);
+    } catch (cause) {
+      if (errorCode(cause) !== 'not_found') throw cause;
+      const which = at === undefined ? '' : ` at ${at}: \`cairn backup REPOSITORY --list\` lists them`;
+      throw new CairnError('not_found', `the repository has no snapshot${which}`, { cause });
+    }
   }
 
   /** Yields the snapshots, newest first. */

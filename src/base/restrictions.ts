@@ -111,12 +111,17 @@ export function refuseRestrictions(kind: ChangeKind, given: unknown, obeyed: obj
     if (!restrictionsOf[kind].some((each) => each === restriction) || !narrows(name, value)) continue;
     const own = Object.entries(obeyed).find(([other]) => restrictionNamed(other) === restriction);
     if (own !== undefined && narrows(...own) && !areDifferentNumbers(value, own[1])) continue;
+    const remedy = own ? `: use ${own[0]}` : warningFor(kind, restriction);
     const problem =
-      own?.[0] === name
-        ? "is in the wrong place: see this call's reference"
-        : `is not supported by this call${own ? `: use ${own[0]}` : ''}`;
+      own?.[0] === name ? "is in the wrong place: see this call's reference" : `is not supported by this call${remedy}`;
     throw new CairnError('invalid_argument', `${name} ${problem}`, { subject: { kind: 'parameter', id: name } });
   }
+}
+
+/** Keeps a caller from just repeating the call without the restriction. */
+function warningFor(kind: ChangeKind, restriction: string | undefined): string {
+  const selectsVersions = kind === 'deleteFile' && versions.some((each) => each === restriction);
+  return selectsVersions ? ', which deletes all versions: prune the file to delete old ones' : '';
 }
 
 /** Undefined for an ordinary parameter. */

@@ -12,7 +12,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     // `file rm a --version 1` must not look as if it had succeeded.
     if (!argv.includes('--') && argv.some((word, i) => word === '--version' && /^\d+$/.test(argv[i + 1] ?? ''))) {
       program.error(
-        'error: --version takes no number; the commands that select a version have --file-version or NAME@VERSION',
+        'error: --version takes no number; read a version of a file with --file-version, or of a tree with NAME@VERSION, and delete old versions with prune',
       );
     }
     await program.parseAsync([...argv], { from: 'user' });

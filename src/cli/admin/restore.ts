@@ -286,7 +286,10 @@ async function restoreOther(
     selection !== undefined &&
     (await withItemDeps(context, { from, snapshot }, formatPath(name), (deps) => restoreItem(deps, selection)));
   if (!isRestored) {
-    throw new CairnError('not_found', 'not found in the backup: `cairn backup REPOSITORY --contents` lists its items');
+    const hint = /@\d+$/.test(text)
+      ? 'without @VERSION, the command restores the latest version'
+      : "`cairn backup REPOSITORY --contents` lists its items, and a folder's name ends with /";
+    throw new CairnError('not_found', `not found in the backup: ${hint}`);
   }
   showOther(context, kind.name, name);
 }

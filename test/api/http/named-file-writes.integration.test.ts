@@ -69,6 +69,10 @@ describe.each([0, 1])('PUT and DELETE under /files with %d workers', (workers) =
     expect(String((await get('taken')).body)).toBe('first');
   });
 
+  it('warns a caller that selects a version to delete', async () => {
+    expect(JSON.stringify(await send('DELETE', 'taken?version=1'))).toContain('deletes all versions: prune');
+  });
+
   it("explains the URL of a version to a caller that writes it like a tree's", async () => {
     expect(String((await get('taken@1')).body)).toContain('write ?version=1');
   });

@@ -60,6 +60,14 @@ it('copies blobs again that the repository has lost', () =>
     });
   }));
 
+it('says what to change when a restore finds nothing', () =>
+  withBackup(async ({ place, run }) => {
+    const errorOf = async (...args: string[]) => (await run('restore', place, ...args)).stderr;
+    expect(await errorOf('--at', '7')).toContain('the repository has no snapshot at 7');
+    expect(await errorOf('photos')).toContain("a folder's name ends with /");
+    expect(await errorOf('film@9')).toContain('without @VERSION');
+  }));
+
 it('finds a missing file outside the share that it rereads', () =>
   withBackup(async ({ work, place, run }) => {
     // Each of these fills a share, so one backup cannot reread both.
