@@ -4,19 +4,19 @@ import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 
 export function serveHttp1(server: Server, socket: Socket): void {
-  joinBuffered(socket);
   server.emit('connection', socket);
+  stayPaused(socket);
   keepParsing(socket);
 }
 
 /**
- * Node's parser gets buffered bytes from the stream, and new ones directly from the socket's handle. If a body paused the stream
- * between two buffered pieces, new bytes could overtake the second one.
+ * Node's server reads directly from the socket's handle, between the events `resume` and `pause`. A stream emits `resume` a tick
+ * late, even if the next body has paused it again. New bytes would then overtake those in the stream's buffer, without backpressure.
  */
-function joinBuffered(socket: Socket): void {
-  const pieces: Buffer[] = [];
-  for (let piece = socket.read(); piece !== null; piece = socket.read()) pieces.push(piece);
-  socket.unshift(Buffer.concat(pieces));
+function stayPaused(socket: Socket): void {
+  socket.on('resume', () => {
+    if (socket.isPaused()) socket.emit('pause');
+  });
 }
 
 /**

@@ -104,4 +104,20 @@ describe.each(['TCP', 'TLS'])('over %s', (transport) => {
     client.write(pipeline.slice(bufferedBytes));
     expect((await received()).map((body) => bodies.indexOf(body))).toEqual([0, 1]);
   });
+
+  it('an unread body that arrives with the end of another gets backpressure', async () => {
+    const mayRead = deferred();
+    const readLater = (request: Readable) => mayRead.promise.then(() => text(request));
+    const { client, socket, finishGet, received } = await startPipeline(transport, readLater);
+    const sizes = [socket.readableHighWaterMark, 2 ** 24];
+    const pipeline = putsOf(sizes.map((size) => 'a'.repeat(size))).join('');
+    const bufferedBytes = 3 * socket.readableHighWaterMark;
+    socket.push(pipeline.slice(0, bufferedBytes));
+    finishGet();
+    client.write(pipeline.slice(bufferedBytes));
+    for (let read = -1; read !== socket.bytesRead; await sleep(50)) read = socket.bytesRead;
+    expect(socket.bytesRead).toBeLessThan(2 ** 20);
+    mayRead.resolve();
+    expect((await received()).map((body) => body.length)).toEqual(sizes);
+  });
 });
