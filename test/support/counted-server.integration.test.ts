@@ -1,8 +1,7 @@
-import { appendFile, mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { appendFile } from 'node:fs/promises';
+import { expect, it } from 'vitest';
 import { workCounter } from './counted-server.js';
+import { withDirectory } from './local-store.js';
 
 const marker = '/a/data/log/.metadata-known.new';
 
@@ -11,10 +10,10 @@ it.each([
   { synced: [marker, '/a/data/log'], syncs: 0 },
   { synced: [marker, '/a/data/log', '/a/data/log'], syncs: 1 },
   { synced: [marker, '/a/data/log/1', '/b/data/log'], syncs: 2 },
-])("leaves only the sync for GC's marker out of the count of $synced", async ({ synced, syncs }) => {
-  const directory = await mkdtemp(join(tmpdir(), 'cairn-counted-'));
-  onTestFinished(() => rm(directory, { recursive: true }));
-  const { env, count } = workCounter(directory);
-  const lines = synced.map((path) => `sync ${path}\n`).join('');
-  expect(await count(() => appendFile(env.CAIRN_WORK_JOURNAL!, lines))).toMatchObject({ syncs });
-});
+])("leaves only the sync for GC's marker out of the count of $synced", ({ synced, syncs }) =>
+  withDirectory(async (directory) => {
+    const { env, count } = workCounter(directory);
+    const lines = synced.map((path) => `sync ${path}\n`).join('');
+    expect(await count(() => appendFile(env.CAIRN_WORK_JOURNAL!, lines))).toMatchObject({ syncs });
+  }),
+);
