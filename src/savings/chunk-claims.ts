@@ -10,7 +10,7 @@
 
 import { NameLocks } from '../base/async/name-locks.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
-import { errorCode } from '../base/errors.js';
+import { assert, errorCode } from '../base/errors.js';
 import { savingsLimits } from '../base/limits/savings.js';
 import type { BlobStore } from '../base/store/blob-store.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
@@ -51,7 +51,7 @@ export class ChunkClaims {
   async add(blob: BlobHash, manifest: Manifest, check: () => Promise<void>): Promise<string> {
     const { writer } = this.deps.backend.store;
     await this.deps.retention.commitRoot(check, (kv) => kv.txn({ success: [putClaim({ blob, manifest, writer })] }));
-    return this.#added(writer);
+    return this.#added(blob, writer);
   }
 
   /**
@@ -68,10 +68,11 @@ export class ChunkClaims {
       async () => {},
       (kv) => kv.txn(txn),
     );
-    return succeeded ? this.#added(writer) : undefined;
+    return succeeded ? this.#added(blob, writer) : undefined;
   }
 
-  #added(writer: string): string {
+  #added(blob: BlobHash, writer: string): string {
+    assert(this.#locks.isHeld(hashKey(blob)), 'a claim is added under the lock of its blob');
     this.count++;
     // Each run of the collector records the metadata's revision. A restore that loses this claim is then detected.
     this.deps.retention.release(referrerOf([]));
@@ -150,7 +151,8 @@ export class ChunkClaims {
     }
   }
 
-  async #remove({ row, manifest }: StoredClaim): Promise<void> {
+  async #remove({ blob, row, manifest }: StoredClaim): Promise<void> {
+    assert(this.#locks.isHeld(hashKey(blob)), 'a claim is released under the lock of its blob');
     const { kv, retention, backend } = this.deps;
     const { succeeded } = await kv.txn({
       compares: [unchanged(row.key, row)],

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { allDone } from '../base/async/all-done.js';
 import { TaskGroup } from '../base/async/task-group.js';
 import type { BlobHash, Digest } from '../base/digest.js';
-import { CairnError, errorCode } from '../base/errors.js';
+import { assert, CairnError, errorCode } from '../base/errors.js';
 import { storeLimits } from '../base/limits/store.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
 import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../base/store/blob-store.js';
@@ -111,6 +111,7 @@ export class ChunkSharing {
 
   async #commit(digest: Digest, manifest: Manifest, options: Omit<ChunkedWrite, 'writer'>): Promise<boolean> {
     const { backend, store, claims, onUnused } = this.deps;
+    assert(manifest.bytes === digest.size, 'the chunks that replace a blob cover all of it');
     try {
       const writer = await claims.add(digest.hash, manifest, () => refuseMissingChunks(store, manifest));
       return await backend.store.storeChunked(digest, manifest, { writer, ...options });

@@ -10,7 +10,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allDone } from '../../base/async/all-done.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { Quota } from '../../base/store/quota.js';
@@ -187,6 +187,7 @@ export class Compactor {
     await catalog.flushBeyond(segment);
     const appends = new AppendWindow();
     let hasDamage = false;
+    let last: LogPosition | undefined;
     // The other records still move, so that the segment can go as soon as the damaged blobs have.
     const skipDamaged = (error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
@@ -194,7 +195,10 @@ export class Compactor {
     };
     this.#damaged.delete(segment);
     try {
-      const report = await log.scan(segment, (record) => this.#visit(record, appends)?.catch(skipDamaged));
+      const report = await log.scan(segment, (record) => {
+        last = record.place;
+        return this.#visit(record, appends)?.catch(skipDamaged);
+      });
       await appends.settle();
       const leftBytes = catalog.usage.blobBytes(segment);
       if ((hasDamage || report.damagedBytes > 0) && leftBytes > 0) this.#damaged.set(segment, leftBytes);
@@ -210,6 +214,10 @@ export class Compactor {
     await catalog.makeDurable();
     // Records with a delete in flight were skipped. If that delete fails, the row points into this segment again.
     if (catalog.hasRowsIn(segment)) return false;
+    // A read or a scrub may have found a loss since the segment was chosen.
+    if (this.deps.loss.pending !== undefined) return false;
+    assert(appends.isSettled, 'a segment is removed only after its copies are in the log');
+    assert(last === undefined || catalog.hasIndexed(last), 'a segment is removed only after the index has its records');
     await log.remove(segment);
     catalog.usage.forget(segment);
     this.deps.quota?.onSpaceFreed();
@@ -296,6 +304,10 @@ class AppendWindow {
   #pending: Promise<void>[] = [];
   #buffers: Uint8Array[] = [];
   #bytes = 0;
+
+  get isSettled(): boolean {
+    return this.#pending.length === 0;
+  }
 
   /** The buffer is valid until `waitForSpace` or `settle`. */
   takeBuffer(length: number): Uint8Array {

@@ -1,6 +1,6 @@
 // A store whose log lacks acknowledged records reports that, destroys nothing, and recovers what it can.
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import type { NamedBlob } from '../../../src/base/store/blob-store.js';
 import type { LogPosition } from '../../../src/lib/log/record.js';
@@ -197,6 +197,26 @@ it('takes a damaged key record for a loss', async () => {
   disk.fs.damage(below(disk, 'log')[0]!, (log) => void log.fill(0, 4200, 4210));
   await store.keyRecords.check(later.digest.hash[0]!);
   expect(store.loss).toBeDefined();
+  await store.close();
+});
+
+it('keeps the segment that is being compacted when a loss is found', async () => {
+  const disk = await filled();
+  const [oldest] = below(disk, 'log');
+  const store = await open(disk);
+  await store.delete(small.slice(0, 3).map(({ digest }) => digest.hash));
+  await store.keyRecords.write([{ key: later.digest.hash, bytes: later.bytes }]);
+  const newest = below(disk, 'log').at(-1)!;
+  disk.fs.damage(newest, (log) => void log.fill(0, Buffer.from(log).indexOf(later.bytes)));
+  // The compactor asks for the free space after it has seen that no loss is pending.
+  const space = await disk.fs.space();
+  vi.spyOn(disk.fs, 'space').mockImplementationOnce(async () => {
+    await store.keyRecords.check(later.digest.hash[0]!);
+    return space;
+  });
+  await store.compact();
+  expect(store.loss).toBeDefined();
+  expect(below(disk, 'log')).toContain(oldest);
   await store.close();
 });
 

@@ -10,7 +10,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type BlobHash, type Digest, hashKey, hashOfKey } from '../../../base/digest.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { BlobStat, StatOptions } from '../../../base/store/blob-store.js';
-import { isSamePosition, type LogPosition } from '../../../lib/log/record.js';
+import { isBefore, isSamePosition, type LogPosition } from '../../../lib/log/record.js';
 import type { BlobRow, BlobTable } from './blob-table.js';
 import { CatalogCheckpoints, type SaveTable } from './catalog-checkpoints.js';
 import { CatalogListing, type CatalogListOptions } from './catalog-listing.js';
@@ -331,6 +331,11 @@ export class Catalog {
   /** Flushes unless the index has every record of this segment, which a replay then no longer needs. */
   async flushBeyond(segment: number): Promise<void> {
     if (this.#indexedTo === undefined || this.#indexedTo.segment <= segment) await this.flush();
+  }
+
+  /** Whether the index reflects the record that starts at this position. */
+  hasIndexed(record: LogPosition): boolean {
+    return this.#indexedTo !== undefined && isBefore(record, this.#indexedTo);
   }
 
   async #flushOnce(): Promise<void> {

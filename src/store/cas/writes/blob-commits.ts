@@ -19,6 +19,7 @@ import type { NewRecord, RecordPlace } from '../../../lib/log/record.js';
 import type { BlobUses } from '../encoding/blob-uses.js';
 import type { LargeFileName } from '../files/large-files.js';
 import { closeForAll, dropFile, fileOf, type OldFilesDeps } from '../files/old-files.js';
+import { isSameRow } from '../files/open-blob.js';
 import {
   blobRecordBytes,
   decodeBlobRecord,
@@ -331,11 +332,12 @@ export class BlobCommits {
   /** The file of the copy that a commit replaces. No `name` if its record is unreadable. */
   async #replacedFile(hash: BlobHash): Promise<ReplacedFile | undefined> {
     const row = this.deps.catalog.find(hash);
-    return row?.large ? { name: await fileOf(this.deps, hash, row).catch(() => undefined) } : undefined;
+    return row?.large ? { row, name: await fileOf(this.deps, hash, row).catch(() => undefined) } : undefined;
   }
 
   async #retire(hash: BlobHash, replaced: ReplacedFile | undefined): Promise<void> {
     if (replaced === undefined) return;
+    assert(!isSameRow(this.deps.catalog.find(hash), replaced.row), 'a file is removed only after its row is replaced');
     await closeForAll(this.deps, hash);
     // If this fails, the next recovery removes the old file.
     await dropFile(this.deps, replaced.name).catch(() => {});
@@ -343,5 +345,6 @@ export class BlobCommits {
 }
 
 interface ReplacedFile {
+  readonly row: BlobRow;
   readonly name: LargeFileName | undefined;
 }
