@@ -25,7 +25,7 @@ import type { BlobConnection, Deltas } from './transport/blob-connection.js';
 import type { ConnectOptions, Traffic } from './transport/connect-options.js';
 import { isBrokenConnection } from './transport/error-codes.js';
 import { Link, totalTraffic } from './transport/link.js';
-import { isIdempotent } from './transport/methods.js';
+import { traitsOf } from './transport/methods.js';
 import { withProxy } from './transport/proxy.js';
 import { TransportLease } from './transport-lease.js';
 
@@ -58,7 +58,7 @@ export function openNodeTransport(
   } = options;
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);
   const mayRetry = (method: string, failure: CairnError) =>
-    failedToConnect(failure) || needsOtherServer(failure) || (isIdempotent(method) && isBrokenConnection(failure));
+    failedToConnect(failure) || needsOtherServer(failure) || (traitsOf(method).retry && isBrokenConnection(failure));
   const openAt = async (server: Server, call: StreamedCall) => {
     const wasClosed = attempts.pending.begin();
     return leaveOnFailure(await server.open(call), () => attempts.leave(server), wasClosed);

@@ -1,10 +1,10 @@
 // The permission of every RPC, route and LMOF message of a running server.
 
 import { vi } from 'vitest';
-import { permissionOfMethod } from '../../src/api/auth/method-permissions.js';
 import type { Permission } from '../../src/api/auth/principal.js';
 import { Router } from '../../src/api/http/router.js';
 import { lmofPermissions } from '../../src/api/lmof/lmof-session.js';
+import { permissionOfMethod } from '../../src/api/rpc/call/method-rules.js';
 import { services } from '../fuzz/services.js';
 import type { TeamCaller } from './teams.js';
 

@@ -70,7 +70,7 @@ export type GatewayRpcDeps = Pick<
   'logger' | 'clock' | 'budget' | 'lookups' | 'negotiateConcurrency' | 'isTier'
 >;
 
-/** What a gateway adds to the server. Each of its RPCs also needs an entry in `auth/method-permissions.ts`. */
+/** What a gateway adds to the server. Each of its RPCs also needs a row in `rpc/call/method-rules.ts`. */
 export interface Gateway {
   routes?(deps: GatewayDeps): Route[];
   services?(deps: GatewayDeps, rpc: GatewayRpcDeps): RpcService[];

@@ -1,8 +1,8 @@
 // Admits calls from other nodes by their node token. They have the permissions of the `node` role.
 
-import { permissionOfMethod } from '../auth/method-permissions.js';
 import { type NodeAuthorizer, nodeTokenHeader } from '../auth/node-tokens.js';
 import { authorize, type Principal } from '../auth/principal.js';
+import { permissionOfMethod } from './call/method-rules.js';
 import type { Admission } from './call/rpc-deps.js';
 
 /** Throws `unauthenticated` for any other caller. */

@@ -11,17 +11,16 @@ import { CairnError } from '../../base/errors.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
-import { auditedMethod, auditMarkOf } from '../audit/audited-methods.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { clientOf } from '../auth/connection.js';
-import { permissionOfMethod } from '../auth/method-permissions.js';
 import { nodeTokenHeader } from '../auth/node-tokens.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../auth/principal.js';
 import type { CallRecord } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { HeldBytes } from '../flow/held-bytes.js';
+import { auditMarkOf } from './call/audit-mark.js';
 import { refusalOf } from './call/call-ending.js';
 import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
@@ -29,7 +28,8 @@ import { type CallState, callerKey, callStateKey, codeName, principalKey } from 
 import { withPlainMessage } from './call/grpc-message.js';
 import { withoutRestrictions } from './call/json-restrictions.js';
 import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
-import { MessageCost, type MessageLimitTable, messageLimitsOf } from './call/message-limits.js';
+import { MessageCost } from './call/message-limits.js';
+import { messageLimitsOf, permissionOfMethod, rulesOf } from './call/method-rules.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
 import { streamingProtocol } from './call/protocols.js';
 import { RequestBody } from './call/request-body.js';
@@ -58,7 +58,6 @@ export function rpcHandler(
     interceptors: [callInterceptor(deps)],
   });
   rpcRoutes(services)(router);
-  const limitTables = new Map(services.map(({ descriptor, messageLimits }) => [descriptor, messageLimits]));
   const handlers = new Map(router.handlers.map((handler) => [handler.requestPath, handler]));
   return (request, response) => {
     const handler = handlers.get(request.url?.split('?', 1)[0] ?? '');
@@ -68,9 +67,7 @@ export function rpcHandler(
     }
     const serveOnFastPath = fastPath?.matchRequest(request, response);
     if (serveOnFastPath === undefined)
-      serve(deps, handler, limitTables.get(handler.service), request, response).catch((error) =>
-        failResponse(deps.logger, response, error),
-      );
+      serve(deps, handler, request, response).catch((error) => failResponse(deps.logger, response, error));
     else serveOnFastPath();
   };
 }
@@ -78,7 +75,6 @@ export function rpcHandler(
 async function serve(
   deps: RpcDeps,
   handler: UniversalHandler,
-  limitTable: MessageLimitTable | undefined,
   request: NodeRequest,
   response: NodeResponse,
 ): Promise<void> {
@@ -148,7 +144,7 @@ async function serve(
       pieces: isText ? decodeText(body) : body,
       method: handler.method,
       header: received.header,
-      cost: new MessageCost(messageLimitsOf(call.method, limitTable), held),
+      cost: new MessageCost(messageLimitsOf(call.method), held),
       onRead(isInsideMessage) {
         body.mayBeIdle = handler.method.methodKind === 'bidi_streaming' && !isUpload && !isInsideMessage;
       },
@@ -224,7 +220,7 @@ function callInterceptor(deps: RpcDeps): Interceptor {
     }
     if (call.refusal !== undefined) throw call.refusal;
     try {
-      const isAudited = auditedMethod(request.method) !== undefined;
+      const isAudited = rulesOf(method)?.audit !== undefined;
       const response = await next(isAudited ? marked(call, request) : request);
       if (response.stream) return { ...response, message: translating(response.message) };
       if (isAudited && !request.stream) call.audit = auditMarkOf(request.method, request.message, response.message);

@@ -14,7 +14,7 @@ import { classifyResponse, extractRange, rangeHeader } from '../files/requested-
 import type { StreamCalls } from '../grpc/connect-transport.js';
 import type { BlobConnection, Call } from '../transport/blob-connection.js';
 import { foreignResponse } from '../transport/connection-failure.js';
-import { isIdempotent } from '../transport/methods.js';
+import { traitsOf } from '../transport/methods.js';
 import type { FetchCaller, FetchResponse } from './fetch-caller.js';
 import { openStream } from './fetch-stream.js';
 
@@ -28,7 +28,7 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
       path: method,
       headers: { 'content-type': messageType, 'connect-protocol-version': '1' },
       body: envelope.subarray(envelopeHeadBytes),
-      isIdempotent: isIdempotent(method),
+      isIdempotent: traitsOf(method).retry,
       signal,
     });
     const message = concatBytes(await allOf(body));

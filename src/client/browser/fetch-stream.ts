@@ -7,7 +7,7 @@ import { envelopeHeadBytes } from '../../base/network/envelope.js';
 import type { StreamedCall } from '../grpc/grpc-connection.js';
 import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';
-import { isIdempotent } from '../transport/methods.js';
+import { traitsOf } from '../transport/methods.js';
 import { remoteError } from '../transport/remote-error.js';
 import type { FetchCaller } from './fetch-caller.js';
 
@@ -29,7 +29,7 @@ export async function openStream(
     path: method,
     headers: { 'content-type': streamType, 'connect-protocol-version': '1' },
     body: await requestOf(envelopes),
-    isIdempotent: isIdempotent(method),
+    isIdempotent: traitsOf(method).retry,
     signal,
   });
   if (headers.get('content-type') !== streamType) {

@@ -12,14 +12,7 @@ import type { Address } from '../transport/address.js';
 import type { Call } from '../transport/blob-connection.js';
 import { authorizationOf } from '../transport/connect-options.js';
 import { Link } from '../transport/link.js';
-import {
-  carriesDelta,
-  idleTimeoutOf,
-  isIdempotent,
-  isServerStreaming,
-  isWorthCompressing,
-  mayStartEmpty,
-} from '../transport/methods.js';
+import { type MethodTraits, traitsOf } from '../transport/methods.js';
 import { type TokenSource, tokenSourceOf } from '../transport/token-source.js';
 import { ClientCall } from './client-call.js';
 import { type CallCompression, gzipCompression, noCompression, zstdCompression } from './compressed-envelope.js';
@@ -61,7 +54,7 @@ export interface KnownServer {
 
 export class GrpcConnection implements GrpcCalls {
   readonly #headers: OutgoingHttpHeaders;
-  readonly #idleTimeouts: Readonly<Record<ReturnType<typeof idleTimeoutOf>, number | undefined>>;
+  readonly #idleTimeouts: Readonly<Record<'short' | 'long' | 'never', number | undefined>>;
   readonly #tokens: TokenSource | undefined;
   #closeCount = 0;
   #session: Session | undefined;
@@ -104,10 +97,11 @@ export class GrpcConnection implements GrpcCalls {
   };
 
   async #open({ method, envelopes, signal }: StreamedCall, headersFor?: HeadersFor): Promise<ResponseStream> {
-    const idleMilliseconds = this.#idleTimeouts[idleTimeoutOf(method)];
+    const traits = traitsOf(method);
+    const idleMilliseconds = this.#idleTimeouts[traits.idle ?? 'short'];
     const { link } = this.known;
     for (let refusals = 0; ; refusals++) {
-      const compression = this.#compressionOf(method, envelopes);
+      const compression = this.#compressionOf(traits, envelopes);
       const session = this.#usableSession();
       const protocol = this.known.protocol;
       // Behind a proxy, the server may see each call on a different session.
@@ -117,9 +111,9 @@ export class GrpcConnection implements GrpcCalls {
       try {
         const headers = { ...this.#headersOf(method, protocol), ...compression.headers, ...own };
         const about = {
-          isStreaming: isServerStreaming(method),
-          mayStartEmpty: mayStartEmpty(method),
-          isIdempotent: isIdempotent(method),
+          isStreaming: traits.streams === true,
+          mayStartEmpty: traits.idle === 'never' && !traits.respondsAtOnce,
+          isIdempotent: traits.retry,
         };
         response = new ClientCall(session, { headers, signal, idleMilliseconds, link, compression, ...about });
         response.send(envelopes);
@@ -131,19 +125,18 @@ export class GrpcConnection implements GrpcCalls {
         const changesCompression = response?.needsOtherCompression === true;
         const canRepeat = envelopes instanceof Uint8Array || envelopes.canRepeat;
         this.#learnProtocol(session, response, error);
-        const hasChanged =
-          this.known.protocol !== protocol && (response?.lacksTrailers !== true || isIdempotent(method));
+        const hasChanged = this.known.protocol !== protocol && (response?.lacksTrailers !== true || traits.retry);
         if (!(wasRefused || hasChanged || changesCompression) || !canRepeat || refusals === clientRefusalsCountMax)
           throw error;
       }
     }
   }
 
-  #compressionOf(method: string, envelopes: StreamedCall['envelopes']): CallCompression {
+  #compressionOf({ content }: MethodTraits, envelopes: StreamedCall['envelopes']): CallCompression {
     const { link } = this.known;
     if (link.mode === 'never') return noCompression;
-    if (this.options.compression === true && isWorthCompressing(method)) return gzipCompression;
-    return zstdCompression(link, envelopes instanceof Uint8Array ? envelopes : undefined, carriesDelta(method));
+    if (this.options.compression === true && content === 'text') return gzipCompression;
+    return zstdCompression(link, envelopes instanceof Uint8Array ? envelopes : undefined, content === 'delta');
   }
 
   #headersOf(method: string, protocol: Protocol): OutgoingHttpHeaders {

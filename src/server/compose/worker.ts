@@ -5,7 +5,6 @@
 import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
-import { permissionOfMethod } from '../../api/auth/method-permissions.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
@@ -36,6 +35,7 @@ import {
 } from '../../api/listener/dispatcher.js';
 import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
+import { permissionOfMethod } from '../../api/rpc/call/method-rules.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';

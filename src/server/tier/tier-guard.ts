@@ -4,33 +4,17 @@
 // reveals nothing, and lets its build continue.
 
 import type { Authorizer } from '../../api/auth/authorizer.js';
-import { permissionOfMethod } from '../../api/auth/method-permissions.js';
 import { anonymousPrincipal, operationOf, type Permission, type Principal } from '../../api/auth/principal.js';
 import type { Exchange } from '../../api/http/exchange.js';
 import { type HttpResponse, jsonResponse, Refusal } from '../../api/http/response.js';
 import type { Route, RouteMethod } from '../../api/http/router.js';
+import { permissionOfMethod, rulesOf } from '../../api/rpc/call/method-rules.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { Upstream } from '../../tier/upstream.js';
 import { UnknownCaller } from './upstream-callers.js';
 
-/** A list of what is allowed, so that a new RPC cannot work on the tier's empty metadata unnoticed. */
-const servedMethods = new RegExp(
-  `^(${[
-    /(zako\.v1|grpc|build\.bazel|google\.bytestream)\..*/,
-    /cairn\.v1\.(Blob|Cache|Scrub|Tier)Service\/.*/,
-    /cairn\.v1\.AccountService\/GetUser/,
-    /cairn\.v1\.DeltaService\/Promote/,
-    /cairn\.v1\.RetentionService\/ExtendLease/,
-    /cairn\.v1\.TreeService\/(ListTree|StatTree|DiffTrees|CheckTree)/,
-    /cairn\.v1\.ClusterService\/(GetClusterInfo|GetNode|ListNodes|GetNodeHealth)/,
-  ]
-    .map(({ source }) => source)
-    .join('|')})$`,
-);
-/** Reads whose callers conclude that blobs need no upload. Bazel's is not among them, since its result is refused. */
-const leasingMethods = /\/(FindMissing|NegotiateBlobs|ExtendLease|CheckTree)$/;
 const bazelMethods = /^(build\.bazel|google\.bytestream)\./;
 
 const refusedPaths: readonly (readonly [path: RegExp, feature: string])[] = [
@@ -73,13 +57,13 @@ export class TierGuard {
 
   rpc(admit: Admission): Admission {
     return (method, ...rest) => {
-      if (!servedMethods.test(method)) throw notServed(method);
+      const rules = rulesOf(method);
+      if (rules?.tier === undefined) throw notServed(method);
       const checked = admit(method, ...rest);
       const admitted =
         checked instanceof Promise ? checked.catch((error: unknown) => admitUnknown(method, error)) : checked;
       const failure = this.upstream.writeFailure;
-      if (failure === undefined || !(isChange(permissionOfMethod(method)) || leasingMethods.test(method)))
-        return admitted;
+      if (failure === undefined || !(isChange(rules.need) || rules.tier === 'leases')) return admitted;
       // Bazel would retry UNAVAILABLE for seconds. After a permanent error it warns and continues.
       const refusal = bazelMethods.test(method) ? new CairnError('failed_precondition', failure.message) : failure;
       return Promise.resolve(admitted).then(() => Promise.reject(refusal));

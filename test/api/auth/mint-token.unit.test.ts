@@ -5,9 +5,9 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { childrenPrefix, loginKey, tokenKey } from '../../../src/api/auth/account-records.js';
 import { tokensPerAccountCountMax } from '../../../src/api/auth/account-store.js';
 import { failedLoginsByNameCountMax } from '../../../src/api/auth/failed-logins.js';
-import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js';
 import { freshLoginSeconds } from '../../../src/api/auth/mint-token.js';
 import { callerKey, principalKey } from '../../../src/api/rpc/call/call-state.js';
+import { permissionOfMethod } from '../../../src/api/rpc/call/method-rules.js';
 import { accountService } from '../../../src/api/rpc/services/account-service.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { accessLimits } from '../../../src/base/limits/access.js';

@@ -90,9 +90,9 @@ describe('a session', () => {
       stream.respond({ ':status': 200, 'content-type': 'application/grpc+proto' });
       stream.write(envelope);
     };
-    const long = await connection.open({ method: '/Download', envelopes: envelope });
+    const long = await connection.open({ method: '/zako.v1.transport.Transport/Download', envelopes: envelope });
     for (let i = 0; i <= clientCanceledStreamsCountMax; i++) {
-      (await connection.open({ method: '/Download', envelopes: envelope })).giveUp();
+      (await connection.open({ method: '/zako.v1.transport.Transport/Download', envelopes: envelope })).giveUp();
     }
     expect(sessions).toHaveLength(2);
     // Calls in flight on the first session continue.
@@ -151,7 +151,7 @@ it('does not accept a response whose last data was lost with the connection', as
       stream.end();
     };
   });
-  const response = await connection.open({ method: '/Download', envelopes: envelope });
+  const response = await connection.open({ method: '/zako.v1.transport.Transport/Download', envelopes: envelope });
   await sent;
   // Once the client acknowledges this, it has the trailers but has not read all the data before them.
   await new Promise((resolve) => sessions[0]!.ping(resolve));

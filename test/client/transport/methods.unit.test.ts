@@ -1,15 +1,24 @@
 import { expect, it } from 'vitest';
-import { isServerStreaming } from '../../../src/client/transport/methods.js';
+import { operationOf } from '../../../src/api/auth/principal.js';
+import { permissionOfMethod } from '../../../src/api/rpc/call/method-rules.js';
+import { traitsOf, unknownMethod } from '../../../src/client/transport/methods.js';
 import { services } from '../../fuzz/services.js';
 
-// A stream that counts as unary fails only when the call is slow enough to send a progress message.
-it("knows which of Cairn's methods respond with a stream", () => {
-  const misjudged = services
-    .filter(({ typeName }) => /^(cairn|hugo|zako\.v1\.transport)\./.test(typeName))
-    .flatMap(({ methods }) => methods)
-    .filter(({ parent, name, methodKind }) => {
-      const isStream = methodKind === 'server_streaming' || methodKind === 'bidi_streaming';
-      return isServerStreaming(`/${parent.typeName}/${name}`) !== isStream;
-    });
-  expect(misjudged.map(({ name }) => name)).toEqual([]);
+const methods = services
+  .filter(({ typeName }) => !typeName.startsWith('grpc.reflection.'))
+  .flatMap(({ typeName, methods }) => methods.map(({ name }) => `${typeName}/${name}`));
+
+it('has a row for every method of the server', () => {
+  expect(methods.filter((method) => traitsOf(`/${method}`) === unknownMethod)).toEqual([]);
+});
+
+it('retries every read, except for those that send commands or store chunks', () => {
+  const reads = methods.filter((method) => operationOf(permissionOfMethod(method)) === 'read');
+  const notRetried = reads.filter((method) => !traitsOf(`/${method}`).retry).map((method) => method.split('/')[1]);
+  // A subscription resumes by itself, from its last record.
+  expect(notRetried.sort()).toEqual(['MessageStream', 'SplitBlob', 'Subscribe']);
+});
+
+it('does not judge an unknown method by its name', () => {
+  expect(traitsOf('/cairn.v1.BlobService/CheckAndDelete').retry).toBe(false);
 });

@@ -13,7 +13,7 @@ import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
 import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createTlsServer } from '../../../src/api/listener/tls-server.js';
-import { ordinaryMessage } from '../../../src/api/rpc/call/message-limits.js';
+import { ordinaryMessage } from '../../../src/api/rpc/call/method-rules.js';
 import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';

@@ -2,10 +2,7 @@
 // This file registers the general handlers. The most frequent calls normally run fast-path-methods.ts.
 
 import { fromBinary } from '@bufbuild/protobuf';
-import { Code } from '@connectrpc/connect';
-import { callLimits } from '../../../base/limits/call.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
-import { protocolLimits } from '../../../base/limits/protocol.js';
 import { defaultInstanceName } from '../../../base/names/namespace.js';
 import {
   ActionCache,
@@ -19,7 +16,6 @@ import {
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { allows } from '../../auth/grants.js';
 import { principalOf, protectionOf } from '../../rpc/call/call-state.js';
-import { dataMessage, limitEntries, type MessageLimitTable } from '../../rpc/call/message-limits.js';
 import { rpcService } from '../../rpc/call/rpc-service.js';
 import type { Gateway, GatewayDeps } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
@@ -47,19 +43,6 @@ const capabilitiesOf = ({ chunks: { averageChunkBytes }, blobBytesMax }: Gateway
   highApiVersion: { major: 2, minor: 12 },
 });
 
-/** In this API `resource_exhausted` means a full disk, and clients retry it, so an oversized message gets another code. */
-const code = Code.InvalidArgument;
-const storage = ContentAddressableStorage.method;
-const messageLimits: MessageLimitTable = new Map([
-  ...limitEntries(
-    { ...callLimits.listMessage, fieldsCountMax: protocolLimits.requestMessageFieldsCountMax, code },
-    storage.findMissingBlobs,
-  ),
-  ...limitEntries({ ...callLimits.listMessage, code }, storage.batchReadBlobs, storage.spliceBlob),
-  ...limitEntries({ ...dataMessage, code }, storage.batchUpdateBlobs, ByteStream.method.write),
-  ...limitEntries({ ...dataMessage, code }, ActionCache.method.updateActionResult),
-]);
-
 const decoded = (result: Uint8Array) => fromBinary(ActionResultSchema, result);
 
 export const remoteExecution: Gateway = {
@@ -68,24 +51,20 @@ export const remoteExecution: Gateway = {
       getCapabilities: ({ instanceName }, context) =>
         capabilitiesOf(deps, allows(principalOf(context), 'cache', instanceName || defaultInstanceName)),
     }),
-    rpcService(
-      ActionCache,
-      {
-        getActionResult: async (request, context) =>
-          decoded(
-            await getActionResult(deps, request, {
-              signal: context.signal,
-              protection: protectionOf(context),
-              principal: principalOf(context),
-            }),
-          ),
-        updateActionResult: async (request, context) =>
-          decoded(await updateActionResult(deps, request, principalOf(context))),
-      },
-      { messageLimits },
-    ),
-    rpcService(ContentAddressableStorage, blobStorageService(deps, rpc), { messageLimits }),
-    rpcService(ByteStream, byteStreamService(deps, rpc), { messageLimits }),
+    rpcService(ActionCache, {
+      getActionResult: async (request, context) =>
+        decoded(
+          await getActionResult(deps, request, {
+            signal: context.signal,
+            protection: protectionOf(context),
+            principal: principalOf(context),
+          }),
+        ),
+      updateActionResult: async (request, context) =>
+        decoded(await updateActionResult(deps, request, principalOf(context))),
+    }),
+    rpcService(ContentAddressableStorage, blobStorageService(deps, rpc)),
+    rpcService(ByteStream, byteStreamService(deps, rpc)),
   ],
-  fastPathMethods: (deps, rpc) => remoteMethods(deps, rpc).map((method) => ({ ...method, messageLimits })),
+  fastPathMethods: remoteMethods,
 };

@@ -4,41 +4,17 @@
 import type { DescMethod } from '@bufbuild/protobuf';
 import { envelopeHeadBytes } from '../../../base/network/envelope.js';
 import { type ChangeKind, refuseRestrictions } from '../../../base/restrictions.js';
+import { rulesOf } from './method-rules.js';
 import { streamingProtocol } from './protocols.js';
 
-const changes: Readonly<Record<string, Readonly<Record<string, ChangeKind>>>> = {
-  AccessService: { CreateLink: 'link', SetNamespace: 'namespace' },
-  AccountService: {
-    CreateToken: 'token',
-    CreateScopedToken: 'token',
-    CreateUser: 'grant',
-    SetRoles: 'grant',
-    SetGrant: 'grant',
-    DeleteUser: 'any',
-    RevokeToken: 'any',
-    RotateSigningKey: 'rotateKey',
-  },
-  BlobService: { Delete: 'deleteBlobs' },
-  BlockService: { DeleteNumberedFile: 'deleteVersions', PruneVersions: 'deleteVersions', Truncate: 'any' },
-  CacheService: { SaveEntry: 'overwrite' },
-  RetentionService: {
-    ClearNamespace: 'deleteKeys',
-    DeleteCacheKey: 'any',
-    RemovePins: 'unpin',
-    CollectParts: 'collect',
-  },
-  StreamService: { DeleteStream: 'deleteStream', StopStream: 'deleteStream' },
-  TreeService: { SetNamedTree: 'overwrite', DeleteNamedTree: 'deleteVersions', PruneNamedTree: 'deleteVersions' },
-};
-
-/** Passes on the result of `wholeMessages`. `onRefusal` converts the error that ends it. */
+/** Yields `messages`, which must be whole, until one has such a restriction. Then throws the result of `onRefusal`. */
 export function withoutRestrictions(
   messages: AsyncIterable<Uint8Array>,
   method: DescMethod,
   contentType: string,
   onRefusal: (error: unknown) => Error,
 ): AsyncIterable<Uint8Array> {
-  const kind = changes[method.parent.name]?.[method.name];
+  const kind = rulesOf(method)?.change;
   if (kind === undefined || !/json/i.test(contentType)) return messages;
   const start = streamingProtocol(contentType) === undefined ? 0 : envelopeHeadBytes;
   return (async function* () {

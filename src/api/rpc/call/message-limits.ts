@@ -1,78 +1,26 @@
-// Per-method limits on request messages, and their enforcement in both the general handler and the fast path.
+// Enforces the limits of method-rules.ts on request messages, in both the general handler and the fast path.
 //
 // A message is limited by its decompressed length and its number of fields. While it is received, decompressed and
 // decoded, its memory is charged to the budget that all calls share. The limits of public methods are so low that their
 // messages are never charged.
 
 import { createGunzip } from 'node:zlib';
-import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
+import type { DescMessage } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { concatBytes } from '../../../base/bytes.js';
 import { CairnError, isError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
-import { protocolLimits } from '../../../base/limits/protocol.js';
-import { kib } from '../../../base/units.js';
-import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
-import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
-import { CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';
-import { DeltaService } from '../../../gen/cairn/v1/delta_service_pb.js';
-import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
-import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
-import { StreamService } from '../../../gen/cairn/v1/stream_service_pb.js';
-import { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
-import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
-import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
-import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { decompressStream } from '../../../lib/zstd/decompress-stream.js';
-import { isPublicMethod } from '../../auth/method-permissions.js';
 import { asConnectError } from '../../common/error-map.js';
 import type { HeldBytes, RequestStage } from '../../flow/held-bytes.js';
 import { countBinaryFields, countJsonFields } from '../../flow/message-cost.js';
 import type { MessageEncoding } from './message-compression.js';
-
-/** Requests of all other methods. */
-export const ordinaryMessage = { bytesMax: 256 * kib, fieldsCountMax: 4096 } as const;
 
 export interface MessageLimits {
   readonly bytesMax: number;
   readonly fieldsCountMax: number;
   /** The status for an oversized message; `resource_exhausted` by default. */
   readonly code?: Code;
-}
-
-/** By `package.Service/Method`. */
-export type MessageLimitTable = ReadonlyMap<string, MessageLimits>;
-
-const lists = callLimits.listMessage;
-/** For methods whose messages carry blob data. */
-export const dataMessage = {
-  bytesMax: protocolLimits.requestMessageBytesMax,
-  fieldsCountMax: protocolLimits.requestMessageFieldsCountMax,
-};
-const [blobs, agent] = [BlobService.method, AgentService.method];
-
-const ofMethods: MessageLimitTable = new Map([
-  ...limitEntries(lists, ContentAddressableStorage.method.negotiateBlobs, RetentionService.method.extendLease),
-  ...limitEntries(lists, blobs.findMissing, blobs.batchRead, blobs.stat, blobs.delete, blobs.checkDelete),
-  ...limitEntries(lists, agent.verify, agent.awaitWrites, agent.condemnParts, agent.findHeldParts, agent.endSweep),
-  ...limitEntries(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
-  ...limitEntries(lists, DeltaService.method.promote),
-  ...limitEntries(lists, CopyService.method.listForms, CopyService.method.readFrames, CopyService.method.writeCopies),
-  ...limitEntries(dataMessage, Transport.method.upload, blobs.batchWrite, DeltaService.method.assemble),
-  ...limitEntries(dataMessage, agent.mergeNotes, RetentionService.method.writeNotes, TierService.method.writeKeys),
-  ...limitEntries(dataMessage, TierService.method.writeValues, TierService.method.uploadValue),
-  ...limitEntries(dataMessage, StorageService.method.write, StorageService.method.streamWrite),
-  ...limitEntries(dataMessage, StreamService.method.publish, StreamService.method.appendRecords),
-]);
-
-/** Entries of a `MessageLimitTable` that give these methods the same limits. */
-export function limitEntries(given: MessageLimits, ...methods: DescMethod[]) {
-  return methods.map(({ parent, name }) => [`${parent.typeName}/${name}`, given] as const);
-}
-
-/** `method` is `package.Service/Method`. A gateway passes its own table. */
-export function messageLimitsOf(method: string, table = ofMethods): MessageLimits {
-  return table.get(method) ?? (isPublicMethod(method) ? callLimits.publicMessage : ordinaryMessage);
 }
 
 /** `bytes` is absent if the message was not read to its end. */

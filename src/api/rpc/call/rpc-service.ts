@@ -2,21 +2,18 @@
 
 import type { DescService } from '@bufbuild/protobuf';
 import type { ConnectRouter, ServiceImpl } from '@connectrpc/connect';
-import type { MessageLimitTable } from './message-limits.js';
 
 export interface RpcService {
   readonly descriptor: DescService;
-  /** Replaces the table of Cairn's own methods in `messageLimitsOf`. */
-  readonly messageLimits?: MessageLimitTable | undefined;
   register(router: ConnectRouter): void;
 }
 
 export function rpcService<Service extends DescService>(
   descriptor: Service,
   implementation: ServiceImpl<Service>,
-  { messageLimits, ...options }: Pick<RpcService, 'messageLimits'> & { readonly compressMinBytes?: number } = {},
+  options: { readonly compressMinBytes?: number } = {},
 ): RpcService {
-  return { descriptor, messageLimits, register: (router) => void router.service(descriptor, implementation, options) };
+  return { descriptor, register: (router) => void router.service(descriptor, implementation, options) };
 }
 
 export function rpcRoutes(services: readonly RpcService[]): (router: ConnectRouter) => void {

@@ -21,7 +21,8 @@ import { type CallSignal, refusalOf } from '../call/call-ending.js';
 import { callRecorder } from '../call/call-recorder.js';
 import type { CallState } from '../call/call-state.js';
 import { compressEnvelopes, responseCompression } from '../call/message-compression.js';
-import { MessageCost, type MessageLimitTable, messageLimitsOf } from '../call/message-limits.js';
+import { MessageCost } from '../call/message-limits.js';
+import { messageLimitsOf } from '../call/method-rules.js';
 import type { RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { WebTextDecoder } from '../call/web-text.js';
@@ -31,7 +32,6 @@ import { type ResponseMetadata, ResponseWriter } from './response-writer.js';
 
 interface CalledMethod {
   readonly name: string;
-  readonly messageLimits?: MessageLimitTable;
   readonly json?: Pick<DescMethod, 'input' | 'output'>;
 }
 
@@ -72,7 +72,7 @@ export class FastPathCall implements CallSignal {
     deps: RpcDeps,
     exchange: FastPathExchange,
     protocol: RpcProtocol,
-    { name: method, messageLimits, json }: CalledMethod,
+    { name: method, json }: CalledMethod,
     closed: () => void,
   ) {
     this.#deps = deps;
@@ -83,7 +83,7 @@ export class FastPathCall implements CallSignal {
     this.#response = new ResponseWriter(exchange, protocol, this.compression !== undefined, this.json?.output);
     this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
     this.held = new HeldBytes(deps.messageBudget, deps.clock, exchange.headers[nodeTokenHeader] !== undefined);
-    this.messageCost = new MessageCost(messageLimitsOf(method, messageLimits), this.held);
+    this.messageCost = new MessageCost(messageLimitsOf(method), this.held);
     const text = protocol.format === 'base64' ? new WebTextDecoder() : undefined;
     this.envelopes = new RequestEnvelopes(exchange, this.messageCost.limits, text);
     const record = callRecorder(deps, this.#state, { peer: exchange.connection.peer, protocol: protocol.name });

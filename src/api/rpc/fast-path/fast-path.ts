@@ -10,7 +10,6 @@ import { protocolLimits } from '../../../base/limits/protocol.js';
 import { TransientMap } from '../../../base/memory/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { authorizationOf } from '../../auth/challenge.js';
-import { permissionOfMethod } from '../../auth/method-permissions.js';
 import { isHost } from '../../common/authority.js';
 import { logException } from '../../common/contain-errors.js';
 import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
@@ -22,6 +21,7 @@ import {
   messageEncoding,
   responseCompression,
 } from '../call/message-compression.js';
+import { permissionOfMethod } from '../call/method-rules.js';
 import { fastPathProtocol, type RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { FastPathCall } from './call.js';

@@ -11,10 +11,10 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/network/envelope.js';
-import { auditedMethod, auditMarkOf } from '../../audit/audited-methods.js';
 import type { Principal } from '../../auth/principal.js';
 import type { BatchCall } from '../blobs/batch-call.js';
-import type { MessageLimitTable } from '../call/message-limits.js';
+import { auditMarkOf } from '../call/audit-mark.js';
+import { rulesOf } from '../call/method-rules.js';
 import type { FastPathCall } from './call.js';
 import type { RequestMessages } from './request-messages.js';
 import { messageReader } from './request-messages.js';
@@ -34,8 +34,6 @@ export interface FastPathMethod {
   readonly isText?: boolean;
   /** The message types, if the method also serves JSON. It must read its request with `RequestMessages.only`. */
   readonly json?: Pick<DescMethod, 'input' | 'output'>;
-  /** As in `RpcService`. */
-  readonly messageLimits?: MessageLimitTable;
 }
 
 export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: Serve): FastPathMethod {
@@ -59,7 +57,7 @@ export function unaryMethod<Input extends DescMessage, Output extends DescMessag
 ): FastPathMethod {
   const { input, output } = method;
   const read = messageReader(input);
-  const isAudited = auditedMethod(method) !== undefined;
+  const isAudited = rulesOf(method)?.audit !== undefined;
   return fastPathMethod(method, async (call, messages) => {
     // Copy the bytes: the decoded message refers to them, and may be kept or cloned to another thread with its whole
     // buffer.

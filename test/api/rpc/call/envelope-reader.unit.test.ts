@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { EnvelopeReader } from '../../../../src/api/rpc/call/envelope-reader.js';
-import { messageLimitsOf } from '../../../../src/api/rpc/call/message-limits.js';
+import { messageLimitsOf } from '../../../../src/api/rpc/call/method-rules.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { envelopeOf } from '../../../../src/base/network/envelope.js';
 import { itRandom } from '../../../support/it-random.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { dataMessage } from '../../../../src/api/rpc/call/message-limits.js';
+import { dataMessage } from '../../../../src/api/rpc/call/method-rules.js';
 import { Http2Exchange } from '../../../../src/api/rpc/fast-path/http2-exchange.js';
 import { RequestEnvelopes } from '../../../../src/api/rpc/fast-path/request-envelopes.js';
 import { envelopeHeadBytes, envelopeOf } from '../../../../src/base/network/envelope.js';

@@ -1,0 +1,341 @@
+// One row for each RPC: its permission, message limits, restrictions and audit, and whether a tier serves it. (HTTP
+// routes declare their own.) A missing method of a listed service is a compile error. A missing service admits no call.
+
+import type { DescMethod, DescService } from '@bufbuild/protobuf';
+import { Code } from '@connectrpc/connect';
+import { assert } from '../../../base/errors.js';
+import { callLimits } from '../../../base/limits/call.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { ChangeKind } from '../../../base/restrictions.js';
+import { kib } from '../../../base/units.js';
+import {
+  ActionCache,
+  Capabilities,
+  ContentAddressableStorage as RemoteStorage,
+} from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { AccessService } from '../../../gen/cairn/v1/access_service_pb.js';
+import { AccountService } from '../../../gen/cairn/v1/account_service_pb.js';
+import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
+import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { BlockService } from '../../../gen/cairn/v1/block_service_pb.js';
+import { CacheService } from '../../../gen/cairn/v1/cache_service_pb.js';
+import { ClusterService } from '../../../gen/cairn/v1/cluster_service_pb.js';
+import { CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';
+import { DeltaService } from '../../../gen/cairn/v1/delta_service_pb.js';
+import { EventService } from '../../../gen/cairn/v1/event_service_pb.js';
+import { MemberService } from '../../../gen/cairn/v1/member_service_pb.js';
+import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
+import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
+import { ScrubService } from '../../../gen/cairn/v1/scrub_service_pb.js';
+import { StreamService } from '../../../gen/cairn/v1/stream_service_pb.js';
+import { TierService } from '../../../gen/cairn/v1/tier_service_pb.js';
+import { TreeService } from '../../../gen/cairn/v1/tree_service_pb.js';
+import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
+import { Health } from '../../../gen/grpc/health/v1/health_pb.js';
+import { ServerReflection } from '../../../gen/grpc/reflection/v1/reflection_pb.js';
+import { ServerReflection as ServerReflectionAlpha } from '../../../gen/grpc/reflection/v1alpha/reflection_pb.js';
+import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
+import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
+import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
+import type { Permission } from '../../auth/principal.js';
+import type { AuditEvent } from '../../common/call-log.js';
+import type { MessageLimits } from './message-limits.js';
+
+interface MethodRules {
+  readonly need: Permission;
+  /** The limits of a request message, if the default ones are too low. */
+  readonly message?: MessageLimits;
+  /** Set if the method deletes, overwrites or grants. It selects the restrictions that a JSON request must not add. */
+  readonly change?: ChangeKind;
+  /** The event for the audit log, and the fields that it copies. Secrets stay out because they are not listed. */
+  readonly audit?: readonly [event: AuditEvent, request: readonly string[], response?: readonly string[]];
+  /**
+   * A tier refuses a method without this, which would see only the tier's empty metadata. `leases` marks a read whose
+   * caller concludes that blobs need no upload. Bazel's lookup is not marked, since its result is refused.
+   */
+  readonly tier?: 'serves' | 'leases';
+}
+
+/** The default for methods that are not public. */
+export const ordinaryMessage = { bytesMax: 256 * kib, fieldsCountMax: 4096 } as const;
+/** For messages that carry content. */
+export const dataMessage = {
+  bytesMax: protocolLimits.requestMessageBytesMax,
+  fieldsCountMax: protocolLimits.requestMessageFieldsCountMax,
+};
+const { listMessage } = callLimits;
+// To Bazel, `resource_exhausted` means a full disk, and it retries. So an oversized message gets another code.
+const bazelList = { ...listMessage, code: Code.InvalidArgument };
+const bazelLongList = { ...bazelList, fieldsCountMax: dataMessage.fieldsCountMax };
+const bazelData = { ...dataMessage, code: Code.InvalidArgument };
+
+/** By `package.Service/Method`. */
+const methodRules: ReadonlyMap<string, MethodRules> = new Map([
+  ...service(ContentAddressableStorage, {
+    negotiateBlobs: { need: 'read:blob', message: listMessage, tier: 'leases' },
+    getTransportDetails: { need: 'read:blob', tier: 'serves' },
+  }),
+  ...service(Transport, {
+    download: { need: 'read:blob', tier: 'serves' },
+    upload: { need: 'write:blob', message: dataMessage, tier: 'serves' },
+  }),
+  ...service(BlobService, {
+    findMissing: { need: 'read:blob', message: listMessage, tier: 'leases' },
+    batchRead: { need: 'read:blob', message: listMessage, tier: 'serves' },
+    batchWrite: { need: 'write:blob', message: dataMessage, tier: 'serves' },
+    getUploadOffset: { need: 'write:blob', tier: 'serves' },
+    stat: { need: 'read:blob', message: listMessage, tier: 'serves' },
+    list: { need: 'read', tier: 'serves' },
+    delete: {
+      need: 'delete',
+      message: listMessage,
+      change: 'deleteBlobs',
+      audit: ['delete', ['hashes', 'force', 'callers']],
+      tier: 'serves',
+    },
+    checkDelete: { need: 'delete', message: listMessage, tier: 'serves' },
+    readSlice: { need: 'read:blob', tier: 'serves' },
+  }),
+  // The methods that write also require `read`, which they check themselves.
+  ...service(DeltaService, {
+    listChunks: { need: 'read:blob' },
+    readRanges: { need: 'read:blob' },
+    assemble: { need: 'write:name', message: dataMessage },
+    promote: { need: 'write:blob', message: listMessage, tier: 'serves' },
+  }),
+  ...service(TreeService, {
+    listTree: { need: 'read:blob', tier: 'serves' },
+    statTree: { need: 'read:blob', tier: 'serves' },
+    diffTrees: { need: 'read:blob', tier: 'serves' },
+    checkTree: { need: 'read:blob', tier: 'leases' },
+    setNamedTree: { need: 'write:name', change: 'overwrite' },
+    checkTreeQuota: { need: 'write:name' },
+    getNamedTree: { need: 'read:name' },
+    listNamedTrees: { need: 'read:name' },
+    listTreeVersions: { need: 'read:name' },
+    deleteNamedTree: { need: 'delete:name', change: 'deleteVersions', audit: ['delete', ['name']] },
+    pruneNamedTree: { need: 'delete:name', change: 'deleteVersions', audit: ['delete', ['name', 'dry_run']] },
+  }),
+  ...service(CacheService, {
+    findEntry: { need: 'read:name', tier: 'serves' },
+    checkEntry: { need: 'write:name', tier: 'serves' },
+    saveEntry: { need: 'write:name', change: 'overwrite', tier: 'serves' },
+  }),
+  ...service(RetentionService, {
+    holdParts: { need: 'write:blob' },
+    holdContent: { need: 'read:blob' },
+    extendLease: { need: 'read:blob', message: listMessage, tier: 'leases' },
+    collectParts: {
+      need: 'admin',
+      change: 'collect',
+      audit: ['delete', ['trust_metadata', 'accept_loss', 'evict_unclassified']],
+    },
+    explainBlob: { need: 'read:report' },
+    measureNames: { need: 'read:report' },
+    measureNamespaces: { need: 'read:report' },
+    listCacheKeys: { need: 'admin' },
+    clearNamespace: { need: 'admin', change: 'deleteKeys', audit: ['delete', ['namespace']] },
+    deleteCacheKey: { need: 'delete:name', change: 'any', audit: ['delete', ['namespace', 'key']] },
+    addPin: { need: 'write:name' },
+    listPins: { need: 'read:name' },
+    removePins: { need: 'delete:name', change: 'unpin', audit: ['delete', ['name', 'hash']] },
+    listNotes: { need: 'admin' },
+    writeNotes: { need: 'admin', message: dataMessage, audit: ['cluster', []] },
+    checkMetadata: { need: 'admin' },
+    getChangeToken: { need: 'admin' },
+    getFingerprints: { need: 'admin' },
+  }),
+  ...service(StorageService, {
+    read: { need: 'read' },
+    streamRead: { need: 'read' },
+    write: { need: 'write', message: dataMessage },
+    streamWrite: { need: 'write', message: dataMessage },
+  }),
+  ...service(BlockService, {
+    stat: { need: 'read' },
+    listVersions: { need: 'read' },
+    pruneVersions: { need: 'delete', change: 'deleteVersions', audit: ['delete', ['ino', 'dry_run']] },
+    truncate: { need: 'write', change: 'any' },
+    listNumberedFiles: { need: 'read' },
+    deleteNumberedFile: { need: 'delete', change: 'deleteVersions', audit: ['delete', ['ino']] },
+  }),
+  ...service(StreamService, {
+    publish: { need: 'write:name', message: dataMessage },
+    appendRecords: { need: 'write:name', message: dataMessage },
+    subscribe: { need: 'read:name' },
+    getStreamStatus: { need: 'read:name' },
+    listStreams: { need: 'read:name' },
+    stopStream: { need: 'write:name', change: 'deleteStream' },
+    deleteStream: { need: 'delete:name', change: 'deleteStream', audit: ['delete', ['stream_key']] },
+  }),
+  ...service(CopyService, {
+    listForms: { need: 'read', message: listMessage },
+    readFrames: { need: 'read', message: listMessage },
+    // These write without a quota.
+    getAcceptedForms: { need: 'admin' },
+    writeCopies: { need: 'admin', message: listMessage, audit: ['cluster', []] },
+    writeCopy: { need: 'admin', audit: ['cluster', []] },
+    writeChunked: { need: 'admin', audit: ['cluster', []] },
+  }),
+  ...service(ScrubService, {
+    getScrubState: { need: 'read', tier: 'serves' },
+    checkBlobs: { need: 'admin', tier: 'serves' },
+    listDamagedBlobs: { need: 'read', tier: 'serves' },
+  }),
+  // WriteKeys also requires `delete` for a deletion, which it checks itself.
+  ...service(TierService, {
+    listTiers: { need: 'public', tier: 'serves' },
+    getUpstreamInfo: { need: 'read:blob', tier: 'serves' },
+    getCaller: { need: 'read:report', tier: 'serves' },
+    readKeys: { need: 'read:name', tier: 'serves' },
+    writeKeys: { need: 'write:name', message: dataMessage, tier: 'serves' },
+    readValue: { need: 'read:name', tier: 'serves' },
+    writeValues: { need: 'write:name', message: dataMessage, tier: 'serves' },
+    uploadValue: { need: 'write:name', message: dataMessage, tier: 'serves' },
+  }),
+  ...service(AgentService, {
+    describe: { need: 'node' },
+    listBlobs: { need: 'node' },
+    verify: { need: 'node', message: listMessage },
+    fill: { need: 'node' },
+    awaitWrites: { need: 'node', message: listMessage },
+    shareHold: { need: 'node' },
+    condemnParts: { need: 'node', message: listMessage },
+    findHeldParts: { need: 'node', message: listMessage },
+    endSweep: { need: 'node', message: listMessage },
+    readNotes: { need: 'node', message: listMessage },
+    mergeNotes: { need: 'node', message: dataMessage },
+    listOwnNotes: { need: 'node' },
+    findReferences: { need: 'node', message: listMessage },
+    takeBlob: { need: 'node' },
+    runSavingStep: { need: 'node' },
+    shareBlob: { need: 'node' },
+  }),
+  ...service(ClusterService, {
+    registerNode: { need: 'node' },
+    deregisterNode: { need: 'admin', audit: ['cluster', ['node_id']] },
+    getNode: { need: 'read', tier: 'serves' },
+    listNodes: { need: 'read', tier: 'serves' },
+    updateNodeStatus: { need: 'admin', audit: ['cluster', ['node_id', 'status']] },
+    heartbeat: { need: 'node' },
+    watchNodes: { need: 'read' },
+    getClusterInfo: { need: 'read', tier: 'serves' },
+    getNodeHealth: { need: 'read', tier: 'serves' },
+    checkStop: { need: 'read' },
+    locateReplicas: { need: 'read' },
+  }),
+  ...service(EventService, {
+    syncEvents: { need: 'write' },
+    watchEvents: { need: 'read:report' },
+    messageStream: { need: 'read:report' },
+    watchTask: { need: 'read' },
+    batchGetNodes: { need: 'read' },
+    batchGetFiles: { need: 'read:name' },
+  }),
+  ...service(MemberService, {
+    listMembers: { need: 'admin' },
+    removeMember: { need: 'admin', audit: ['cluster', ['node_id']] },
+    transferLeadership: { need: 'admin', audit: ['cluster', ['node_id']] },
+  }),
+  ...service(MetaService, {
+    getKey: { need: 'admin' },
+    rangeKeys: { need: 'admin' },
+    countKeys: { need: 'admin' },
+    commitTxn: { need: 'admin', message: listMessage, audit: ['cluster', []] },
+    watchKeys: { need: 'admin' },
+    compactHistory: { need: 'admin', audit: ['cluster', ['revision']] },
+    getMetaStatus: { need: 'admin' },
+  }),
+  ...service(AccountService, {
+    // These issue credentials, or carry them in the request message.
+    login: { need: 'public' },
+    register: { need: 'public', audit: ['account', ['username']] },
+    refreshToken: { need: 'public' },
+    logout: { need: 'public' },
+    getUser: { need: 'account', tier: 'serves' },
+    createUser: { need: 'admin', change: 'grant', audit: ['account', ['username', 'roles', 'grants']] },
+    listUsers: { need: 'admin' },
+    deleteUser: { need: 'admin', change: 'any', audit: ['account', ['username']] },
+    setRoles: { need: 'admin', change: 'grant', audit: ['account', ['username', 'roles']] },
+    setGrant: { need: 'admin', change: 'grant', audit: ['account', ['username', 'grant']] },
+    rotateSigningKey: { need: 'admin', change: 'rotateKey', audit: ['account', ['overlap_seconds']] },
+    // For the caller's own account. The methods themselves require `admin` for other accounts.
+    setPassword: { need: 'account', audit: ['account', ['username']] },
+    createToken: { need: 'account', change: 'token', audit: ['account', ['username'], ['token']] },
+    createScopedToken: { need: 'account', change: 'token', audit: ['account', ['username'], ['token']] },
+    listTokens: { need: 'account' },
+    revokeToken: { need: 'account', change: 'any', audit: ['account', ['username', 'id']] },
+  }),
+  // CreateLink requires what the link allows, which it checks itself.
+  ...service(AccessService, {
+    setNamespace: {
+      need: 'admin',
+      change: 'namespace',
+      audit: [
+        'account',
+        ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes', 'logs_writes', 'max_age_seconds'],
+      ],
+    },
+    listNamespaces: { need: 'read:report' },
+    createLink: {
+      need: 'account',
+      change: 'link',
+      audit: ['link', ['blob', 'file', 'tree', 'tree_name', 'upload', 'upload_file'], ['expires_at_ms']],
+    },
+  }),
+  ...service(Capabilities, {
+    getCapabilities: { need: 'read:blob', tier: 'serves' },
+  }),
+  ...service(ActionCache, {
+    getActionResult: { need: 'read:name', tier: 'serves' },
+    updateActionResult: { need: 'write:name', message: bazelData, tier: 'serves' },
+  }),
+  ...service(RemoteStorage, {
+    findMissingBlobs: { need: 'read:blob', message: bazelLongList, tier: 'serves' },
+    batchUpdateBlobs: { need: 'write:blob', message: bazelData, tier: 'serves' },
+    batchReadBlobs: { need: 'read:blob', message: bazelList, tier: 'serves' },
+    getTree: { need: 'read:blob', tier: 'serves' },
+    // Splitting stores the chunks.
+    splitBlob: { need: 'read:blob', tier: 'serves' },
+    spliceBlob: { need: 'write:blob', message: bazelList, tier: 'serves' },
+  }),
+  ...service(ByteStream, {
+    read: { need: 'read:blob', tier: 'serves' },
+    write: { need: 'write:blob', message: bazelData, tier: 'serves' },
+    queryWriteStatus: { need: 'write:blob', tier: 'serves' },
+  }),
+  // Load balancers have no accounts, and the service descriptors are in the public source anyway.
+  ...service(Health, {
+    check: { need: 'public', tier: 'serves' },
+    list: { need: 'public', tier: 'serves' },
+    watch: { need: 'public', tier: 'serves' },
+  }),
+  ...service(ServerReflection, {
+    serverReflectionInfo: { need: 'public', tier: 'serves' },
+  }),
+  ...service(ServerReflectionAlpha, {
+    serverReflectionInfo: { need: 'public', tier: 'serves' },
+  }),
+]);
+
+/** `method` is `package.Service/Method`. Undefined for a service that is not Cairn's. */
+export function rulesOf(method: string | DescMethod): MethodRules | undefined {
+  return methodRules.get(typeof method === 'string' ? method : `${method.parent.typeName}/${method.name}`);
+}
+
+export function permissionOfMethod(method: string): Permission {
+  const rules = rulesOf(method);
+  assert(rules !== undefined, `${method} has no row in api/rpc/call/method-rules.ts`);
+  return rules.need;
+}
+
+export function messageLimitsOf(method: string): MessageLimits {
+  const rules = rulesOf(method);
+  return rules?.message ?? (rules?.need === 'public' ? callLimits.publicMessage : ordinaryMessage);
+}
+
+function service<S extends DescService>(descriptor: S, rows: Readonly<Record<keyof S['method'], MethodRules>>) {
+  return descriptor.methods.map(
+    ({ localName, name }) => [`${descriptor.typeName}/${name}`, rows[localName as keyof S['method']]] as const,
+  );
+}
