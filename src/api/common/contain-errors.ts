@@ -1,6 +1,7 @@
 // Confines an exception to the request that caused it. Handlers catch their own errors, so one that escapes is a bug.
 // It is logged, and it ends one request instead of the thread.
 
+import { errorCodeHeader } from '../../base/errors.js';
 import type { Logger } from '../../base/monitoring/logger.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
@@ -15,7 +16,7 @@ export function failResponse(logger: Logger, response: NodeResponse, error: unkn
   logException(logger, error);
   try {
     if (response.headersSent) response.destroy();
-    else response.writeHead(500, { connection: 'close', 'content-length': 0 }).end();
+    else response.writeHead(500, { connection: 'close', 'content-length': 0, [errorCodeHeader]: 'internal' }).end();
   } catch {
     // The exception may have left the response with a status line or a header that cannot be sent.
     response.destroy();

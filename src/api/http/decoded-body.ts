@@ -7,19 +7,25 @@ import { decompressStream } from '../../lib/zstd/decompress-stream.js';
 import { expandsTooMuch } from '../flow/expansion.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import { readBatches } from './body-batches.js';
+import { hasBodyDigest, withBodyDigest } from './body-digest.js';
 import type { Exchange } from './exchange.js';
 import { borrowBody, declaredBytes, readBody } from './request-body.js';
 import { throughZlib } from './through-zlib.js';
 
 /**
  * Throws `invalid_argument` for other encodings or invalid data, and `too_large` above the ratio limit. With `recycles`,
- * each piece is valid only until the next is requested.
+ * each piece is valid only until the next is requested. With `verifies`, the body must have the digest that its headers state.
  */
-export function decodedBody(exchange: Exchange, { recycles = false } = {}): AsyncIterable<Uint8Array> {
+export function decodedBody(
+  exchange: Exchange,
+  { recycles = false, verifies = false } = {},
+): AsyncIterable<Uint8Array> {
   const encoding = encodingOf(exchange);
-  if (encoding === 'identity') return recycles ? borrowBody(exchange) : readBody(exchange);
-  if (encoding === 'zstd') return withinRatio(exchange, decompressed(exchange, recycles));
-  if (encoding === 'gzip' || encoding === 'x-gzip') return withinRatio(exchange, gunzipped(exchange));
+  const raw = encoding === 'zstd' || (encoding === 'identity' && recycles) ? borrowBody(exchange) : readBody(exchange);
+  const body = verifies && hasBodyDigest(exchange) ? withBodyDigest(exchange, raw) : raw;
+  if (encoding === 'identity') return body;
+  if (encoding === 'zstd') return withinRatio(exchange, decompressed(exchange, body, recycles));
+  if (encoding === 'gzip' || encoding === 'x-gzip') return withinRatio(exchange, gunzipped(body));
   throw new CairnError(
     'invalid_argument',
     `content-encoding ${JSON.stringify(encoding)} is not supported: send gzip or zstd`,
@@ -49,17 +55,21 @@ export function encodingOf(exchange: Exchange): string {
   return (exchange.header('content-encoding') ?? 'identity').trim().toLowerCase();
 }
 
-function decompressed(exchange: Exchange, recycles: boolean): AsyncGenerator<Uint8Array> {
+function decompressed(
+  exchange: Exchange,
+  body: AsyncIterable<Uint8Array>,
+  recycles: boolean,
+): AsyncGenerator<Uint8Array> {
   const memory = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
   void exchange.whenClosed.then(() => memory.release());
   const bytesMax = protocolLimits.blobBytesMax;
   const tooLong = () => new CairnError('too_large', `a blob must not exceed ${bytesMax} bytes`);
-  return decompressStream(borrowBody(exchange), { bytesMax, tooLong, memory, recycles });
+  return decompressStream(body, { bytesMax, tooLong, memory, recycles });
 }
 
-async function* gunzipped(exchange: Exchange): AsyncGenerator<Uint8Array> {
+async function* gunzipped(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    yield* throughZlib(readBody(exchange), createGunzip());
+    yield* throughZlib(body, createGunzip());
   } catch (error) {
     if (error instanceof CairnError) throw error;
     throw new CairnError('invalid_argument', `the body is not valid gzip: ${(error as Error).message}`, {

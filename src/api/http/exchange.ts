@@ -3,7 +3,7 @@
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { CairnError, type ErrorCode, errorCode, errorCodeHeader } from '../../base/errors.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import type { Protection } from '../../base/store/blob-store.js';
@@ -204,6 +204,7 @@ export class Exchange {
     const always = {
       ...(code === 'unauthenticated' && { 'www-authenticate': challengeFor((name) => this.header(name)) }),
       'cache-control': 'no-store',
+      [errorCodeHeader]: code,
       ...reasonHeaders(error),
     };
     const refusal = callRefusal(this.path, this.header('content-type'), error);

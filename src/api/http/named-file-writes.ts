@@ -8,6 +8,7 @@ import { checkFileName } from '../../names/file/file-name.js';
 import type { FileService } from '../../names/file/file-service.js';
 import type { UploadOptions } from '../../names/file/pending-version.js';
 import { authorizeName } from '../auth/principal.js';
+import { hasBodyDigest } from './body-digest.js';
 import { blobTag } from './conditions.js';
 import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
@@ -16,9 +17,9 @@ import { jsonResponse } from './response.js';
 import { type ApiRoute, apiRoute, envelopeOf } from './v1/api-route.js';
 import { invalidParameter } from './v1/check-shape.js';
 import { storedFile, storedFileData } from './v1/file-shapes.js';
-import { uploadHeaders, uploadOptions } from './v1/file-upload-route.js';
 import { ifExistsQuery } from './v1/schemas.js';
 import { timedPart } from './v1/timed-part.js';
+import { uploadHeaders, uploadOptions } from './v1/upload-options.js';
 import { whenFile } from './v1/when-file.js';
 
 export type NamedFileWriter = Pick<FileService, 'upload' | 'deleteByName'>;
@@ -44,7 +45,8 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
       const expectedSize = isEncoded(exchange) ? undefined : declaredBytes(exchange);
       // Node's parser delivers a body that has arrived with its head only after the handler has begun.
       await Promise.resolve();
-      const file = await storeBody(files, exchange, name, { contentType, expectedSize, ...uploadOptions(call) });
+      const options = uploadOptions(call, { ifExists: call.query.if_exists, contentType });
+      const file = await storeBody(files, exchange, name, { expectedSize, ...options });
       const headers = { 'cache-control': 'no-store', etag: blobTag(file.manifest) };
       // The chunks of a large file would fill curl's terminal. The libraries need all chunks, but send only small files here.
       const chunks = file.chunks.filter(({ offset }) => offset < protocolLimits.smallFileBytesMax);
@@ -78,7 +80,7 @@ export function storeBody(
   options: UploadOptions,
 ): Promise<StoredFile> {
   const upload = (source: BlobSource) => files.upload(name, source, options);
-  const whole = takeBufferedBody(exchange, options.expectedSize);
+  const whole = hasBodyDigest(exchange) ? undefined : takeBufferedBody(exchange, options.expectedSize);
   return whole ? upload(whole) : timedPart(exchange, (body) => upload(body()));
 }
 

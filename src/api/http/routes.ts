@@ -1,13 +1,14 @@
 // The routes for blobs, trees, health and metrics. The file API is in `v1/api-v1.ts`.
 
 import { parseHash } from '../../base/digest.js';
+import { errorCodeHeader } from '../../base/errors.js';
 import { namespacesOf } from '../auth/grants.js';
 import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
 import { metricsWithin } from '../metrics/namespace-metrics.js';
 import { openBlobRange, plainView, readBlob } from './read-blob.js';
 import { type ReadSliceDeps, readSlice, sliceType } from './read-slice.js';
-import { jsonResponse } from './response.js';
+import { type HttpResponse, jsonResponse } from './response.js';
 import type { Route } from './router.js';
 import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
 import { deleteBlob, postBlob, putBlob, type WriteBlobDeps } from './write-blob.js';
@@ -80,7 +81,7 @@ export function routes(deps: RoutesDeps): Route[] {
             // Such a server refuses reads too.
             const shown = reason === 'upstream_unusable' || reason === 'disk_stalled' ? 'unavailable' : status;
             const body = status === 'read_only' ? { status: shown, reason, ...waiting } : { status };
-            return jsonResponse(status === 'serving' ? 200 : 503, body, { 'cache-control': 'no-store' });
+            return probeResponse(status === 'serving', body);
           },
         },
       },
@@ -94,7 +95,7 @@ export function routes(deps: RoutesDeps): Route[] {
             const { status, readObstacle: reason } = serving;
             const isReady = status !== 'draining' && reason === undefined;
             const body = isReady || status === 'draining' ? { status } : { status: 'unavailable', reason };
-            return jsonResponse(isReady ? 200 : 503, body, { 'cache-control': 'no-store' });
+            return probeResponse(isReady, body);
           },
         },
       },
@@ -121,4 +122,11 @@ export function routes(deps: RoutesDeps): Route[] {
       },
     },
   ];
+}
+
+function probeResponse(isUp: boolean, body: object): HttpResponse {
+  return jsonResponse(isUp ? 200 : 503, body, {
+    'cache-control': 'no-store',
+    ...(!isUp && { [errorCodeHeader]: 'unavailable' }),
+  });
 }

@@ -19,8 +19,14 @@ const ignoredTypes = /^(application\/(octet-stream|x-www-form-urlencoded)$|multi
 /** `disposition` is the value of `Content-Disposition`. Without a usable stored type, the extension decides. */
 export function storedView({ name, contentType: stored = '' }: FileInfo, disposition: string): FileView {
   const type = mediaTypeOf(stored);
-  const contentType = type === undefined || ignoredTypes.test(type) ? contentTypeOf(name) : stored;
+  const contentType = type === undefined || ignoredTypes.test(type) ? contentTypeOf(name) : withCharset(stored);
   // Browsers show no PDF in a sandbox. Their viewers keep a document from the origin that served it.
   const policy = mediaTypeOf(contentType) === 'application/pdf' ? {} : passivePage;
   return { contentType, headers: { 'content-disposition': disposition, ...policy } };
+}
+
+/** Browsers read text without a charset in a legacy encoding. HTML, XML and CSS can declare their own, which a header would override. */
+function withCharset(type: string): string {
+  const needsOne = /^text\/(?!(html|xml|css)\b)/i.test(type) && !/;\s*charset=/i.test(type);
+  return needsOne ? `${type}; charset=utf-8` : type;
 }

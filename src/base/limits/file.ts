@@ -13,6 +13,8 @@ export const fileLimits = {
   uploadChunksListedCountMax: 1000,
   /** After a request to an upload session has stalled this long, another request may take over the session. */
   uploadStalledMilliseconds: 5000,
+  /** An upload session that has received nothing for this long is idle, and reserves no quota for its missing bytes. */
+  uploadIdleMilliseconds: 10_000,
   /** Lifetime of an idle upload session, and of the record of a completed one. */
   uploadLifetimeMilliseconds: 24 * 3600 * 1000,
   /** Files whose digests one request looks up concurrently. */

@@ -11,8 +11,8 @@ export class FolderPaths {
   constructor(private readonly prefix: string) {}
 
   /** Names must come in byte order. Throws `invalid_argument`, naming the file; later names can still be checked. */
-  pathOf(name: string): string {
-    const path = name.slice(this.prefix.length);
+  pathOf(name: string, placedAs = name): string {
+    const path = placedAs.slice(this.prefix.length);
     try {
       checkPath(path);
       this.#order.check({ path });

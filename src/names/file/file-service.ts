@@ -15,6 +15,7 @@ import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import { localState } from '../../meta/commit-retry.js';
 import type { KvStore, ReadOptions } from '../../meta/kv.js';
 import { ReaderHold } from '../../store/gc/reader-hold.js';
+import { checkSha256 } from './check-sha256.js';
 import { FileCatalog } from './file-catalog.js';
 import { FileDigests } from './file-digests.js';
 import {
@@ -34,12 +35,15 @@ import { fileNamesWithin } from './file-rows.js';
 import { type FolderScan, folderFiles } from './folder-files.js';
 import { chunksPage, listChunks } from './list-chunks.js';
 import { type FolderPage, type FolderRequest, listFolder } from './list-folder.js';
+import { withMinReplicas } from './min-replicas-store.js';
+import { refuseMissingChunks } from './missing-chunks.js';
 import { type FoundVersion, type OpenFile, openFile } from './open-file.js';
 import { cursorPageSize } from './page.js';
 import { PendingVersion, type PendingVersionDeps, type UploadOptions, type VersionSink } from './pending-version.js';
 import { storedManifest } from './stored-manifest.js';
 import { type UploadFileDeps, uploadFile } from './upload-file.js';
 import type { Condition } from './version-adder.js';
+import type { NoOptions, VersionOptions } from './version-options.js';
 
 export interface FileServiceDeps extends PendingVersionDeps {
   readonly kv: KvStore;
@@ -88,37 +92,48 @@ export class FileService {
 
   /**
    * Creates a file or version from a manifest whose blobs are already stored. Adds no version if the latest has the
-   * same manifest. Throws `failed_precondition` if a blob is missing, and `too_large` if the file exceeds the limits.
+   * same manifest and type. Throws `failed_precondition` if a blob is missing, and `too_large` if the file exceeds the limits.
    */
   async addStored(
     name: string,
     root: BlobHash,
-    {
+    options: VersionOptions & Pick<UploadOptions, 'signal'> = {},
+  ): Promise<FileInfo> {
+    const {
       ifExists = 'version',
       when,
       contentType,
       writer,
+      idempotencyKey,
+      copiesMin,
+      expectedSha256,
       signal,
-    }: Omit<
-      UploadOptions,
-      'expectedSize' | 'expectedSha256' | 'copiesMin' | 'skipsIfEqualAfter' | 'idempotencyKey'
-    > = {},
-  ): Promise<FileInfo> {
+      ...rest
+    } = options;
+    rest satisfies NoOptions;
     checkFileName(name);
     checkContentType(contentType);
-    const { store, retention } = this.deps;
+    const { store, retention, rules } = this.deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
-    return this.#catalog.add({
+    const added = {
       name,
       manifest,
       contentType,
       writer,
       ifExists,
       when,
+      idempotencyKey,
       deletedCount,
       skipsIfEqualAfter: 0,
-    });
+    };
+    // The quota already counts the version that a retry repeats.
+    const retried = await this.#catalog.findRetried(added);
+    // A small manifest can describe a huge file, which the server should not read in vain.
+    if (expectedSha256 !== undefined && retried === undefined) await rules.checkQuota(name, manifest.bytes);
+    if (copiesMin) await refuseMissingChunks(withMinReplicas(store, copiesMin), manifest, signal);
+    await checkSha256(this.deps, manifest, expectedSha256, signal);
+    return retried ?? this.#catalog.add(added);
   }
 
   /** Throws `not_found` if there is no such file or version. */

@@ -14,7 +14,11 @@ import type {
 } from '../../base/store/blob-store.js';
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
 
-export class MinReplicasStore extends ForwardingStore {
+export function withMinReplicas(store: BlobStore, copiesMin: number | undefined): BlobStore {
+  return copiesMin ? new MinReplicasStore(store, copiesMin) : store;
+}
+
+class MinReplicasStore extends ForwardingStore {
   constructor(
     store: BlobStore,
     private readonly copiesMin: number,

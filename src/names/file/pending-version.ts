@@ -3,7 +3,6 @@
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type QuotaReservation, rowCost, type WriteRules } from '../../base/names/namespace.js';
-import type { Writer } from '../../base/names/writer.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
@@ -14,26 +13,15 @@ import type { FileCatalog } from './file-catalog.js';
 import type { FileInfo, StoredFile } from './file-info.js';
 import { builderReferrer } from './file-roots.js';
 import { firstChunksOfNew } from './list-chunks.js';
-import { MinReplicasStore } from './min-replicas-store.js';
-import type { Condition, NewVersion } from './version-adder.js';
+import { withMinReplicas } from './min-replicas-store.js';
+import type { NewVersion } from './version-adder.js';
+import type { NoOptions, VersionOptions } from './version-options.js';
 
-export interface UploadOptions {
-  /** What to do if the name is taken: add a version (the default), or fail with `already_exists`. */
-  readonly ifExists?: 'version' | 'fail' | undefined;
-  /** A precondition on the existing file, checked before reading the source and again before the commit. */
-  readonly when?: Condition | undefined;
-  readonly contentType?: string | undefined;
-  readonly writer?: Writer | undefined;
+export interface UploadOptions extends VersionOptions {
   /** The upload fails with `invalid_argument` if its size differs. */
   readonly expectedSize?: number | undefined;
-  /** In lowercase hex. The upload fails with `digest_mismatch` if its content has another. */
-  readonly expectedSha256?: string | undefined;
-  /** The minimum number of replicas of every chunk; see `WriteOptions`. */
-  readonly copiesMin?: number | undefined;
   /** Makes a retry safe: adds no version if the latest is newer than this one and has the same content. */
   readonly skipsIfEqualAfter?: number | undefined;
-  /** Makes a retry safe: the result is the version that an earlier upload with this key has added. */
-  readonly idempotencyKey?: string | undefined;
   /** Aborts the upload with `canceled`, without creating a version. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -73,8 +61,19 @@ export class PendingVersion extends StoringSink implements VersionSink {
     name: string,
     private readonly options: UploadOptions,
   ) {
-    const { ifExists = 'version', when, contentType, writer, copiesMin, skipsIfEqualAfter, idempotencyKey } = options;
-    const store = copiesMin ? new MinReplicasStore(deps.store, copiesMin) : deps.store;
+    const {
+      ifExists = 'version',
+      when,
+      contentType,
+      writer,
+      copiesMin,
+      skipsIfEqualAfter,
+      idempotencyKey,
+      ...rest
+    } = options;
+    // `uploadFile` hashes the bytes.
+    rest satisfies NoOptions<'expectedSha256'>;
+    const store = withMinReplicas(deps.store, copiesMin);
     super(store, new ManifestBuilder(store));
     const { deletedCount } = deps.retention;
     this.#added = { name, contentType, writer, ifExists, when, deletedCount, skipsIfEqualAfter, idempotencyKey };

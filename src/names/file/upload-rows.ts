@@ -17,6 +17,15 @@ export interface TailRow {
   readonly blob?: string | undefined;
 }
 
+interface CopyRow {
+  readonly uploadId: string;
+  readonly offset: number;
+  /** Whether the copy has got the tail too. */
+  readonly hasTail: boolean;
+  /** When the copied session expires. */
+  readonly expiresAt: number;
+}
+
 /** Times are milliseconds since the Unix epoch. */
 export interface UploadRow {
   /** `u_` and 32 hex digits. */
@@ -33,6 +42,12 @@ export interface UploadRow {
   readonly metadata?: UploadMetadata | undefined;
   /** The minimum number of replicas; see `WriteOptions`. */
   readonly copiesMin?: number | undefined;
+  readonly expectedSha256?: string | undefined;
+  readonly idempotencyKey?: string | undefined;
+  /** The session with whose bytes this one began. */
+  readonly copiedFrom?: string | undefined;
+  /** The latest session that began with the bytes of this one. Void once `offset` has changed. */
+  readonly copy?: CopyRow | undefined;
   /** The encoded writer that created the session. */
   readonly by?: unknown;
   readonly chunking: Chunking;
@@ -51,12 +66,16 @@ export type UploadMetadata = Readonly<Record<string, string | null>>;
 export interface DoneRow {
   readonly fileId: string;
   readonly version: number;
+  /** The session's last sender: null if that gave no name, and undefined if an earlier release wrote the row. */
+  readonly sender?: string | null | undefined;
   readonly expiresAt: number;
   readonly metadata?: UploadMetadata | undefined;
 }
 
 /** A session as clients see it. The next part starts at `offset`. */
-export type UploadInfo = Required<Omit<UploadRow, 'by' | 'chunking' | 'tail'>>;
+export type UploadInfo = Required<
+  Omit<UploadRow, 'by' | 'chunking' | 'tail' | 'copy' | 'expectedSha256' | 'idempotencyKey'>
+>;
 
 export const uploadKeys = {
   sessions: () => textKey('upload/session/'),

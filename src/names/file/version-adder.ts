@@ -55,7 +55,7 @@ export interface NewVersion extends KeyedUpload {
    * unchanged, no chunk can have been deleted, and the check for missing chunks is skipped.
    */
   readonly deletedCount?: number | undefined;
-  /** Adds no version if the latest is newer than this one and has the same manifest. */
+  /** Adds no version if the latest is newer than this one and has the same manifest, unless this one names another type. */
   readonly skipsIfEqualAfter?: number | undefined;
 }
 
@@ -258,7 +258,11 @@ function isPlain(added: NewVersion, found: FoundFile | undefined): boolean {
   }
 }
 
-function isSkipped({ skipsIfEqualAfter = Infinity, manifest }: NewVersion, { row: { latest } }: FoundFile): boolean {
+function isSkipped(
+  { skipsIfEqualAfter = Infinity, manifest, contentType }: NewVersion,
+  { row: { latest } }: FoundFile,
+): boolean {
+  if (contentType !== undefined && contentType !== latest.contentType) return false;
   return latest.version > skipsIfEqualAfter && hashesEqual(latest.manifest.root, manifest.root);
 }
 

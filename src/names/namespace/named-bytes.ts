@@ -3,6 +3,7 @@
 // count does not depend on another team's data. Only rows are read, and only those of the namespace, except for uploads and
 // git-lfs, whose keys have no name.
 
+import type { Clock } from '../../base/clock.js';
 import { covers, rowCost } from '../../base/names/namespace.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -10,17 +11,22 @@ import { namespaceRanges, rowsIn } from '../../meta/within-ranges.js';
 import { decodeLfsLock, lfsLockPrefix } from '../cache-key/lfs-locks.js';
 import { decodeLfsObject, lfsPrefix } from '../cache-key/lfs-rows.js';
 import { decodeFileRow, fileKeys } from '../file/file-rows.js';
+import { uploadCost } from '../file/session/upload-quota.js';
 import { decodeUploadRow, uploadKeys } from '../file/upload-rows.js';
 import { decodePin, pinKeys } from '../pin/pin-rows.js';
 import { decodeStream, decodeTail, streamKeys } from '../stream/stream-rows.js';
 import { decodeVersion, treeNameKeys } from '../tree/tree-name-rows.js';
 
-export async function countNamedBytes(kv: Pick<KvStore, 'range' | 'get'>, namespace: string): Promise<number> {
+export async function countNamedBytes(
+  kv: Pick<KvStore, 'range' | 'get'>,
+  clock: Pick<Clock, 'now'>,
+  namespace: string,
+): Promise<number> {
   let bytes = 0;
   // Before the files, so that an upload that completes meanwhile is not missed.
   for await (const { value } of rowsIn(kv, prefixRange(uploadKeys.sessions()))) {
-    const { name, size } = decodeUploadRow(value);
-    if (covers(namespace, name)) bytes += rowCost(size);
+    const row = decodeUploadRow(value);
+    if (covers(namespace, row.name)) bytes += await uploadCost({ kv, clock }, row);
   }
   for await (const { value } of rowsIn(kv, ...namespaceRanges(fileKeys.byName, namespace))) {
     const file = decodeFileRow(value);

@@ -37,7 +37,7 @@ export async function openNamespaces(
     checkSize: contentSizeCheck(config),
     catalog,
     clock,
-    count: (namespace) => countNamedBytes(kv, namespace),
+    count: (namespace) => countNamedBytes(kv, clock, namespace),
   });
   rows.onChange(() => rules.onSettingsChanged());
   return {

@@ -10,7 +10,7 @@
 
 import { Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, errorCodeHeader } from '../../../base/errors.js';
 import type { LfsLock, LfsLockPage, LfsLocks } from '../../../names/cache-key/lfs-locks.js';
 import { authorizeName } from '../../auth/principal.js';
 import type { Exchange } from '../../http/exchange.js';
@@ -55,6 +55,7 @@ async function create(locks: LfsLocks, exchange: Exchange, repository: string): 
   const { lock, isNew } = await locks.lock(repository, path, exchange.account);
   if (isNew) return lfsResponse(201, { lock: describeLock(lock) });
   exchange.code = 'already_exists';
+  exchange.response.setHeader(errorCodeHeader, exchange.code);
   return lfsResponse(409, { lock: describeLock(lock), code: exchange.code, message: lockedBy(lock) });
 }
 

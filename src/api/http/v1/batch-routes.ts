@@ -6,10 +6,10 @@ import { callLimits } from '../../../base/limits/call.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { uniqueName } from '../../../base/random.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import type { VersionOptions } from '../../../names/file/version-options.js';
 import { refusalMark } from '../../audit/audit-entry.js';
 import { openFileAs } from '../../auth/file-access.js';
 import { authorizeName } from '../../auth/principal.js';
-import { writerOf } from '../../auth/writers.js';
 import { isServerFault, toLumeoError } from '../../common/error-map.js';
 import { blobTag } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
@@ -22,6 +22,7 @@ import type { WriteGuard } from './file-upload-route.js';
 import { inlineManifest } from './inline-manifest.js';
 import { type FilePart, noSuchPart, readFileParts } from './multipart-body.js';
 import { count, errorBody, formFile, ifExistsQuery } from './schemas.js';
+import { uploadHeaders, uploadOptions } from './upload-options.js';
 
 const uploaded = Type.Object({
   file_name: Type.String(),
@@ -33,7 +34,6 @@ const uploaded = Type.Object({
 const refused = Type.Object({ file_name: Type.String(), ...errorBody.properties });
 
 type Result = Static<typeof uploaded> | Static<typeof refused>;
-type IfExists = 'version' | 'fail' | undefined;
 
 type Uploader = Pick<FileService, 'upload'>;
 
@@ -58,9 +58,11 @@ export function batchUploadRoute({ files, cluster }: BatchUploadDeps): ApiRoute 
       failed: count,
       results: Type.Array(Type.Union([uploaded, refused])),
     }),
-    async handle({ exchange, query }) {
+    headers: uploadHeaders,
+    async handle(call) {
       await cluster.refuseWrites();
-      const results = await uploadAll(files, exchange, query.if_exists);
+      const options = uploadOptions(call, { ifExists: call.query.if_exists, contentType: undefined });
+      const results = await uploadAll(files, call.exchange, options);
       if (results.length === 0) throw noSuchPart('file');
       const succeeded = results.filter(({ code }) => code === 0).length;
       return { total: results.length, succeeded, failed: results.length - succeeded, results };
@@ -92,7 +94,8 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
 }
 
 /** Stores a form's files, reading the next while earlier ones are being made durable, so that they share fsyncs. */
-async function uploadAll(files: Uploader, exchange: Exchange, ifExists: IfExists): Promise<Result[]> {
+async function uploadAll(files: Uploader, exchange: Exchange, options: VersionOptions): Promise<Result[]> {
+  const { ifExists, idempotencyKey } = options;
   const results: Result[] = [];
   const inFlight: Promise<Result>[] = [];
   let chunksLeft: number = fileLimits.uploadChunksListedCountMax;
@@ -124,12 +127,15 @@ async function uploadAll(files: Uploader, exchange: Exchange, ifExists: IfExists
         continue;
       }
       names.set(part.fileName, undefined);
+      // A name can occur twice, so each file has a key of its own.
+      const key = idempotencyKey && `${idempotencyKey}/${results.length + inFlight.length}`;
+      const own = { ...options, contentType: part.contentType, idempotencyKey: key };
       if (part.whole !== undefined) {
-        inFlight.push(uploadOne(files, exchange, part, part.whole, ifExists));
+        inFlight.push(uploadOne(files, exchange, part, part.whole, own));
         continue;
       }
       await new Promise<void>((received) => {
-        const upload = uploadOne(files, exchange, part, untilEnd(part.body, received), ifExists);
+        const upload = uploadOne(files, exchange, part, untilEnd(part.body, received), own);
         inFlight.push(upload);
         void upload.then(() => received());
       });
@@ -149,15 +155,14 @@ async function* untilEnd(body: AsyncIterable<Uint8Array>, callback: () => void):
 async function uploadOne(
   files: Uploader,
   exchange: Exchange,
-  { field, fileName, contentType }: FilePart,
+  { field, fileName }: FilePart,
   content: Uint8Array | AsyncIterable<Uint8Array>,
-  ifExists: IfExists,
+  options: VersionOptions,
 ): Promise<Result> {
   try {
     if (field !== 'file') throw noSuchPart('file');
     authorizeName(exchange.principal, 'write', fileName);
-    const writer = writerOf(exchange.principal);
-    const file = await files.upload(fileName, content, { ifExists, contentType, writer, signal: exchange.signal });
+    const file = await files.upload(fileName, content, { signal: exchange.signal, ...options });
     return { file_name: fileName, code: 0, message: 'success', data: storedFileData(file) };
   } catch (error) {
     return { file_name: fileName, ...errorOfItem(exchange, error) };

@@ -28,6 +28,7 @@ import {
 } from './file-shapes.js';
 import { fileUploadRoute } from './file-upload-route.js';
 import { chunksQuery, count, ifExistsQuery, pageData, pageQuery, version, versionQuery } from './schemas.js';
+import { uploadHeaders, uploadOptions } from './upload-options.js';
 import { whenFile } from './when-file.js';
 
 export interface FileRoutesDeps {
@@ -130,17 +131,16 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         ...ifExistsQuery,
       }),
       data: fileDetails,
-      async handle({ body, checkTag, exchange: { signal, principal } }) {
-        authorizeName(principal, 'write', body.file_name);
+      headers: uploadHeaders,
+      async handle(call) {
+        const { body, exchange } = call;
+        authorizeName(exchange.principal, 'write', body.file_name);
         cluster.refuseWrites();
-        const options = {
-          ifExists: body.if_exists,
-          when: whenFile(checkTag),
-          contentType: body.content_type || undefined,
-          writer: writerOf(principal),
-          signal,
-        };
-        const info = await files.addStored(body.file_name, parseHash(body.manifest), options);
+        const options = uploadOptions(call, { ifExists: body.if_exists, contentType: body.content_type });
+        const info = await files.addStored(body.file_name, parseHash(body.manifest), {
+          signal: exchange.signal,
+          ...options,
+        });
         return fileDetailsData(info, cluster.replicasMin());
       },
     }),

@@ -24,6 +24,8 @@ interface FolderFile extends ArchivedFile {
 
 /** The versions that one archive keeps in memory. */
 const heldFilesCountMax = 20_000;
+/** The names with an empty segment in one archive, whose folders it keeps in memory. */
+const shortenedNamesCountMax = 2000;
 
 /** Like a listing, it has only the files that the caller may read. */
 export async function folderArchive(
@@ -61,11 +63,16 @@ async function archiveOf(
 ): Promise<HttpResponse> {
   const { principal, signal } = exchange;
   const missing = new Set(only);
+  const shortened: FolderFile[] = [];
   let count = 0;
-  for await (const { path } of items()) {
+  for await (const item of items()) {
+    const { path, info } = item;
+    if (prefix + path !== info.name && shortened.push(item) > shortenedNamesCountMax)
+      throw mustRename(item, 'too many names have an empty segment');
     if (missing.size > 0) for (const each of [path, ...parentsOf(path)]) missing.delete(each);
     count++;
   }
+  if (shortened.length > 0) await refuseCollisions(shortened, items());
   for (const name of missing) {
     authorizeName(principal, 'read', prefix + name);
     throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(prefix + name)}`);
@@ -96,9 +103,11 @@ async function* itemsOf(
   for await (const page of pages) {
     for (const info of page) {
       const { name, size, modifiedAt } = info;
+      // As in a file system, an empty segment means nothing. Such a name is out of order, so it is checked alone.
+      const plain = prefix + name.slice(prefix.length).replace(/(^|\/)\/+/g, '$1');
       yield {
         kind: 'file',
-        path: paths.pathOf(name),
+        path: plain === name ? paths.pathOf(name) : new FolderPaths(prefix).pathOf(name, plain),
         digest: { size },
         executable: false,
         readonly: false,
@@ -107,6 +116,24 @@ async function* itemsOf(
       };
     }
   }
+}
+
+/** Throws if a name without its empty segments is the path of another file or of a folder, or lies below a file. */
+async function refuseCollisions(shortened: readonly FolderFile[], items: AsyncIterable<FolderFile>): Promise<void> {
+  const byPath = new Map(shortened.map((item) => [item.path, item]));
+  const byParent = new Map(
+    shortened.flatMap((item) => [...parentsOf(item.path)].map((parent) => [parent, item] as const)),
+  );
+  for await (const { path, info } of items) {
+    for (const other of [byParent.get(path), ...[path, ...parentsOf(path)].map((each) => byPath.get(each))]) {
+      if (other !== undefined && other.info.name !== info.name)
+        throw mustRename(other, `its path collides with ${JSON.stringify(info.name)}`);
+    }
+  }
+}
+
+function mustRename({ info }: FolderFile, reason: string): CairnError {
+  return new CairnError('invalid_argument', `the file ${JSON.stringify(info.name)} must be renamed first: ${reason}`);
 }
 
 /** Keeps the archive of a folder that is moved during the download from ending as if it were complete. */

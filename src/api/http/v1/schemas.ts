@@ -15,8 +15,6 @@ export const formFile = Type.String({
   description: "The part's filename is the file's whole name, and its Content-Type is stored",
 });
 
-export const copiesHeader = { 'cairn-copies': 'The number of replicas to wait for' };
-
 export const downloadHeaders = {
   range: 'One or more byte ranges',
   'if-range': 'Applies the ranges only if the file has this ETag',

@@ -20,7 +20,7 @@ export async function timedPart<T>(
   const isProbe = exchange.header(probeHeader) !== undefined && isShort && !expectsContinue;
   // Work that overlaps the transfer would hide a slow link.
   const received = isProbe ? await receiveWhole(exchange) : undefined;
-  const stored = await store(() => received ?? decodedBody(exchange, { recycles: true }));
+  const stored = await store(() => received ?? decodedBody(exchange, { recycles: true, verifies: true }));
   const workMilliseconds = exchange.clock.monotonic() - begun - exchange.waitedMilliseconds;
   exchange.response.setHeader('server-timing', `work;dur=${workMilliseconds.toFixed(1)}`);
   return stored;
@@ -31,7 +31,7 @@ async function receiveWhole(exchange: Exchange): Promise<AsyncIterable<Uint8Arra
   void exchange.whenClosed.then(() => held.release());
   const pieces = new RunList();
   let [length, covered] = [0, 0];
-  for await (const piece of decodedBody(exchange)) {
+  for await (const piece of decodedBody(exchange, { verifies: true })) {
     pieces.push(piece);
     length += piece.length;
     if (length > covered)

@@ -7,14 +7,13 @@ import { CairnError, type ErrorCode, isError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { refuseRestrictions } from '../../../base/restrictions.js';
 import { authorizeUpload } from '../../auth/file-access.js';
-import { authorizeName, type Principal } from '../../auth/principal.js';
-import { writerOf } from '../../auth/writers.js';
+import { authorizeName } from '../../auth/principal.js';
 import type { Exchange } from '../exchange.js';
 import { readBody } from '../request-body.js';
 import { type HttpResponse, Refusal } from '../response.js';
 import type { Route } from '../router.js';
-import { wantedReplicas } from '../write-blob.js';
-import { fileNameOf, replicasMetadataKey, TusStore } from './tus-store.js';
+import { fileNameOf, TusStore } from './tus-store.js';
+import { sessionOptions } from './upload-options.js';
 import type { UploadRoutesDeps } from './upload-routes.js';
 
 const path = '/api/v1/tus';
@@ -26,7 +25,7 @@ const noLocks: Locker = { newLock: () => ({ lock: async () => {}, unlock: async 
 export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
   const store = new TusStore(uploads);
   const failures = new WeakMap<object, unknown>();
-  const callers = new WeakMap<object, Principal>();
+  const exchanges = new WeakMap<object, Exchange>();
   const server = new Server({
     path,
     datastore: store,
@@ -38,8 +37,10 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     allowedOrigins: () => false,
     async onUploadCreate(request, upload) {
       refuseRestrictions('overwrite', upload.metadata);
-      authorizeName(callers.get(request)!, 'write', fileNameOf(upload));
-      store.writers.set(upload, writerOf(callers.get(request)!));
+      const exchange = exchanges.get(request)!;
+      authorizeName(exchange.principal, 'write', fileNameOf(upload));
+      const contentType = upload.metadata?.filetype ?? upload.metadata?.type ?? undefined;
+      store.options.set(upload, sessionOptions(exchange, { ifExists: undefined, contentType }));
       return {};
     },
     onUploadFinish: async (_request, { id }) => ({ headers: { 'X-File-Id': (await uploads.complete(id)).fileId } }),
@@ -58,7 +59,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     if (method === 'POST' || method === 'PATCH') cluster.refuseWrites();
     if (method === 'POST' || method === 'DELETE') refuseRestrictions('overwrite', exchange.query);
     const request = webRequest(exchange, method);
-    callers.set(request, exchange.principal);
+    exchanges.set(request, exchange);
     const response = await server.handleWeb(request);
     const text = await response.text();
     const headers = headersOf(response);
@@ -121,9 +122,6 @@ function webRequest(exchange: Exchange, method: string): Request {
   headers.set('tus-resumable', version);
   // Some clients put a space after the comma, and joining two header lines adds one.
   const metadata = (headers.get('upload-metadata') ?? '').split(',').map((pair) => pair.trim());
-  const replicas = wantedReplicas(exchange);
-  // Metadata is the only part of the request that `@tus/server` passes to the store.
-  if (replicas !== undefined) metadata.push(`${replicasMetadataKey} ${btoa(`${replicas}`)}`);
   const pairs = metadata.filter((pair) => pair !== '').join(',');
   if (pairs !== '') headers.set('upload-metadata', pairs);
   const hasBody = method === 'POST' || method === 'PATCH';

@@ -7,12 +7,11 @@ import { DataStore, Upload } from '@tus/server';
 import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
-import type { Writer } from '../../../base/names/writer.js';
-import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import type { CreateUploadOptions, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 import type { UploadInfo } from '../../../names/file/upload-rows.js';
 
-/** The metadata key that carries the minimum number of replicas. It is removed before the metadata is stored. */
-export const replicasMetadataKey = 'cairn-copies';
+/** A metadata key that stands in for the header of this name. It is removed before the metadata is stored. */
+const replicasMetadataKey = 'cairn-copies';
 
 /**
  * Without a name from the client, it is the id that `@tus/server` generated. For a file of a dropped folder, Uppy adds
@@ -27,7 +26,7 @@ export function fileNameOf({ id, metadata }: Pick<Upload, 'id' | 'metadata'>): s
 
 export class TusStore extends DataStore {
   /** Set before `create`, to which the library passes no request. */
-  readonly writers = new WeakMap<Upload, Writer | undefined>();
+  readonly options = new WeakMap<Upload, CreateUploadOptions>();
   readonly #uploads: UploadSessions;
 
   constructor(uploads: UploadSessions) {
@@ -37,13 +36,12 @@ export class TusStore extends DataStore {
   }
 
   override async create(upload: Upload): Promise<Upload> {
-    const { filetype, type } = upload.metadata ?? {};
+    const asked = this.options.get(upload)!;
     const { [replicasMetadataKey]: replicas, ...metadata } = upload.metadata ?? {};
     const options = {
-      writer: this.writers.get(upload),
-      contentType: filetype ?? type ?? undefined,
+      ...asked,
       metadata: upload.metadata && metadata,
-      copiesMin: replicas ? Number(replicas) : undefined,
+      copiesMin: asked.copiesMin ?? (replicas ? Number(replicas) : undefined),
     };
     const session = await this.#uploads.create(fileNameOf(upload), upload.size!, options);
     upload.id = session.uploadId;

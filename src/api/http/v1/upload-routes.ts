@@ -5,24 +5,21 @@ import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
-import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import type { CreateUploadOptions, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 import type { UploadInfo } from '../../../names/file/upload-rows.js';
-import { type Condition, fileExists } from '../../../names/file/version-adder.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
-import { writerOf } from '../../auth/writers.js';
 import { isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
-import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
 import type { WriteGuard } from './file-upload-route.js';
-import { chunksQuery, copiesHeader, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
+import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
 import { timedPart } from './timed-part.js';
-import { whenFile } from './when-file.js';
+import { sessionOptions, uploadHeaders, uploadOptions } from './upload-options.js';
 
 /** Longest name by which a client identifies itself to an upload session. */
 const uploadSenderCharactersMax = 64;
@@ -39,6 +36,24 @@ export interface UploadPartDeps {
 
 const ifExists = oneOf(['version', 'fail']);
 export const sender = Type.String({ minLength: 1, maxLength: uploadSenderCharactersMax });
+
+export const senderQuery = {
+  sender: Type.Optional(
+    Type.String({ ...sender, description: 'Fail with a conflict unless the last sender had this name' }),
+  ),
+};
+
+export const copyOf = Type.Object(
+  { upload_id: Type.String(), uploaded_size: count, sender: Type.Optional(Type.Union([sender, Type.Null()])) },
+  {
+    description:
+      'An upload of the same file. If it is still in this state, the new one begins with a copy of its bytes',
+  },
+);
+
+export function readCopyOf(given: Static<typeof copyOf> | undefined): CreateUploadOptions['copyOf'] {
+  return given && { uploadId: given.upload_id, offset: given.uploaded_size, sender: given.sender ?? undefined };
+}
 
 export const uploadSession = Type.Object(
   {
@@ -61,6 +76,9 @@ export const uploadSession = Type.Object(
     }),
     copies: Type.Union([count, Type.Null()], {
       description: 'Minimum number of replicas for the uploaded data; null for a majority',
+    }),
+    copied_from: Type.Union([Type.String(), Type.Null()], {
+      description: 'The upload with whose bytes this one began',
     }),
   },
   { $id: 'UploadSession' },
@@ -108,7 +126,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       need: 'write:name',
       change: 'overwrite',
       summary: 'Start a resumable upload',
-      headers: copiesHeader,
+      headers: uploadHeaders,
       body: Type.Object({
         file_name: Type.String(),
         file_size: Type.Integer({ minimum: 0 }),
@@ -116,23 +134,19 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
         content_type: Type.Optional(Type.String()),
         if_exists: Type.Optional(ifExists),
         sender: Type.Optional(sender),
+        copy_of: Type.Optional(copyOf),
       }),
       data: uploadSession,
       async handle({ body, exchange }) {
         authorizeName(exchange.principal, 'write', body.file_name);
         cluster.refuseWrites();
-        const { file_name, file_size, chunk_size, content_type, if_exists, sender } = body;
-        const copiesMin = wantedReplicas(exchange);
         const options = {
-          partBytesMax: chunk_size,
-          contentType: content_type || undefined,
-          ifExists: if_exists,
-          sender,
-          copiesMin,
+          partBytesMax: body.chunk_size,
+          sender: body.sender,
+          copyOf: readCopyOf(body.copy_of),
+          ...sessionOptions(exchange, { ifExists: body.if_exists, contentType: body.content_type }),
         };
-        return sessionData(
-          await uploads.create(file_name, file_size, { ...options, writer: writerOf(exchange.principal) }),
-        );
+        return sessionData(await uploads.create(body.file_name, body.file_size, options));
       },
     }),
     apiRoute({
@@ -162,8 +176,9 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       isConditional: true,
       change: 'any',
       summary: 'Abort an upload',
-      async handle({ path, checkTag }) {
-        await uploads.abort(path('upload_id'), { when: whenUpload(checkTag) });
+      query: Type.Object(senderQuery),
+      async handle({ path, query, checkTag }) {
+        await uploads.abort(path('upload_id'), { sender: query.sender, when: whenUpload(checkTag) });
       },
     }),
   ];
@@ -191,15 +206,15 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       isConditional: true,
       change: 'overwrite',
       summary: 'Complete an upload and create its file; retries within a day return the same result',
-      query: Type.Object(ifExistsQuery),
+      query: Type.Object({ ...ifExistsQuery, ...senderQuery }),
+      headers: uploadHeaders,
       data: storedFile,
-      async handle({ path, query, checkTag }) {
+      async handle(call) {
         cluster.refuseWrites();
-        const when: Condition = (current) => {
-          if (current !== undefined && query.if_exists === 'fail') throw fileExists(current.fileId);
-          whenFile(checkTag)?.(current);
-        };
-        return storedFileData(await uploads.complete(path('upload_id'), { when }));
+        const options = uploadOptions(call, { ifExists: call.query.if_exists, contentType: undefined });
+        return storedFileData(
+          await uploads.complete(call.path('upload_id'), { sender: call.query.sender, ...options }),
+        );
       },
     }),
   ];
@@ -262,5 +277,6 @@ export function sessionData(info: UploadInfo): Static<typeof uploadSession> {
     content_type: info.contentType ?? null,
     sender: info.sender ?? null,
     copies: info.copiesMin ?? null,
+    copied_from: info.copiedFrom ?? null,
   };
 }

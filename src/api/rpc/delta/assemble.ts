@@ -16,6 +16,7 @@ import type {
 } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import type { UploadOptions } from '../../../names/file/pending-version.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import { writerOf } from '../../auth/writers.js';
@@ -69,7 +70,9 @@ export async function assemble(
     ifExists: file.failIfExists ? 'fail' : 'version',
     skipsIfEqualAfter: Number(file.knownVersion),
     idempotencyKey: file.idempotencyKey || undefined,
-  });
+    when: undefined,
+    expectedSha256: undefined,
+  } satisfies Required<UploadOptions>);
   return { fileId, version: BigInt(version) };
 }
 

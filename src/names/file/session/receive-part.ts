@@ -3,7 +3,8 @@
 import type { ByteBudget } from '../../../base/async/byte-budget.js';
 import { Interruptible } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import { mib } from '../../../base/units.js';
 import type { ChunkBatch, ChunkSink } from '../chunk-sink.js';
 import { ChunkWriter, type Tail } from '../chunk-writer.js';
@@ -17,6 +18,8 @@ import type { UploadWriter } from './upload-writer.js';
  */
 export const uploadSaveBytes = 64 * mib;
 export const uploadSaveMilliseconds = 1000;
+/** A slow sender's session saves after this share of `uploadIdleMilliseconds`, so that all nodes see that it is live. */
+const uploadHeartbeatFraction = 0.5;
 
 type SessionSink = ChunkSink & Pick<UploadWriter, 'row' | 'readTail'>;
 
@@ -24,6 +27,8 @@ type SessionSink = ChunkSink & Pick<UploadWriter, 'row' | 'readTail'>;
 export interface PartSink extends SessionSink, Omit<UploadLease, 'release'> {
   /** Makes the last chunks and the bytes after them durable, and advances the session's offset. */
   save(last: ChunkBatch, tail: Tail): Promise<UploadInfo>;
+  /** Deletes the session. */
+  discard(): Promise<void>;
 }
 
 export interface ReceivePartDeps {
@@ -78,7 +83,9 @@ async function takeAll(clock: Clock, sink: PartSink, writer: ChunkWriter, pieces
   let [partBytes, savedBytes, savedAt] = [0, 0, clock.monotonic()];
   for (;;) {
     const piece = await pieces.next().catch(async (error: unknown) => {
-      await save();
+      if (errorCode(error) !== 'digest_mismatch') await save();
+      // The damage may be in the bytes that are saved already.
+      else if (savedBytes > 0) await sink.discard();
       throw error;
     });
     if (piece === undefined) return save();
@@ -86,7 +93,11 @@ async function takeAll(clock: Clock, sink: PartSink, writer: ChunkWriter, pieces
     partBytes += piece.length;
     refuseLongPart(sink.row, partBytes);
     await writer.take(piece);
-    if (partBytes - savedBytes >= uploadSaveBytes && clock.monotonic() - savedAt >= uploadSaveMilliseconds) {
+    const interval =
+      partBytes - savedBytes >= uploadSaveBytes
+        ? uploadSaveMilliseconds
+        : uploadHeartbeatFraction * fileLimits.uploadIdleMilliseconds;
+    if (clock.monotonic() - savedAt >= interval) {
       await save();
       [savedBytes, savedAt] = [partBytes, clock.monotonic()];
     }

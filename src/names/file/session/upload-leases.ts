@@ -16,6 +16,7 @@ export interface UploadLease {
 
 interface Held {
   lastMoved: number;
+  isBorrowed?: true;
   interrupt: (reason: unknown) => void;
   interrupted: { readonly reason: unknown } | undefined;
   readonly released: Promise<void>;
@@ -33,6 +34,7 @@ export class UploadLeases {
   /** Throws `conflict` while another request holds the session and has not stalled. */
   async take(uploadId: string): Promise<UploadLease> {
     const held = this.#held.get(uploadId);
+    if (held?.isBorrowed) return held.released.then(() => this.take(uploadId));
     if (held !== undefined) {
       const quiet = this.clock.monotonic() - held.lastMoved;
       if (quiet < fileLimits.uploadStalledMilliseconds) throw changedByAnother(uploadId);
@@ -41,6 +43,14 @@ export class UploadLeases {
       if (this.#held.has(uploadId)) throw changedByAnother(uploadId);
     }
     return this.#grant(uploadId);
+  }
+
+  /** Holds a session for a moment, unless it is held. Its own requests wait meanwhile, instead of failing. */
+  borrow(uploadId: string): Pick<UploadLease, 'release'> | undefined {
+    if (this.isHeld(uploadId)) return undefined;
+    const lease = this.#grant(uploadId);
+    this.#held.get(uploadId)!.isBorrowed = true;
+    return lease;
   }
 
   /** Interrupts the holder of a session, if there is one. Resolves when it has released the session. */

@@ -1,28 +1,27 @@
 // Resumable uploads. A session uploads one file of known size, in order, over any number of requests and server
 // restarts. Its offset counts the durable bytes, and decreases only if staged bytes are lost or damaged. After the last
 // byte the client completes the session, which commits a version of the file. Idle sessions expire.
-// The whole size counts in the name's quotas from the start.
+// A request that names its sender cannot complete or abort the session of another.
 
 import { emptyDigest, hashesEqual } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
-import { decodeWriter, encodeWriter, type Writer } from '../../../base/names/writer.js';
-import { uniqueName } from '../../../base/random.js';
+import { decodeWriter, encodeWriter } from '../../../base/names/writer.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
-import { absent, prefixRange } from '../../../meta/keys.js';
-import type { Operation } from '../../../meta/kv.js';
+import { prefixRange } from '../../../meta/keys.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
+import { checkSha256 } from '../check-sha256.js';
 import { FileCatalog } from '../file-catalog.js';
 import type { PageOf, PageRequest, StoredFile } from '../file-info.js';
 import { checkContentType, checkFileName } from '../file-name.js';
 import type { FileServiceDeps } from '../file-service.js';
 import { firstChunks } from '../list-chunks.js';
-import { MinReplicasStore } from '../min-replicas-store.js';
+import { withMinReplicas } from '../min-replicas-store.js';
 import { refuseMissingChunks } from '../missing-chunks.js';
-import { readPage, resolvePage } from '../page.js';
+import { resolvePage } from '../page.js';
 import type { ExtraTxn } from '../put-versions.js';
 import {
   decodeDoneRow,
@@ -33,10 +32,12 @@ import {
   type UploadRow,
   uploadKeys,
 } from '../upload-rows.js';
-import type { Condition } from '../version-adder.js';
+import type { NoOptions, VersionOptions } from '../version-options.js';
 import { type PartSink, receivePart, withResumedWriter } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks } from './received-chunks.js';
+import { findUploads, ignoreNotFound, UploadCreator, type UploadPlacement } from './upload-creator.js';
 import { type UploadLease, UploadLeases } from './upload-leases.js';
+import { copyOf, expiryOf, isIdle, isSupersededByCopy, unreservedBytes, withWholeSize } from './upload-quota.js';
 import { deletesOf, dropUpload, sweepUploads } from './upload-sweep.js';
 import {
   changedByAnother,
@@ -60,19 +61,18 @@ export interface CompletedUpload extends StoredFile {
   readonly metadata: UploadMetadata | undefined;
 }
 
-export interface CreateUploadOptions {
-  /** Replaces the session that has this ID, finished or not. By default, the ID is random. */
-  readonly uploadId?: string | undefined;
-  /** Becomes the writer of the version. */
-  readonly writer?: Writer | undefined;
+/** A session stores its options, and applies them again when it is completed. It cannot store `when`. */
+export interface CreateUploadOptions extends Omit<VersionOptions, 'when'>, UploadPlacement {
+  readonly when?: undefined;
   readonly partBytesMax?: number | undefined;
-  readonly contentType?: string | undefined;
-  /** What to do if the name is taken. Checked when the session is created, and again when it is completed. */
-  readonly ifExists?: 'version' | 'fail' | undefined;
   readonly sender?: string | undefined;
   readonly metadata?: UploadMetadata | undefined;
-  /** The minimum number of replicas of all acknowledged bytes; see `WriteOptions`. */
-  readonly copiesMin?: number | undefined;
+}
+
+/** These apply in addition to the session's options. The type and the writer are those of the session. */
+export interface CompleteUploadOptions extends Omit<VersionOptions, 'contentType' | 'writer'> {
+  /** Throws `conflict` unless the last sender had this name. */
+  readonly sender?: string | undefined;
 }
 
 export interface AppendOptions {
@@ -87,6 +87,7 @@ export interface AppendOptions {
 export class UploadSessions {
   readonly #catalog: FileCatalog;
   readonly #leases: UploadLeases;
+  readonly #creator: UploadCreator;
   /** A grace period after startup, since clients could not resume while the server was down. */
   readonly #expiresFrom: number;
   #closed = false;
@@ -95,6 +96,15 @@ export class UploadSessions {
   constructor(private readonly deps: UploadSessionsDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.#leases = new UploadLeases(deps.clock);
+    this.#creator = new UploadCreator({
+      ...deps,
+      leases: this.#leases,
+      abort: async (uploadId) => void (await this.#drop(uploadId)),
+      append: ({ uploadId, offset, sender }, bytes) => this.append(uploadId, offset, bytes, { sender }),
+      checkOpen: () => {
+        if (this.#closed) throw closedError();
+      },
+    });
     this.#expiresFrom = deps.clock.now() + uploadStartupGraceMilliseconds;
   }
 
@@ -113,26 +123,31 @@ export class UploadSessions {
    * `ifExists` is `fail`, and `failed_precondition` if `copiesMin` exceeds the replication factor.
    */
   async create(name: string, size: number, options: CreateUploadOptions = {}): Promise<UploadInfo> {
-    const { partBytesMax, contentType, ifExists = 'version', sender, metadata, copiesMin } = options;
+    const {
+      partBytesMax,
+      contentType,
+      ifExists = 'version',
+      sender,
+      metadata,
+      copiesMin,
+      writer,
+      expectedSha256,
+      idempotencyKey,
+      ...placement
+    } = options;
+    placement satisfies NoOptions<'when'>;
     checkFileName(name);
     checkContentType(contentType);
     if (!Number.isSafeInteger(size) || size < 0) throw noSize('file_size', size);
     if (partBytesMax !== undefined && !(Number.isSafeInteger(partBytesMax) && partBytesMax > 0)) {
       throw noSize('chunk_size', partBytesMax);
     }
-    await this.#catalog.checkNew({ name, ifExists });
+    await this.#catalog.checkNew({ name, ifExists, idempotencyKey });
     if (copiesMin) await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
-    const { kv, clock, random, chunking } = this.deps;
-    if (options.uploadId !== undefined) {
-      await this.abort(options.uploadId).catch((error: unknown) => {
-        if (errorCode(error) !== 'not_found') throw error;
-      });
-    }
-    const { uploadId = `u_${uniqueName(random)}` } = options;
-    const createdAt = clock.now();
-    const expiresAt = createdAt + fileLimits.uploadLifetimeMilliseconds;
-    const row: UploadRow = {
-      uploadId,
+    const { rules, chunking } = this.deps;
+    rules.checkSize?.(size);
+    const by = encodeWriter(writer);
+    const terms = {
       name,
       size,
       partBytesMax,
@@ -141,22 +156,12 @@ export class UploadSessions {
       sender,
       metadata,
       copiesMin,
-      by: encodeWriter(options.writer),
+      expectedSha256,
+      idempotencyKey,
+      by,
       chunking,
-      createdAt,
-      expiresAt,
-      offset: 0,
-      tail: undefined,
     };
-    const put: Operation = { kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) };
-    this.deps.rules.checkSize?.(size);
-    await this.#charge(row, async () => {
-      const forget: Operation = { kind: 'delete', range: { start: uploadKeys.done(uploadId) } };
-      const replacing = { compares: [absent(put.key)], success: [put, forget] };
-      const { succeeded } = await kv.txn(options.uploadId === undefined ? { success: [put] } : replacing);
-      if (!succeeded) throw changedByAnother(uploadId);
-    });
-    return this.#info(row);
+    return this.#info(await this.#creator.create(terms, placement));
   }
 
   /** Throws `no_space` if a file of this size would exceed a quota now. */
@@ -165,26 +170,9 @@ export class UploadSessions {
     await this.deps.rules.checkQuota(name, rowCost(size));
   }
 
-  /** A client that starts over leaves its session behind. The new one replaces it, if the quota cannot take both. */
-  async #charge({ name, size }: UploadRow, commit: () => Promise<unknown>): Promise<void> {
-    const { rules, kv } = this.deps;
-    try {
-      await rules.charge(name, rowCost(size), commit);
-    } catch (error) {
-      if (!(error instanceof CairnError && error.code === 'no_space' && error.subject?.kind === 'namespace'))
-        throw error;
-      const idle: UploadRow[] = [];
-      for await (const { value } of rowsIn(kv, prefixRange(uploadKeys.sessions()))) {
-        const row = decodeUploadRow(value);
-        if (row.name === name && !this.#leases.isHeld(row.uploadId)) idle.push(row);
-      }
-      if (idle.length === 0) throw error;
-      const addedBytes = idle.reduce((bytes, row) => bytes - rowCost(row.size), rowCost(size));
-      await rules.charge(name, Math.max(0, addedBytes), async () => {
-        for (const { uploadId } of idle) await this.abort(uploadId).catch(() => Promise.reject(error));
-        await commit();
-      });
-    }
+  /** The ID of the group's session that has received bytes last. */
+  async latestOf(group: string): Promise<string | undefined> {
+    return (await findUploads(this.deps.kv, group, ({ offset }) => offset > 0))[0]?.uploadId;
   }
 
   /** Throws `not_found` if there is no such session, or it is complete. */
@@ -201,29 +189,23 @@ export class UploadSessions {
     return done && (await this.#catalog.find(decodeDoneRow(done.value).fileId)).info.name;
   }
 
-  /** Lists the unfinished sessions, sorted by id. */
+  /** Lists the unfinished sessions, sorted by id, without those that a copy has superseded. `total` may count some of those. */
   async list({ within, ...request }: PageRequest & Within = {}): Promise<PageOf<UploadInfo>> {
-    const resolved = resolvePage(request);
+    const { page, pageSize, skip } = resolvePage(request);
     const { kv } = this.deps;
+    const items: UploadInfo[] = [];
     const range = prefixRange(uploadKeys.sessions());
-    if (within !== undefined) {
-      // Sessions are stored by id, so all have to be read.
-      const { page, pageSize, skip } = resolved;
-      const items: UploadInfo[] = [];
-      let total = 0;
-      for await (const { value } of rowsIn(kv, range)) {
-        const row = decodeUploadRow(value);
-        if (isWithin(within, row.name) && total++ >= skip && items.length < pageSize) items.push(this.#info(row));
-      }
-      return { items, total, page, pageSize };
+    let [total, readCount] = [0, 0];
+    for await (const { value } of rowsIn(kv, range)) {
+      // Sessions are stored by id, so only a listing of all namespaces can count the rest without reading it.
+      if (within === undefined && items.length === pageSize)
+        return { items, total: total + Math.max(0, (await kv.count(range)) - readCount), page, pageSize };
+      readCount++;
+      const row = decodeUploadRow(value);
+      if (!isWithin(within, row.name) || (await isSupersededByCopy(kv, row))) continue;
+      if (total++ >= skip && items.length < pageSize) items.push(this.#info(row));
     }
-    const rows = (await readPage(kv, range, resolved)).map(({ value }) => decodeUploadRow(value));
-    return {
-      items: rows.map((row) => this.#info(row)),
-      total: await kv.count(range),
-      page: resolved.page,
-      pageSize: resolved.pageSize,
-    };
+    return { items, total, page, pageSize };
   }
 
   /** Checksums of all bytes that are durable, in order. Throws `not_found` if there is no such session. */
@@ -235,6 +217,7 @@ export class UploadSessions {
    * Appends a part at the session's offset, and resolves when it is durable. Throws `conflict` for any other offset, or
    * while another request is appending. Throws `invalid_argument` if the part or the file would be too long; only bytes
    * saved before that point are kept. If the source fails, saves the bytes received and rethrows its error.
+   * Throws `no_space` if the session has been idle, and its missing bytes no longer fit into a quota.
    */
   async append(
     uploadId: string,
@@ -253,6 +236,8 @@ export class UploadSessions {
       when?.(this.#info(held.row));
       if (held.row.offset !== offset) throw otherOffset(held.row);
       if (after !== undefined && held.row.sender !== after) throw changedByAnother(uploadId);
+      const neededBytes = await unreservedBytes(this.deps, held.row);
+      if (neededBytes > 0) await this.deps.rules.checkQuota(held.row.name, neededBytes);
       const writer = await this.#openWriter({ ...held, row: { ...held.row, sender } });
       return {
         row: writer.row,
@@ -261,6 +246,7 @@ export class UploadSessions {
         spill: (bytes) => writer.spill(bytes),
         endSpill: (sha256) => writer.endSpill(sha256),
         save: async (last, tail) => this.#info(await writer.save(last, tail)),
+        discard: async () => dropUpload(this.deps, await readUpload(this.deps.kv, uploadId)),
         close: () => writer.close().finally(release),
         ...lease,
       };
@@ -272,18 +258,18 @@ export class UploadSessions {
 
   /**
    * Commits the file or its new version. Throws `invalid_argument` if bytes are missing, and `already_exists` if the
-   * name is taken and `ifExists` is `fail`. Idempotent for `uploadLifetimeMilliseconds`, unless the file is deleted. `when`
-   * is a precondition on the existing file.
+   * name is taken and `ifExists` is `fail`. Idempotent for `uploadLifetimeMilliseconds`, unless the file is deleted.
+   * A session whose content lacks the checksum with which it was created is deleted.
    */
-  async complete(uploadId: string, { when }: { readonly when?: Condition | undefined } = {}): Promise<CompletedUpload> {
+  async complete(uploadId: string, options: CompleteUploadOptions = {}): Promise<CompletedUpload> {
     return this.#working(uploadId, async () => {
-      const done = await this.#findDone(uploadId);
+      const done = await this.#findDone(uploadId, options.sender);
       if (done !== undefined) return done;
       try {
-        return await this.#complete(await readUpload(this.deps.kv, uploadId), when);
+        return await this.#complete(await readUpload(this.deps.kv, uploadId), options);
       } catch (error) {
         // The client may be retrying after a lost connection to another server, which has since completed the upload.
-        const doneThere = await this.#findDone(uploadId).catch(() => undefined);
+        const doneThere = await this.#findDone(uploadId, options.sender).catch(() => undefined);
         if (doneThere === undefined) throw error;
         return doneThere;
       }
@@ -299,17 +285,22 @@ export class UploadSessions {
   }
 
   /** Returns the earlier result of `complete`, if there is one. */
-  async #findDone(uploadId: string): Promise<CompletedUpload | undefined> {
+  async #findDone(uploadId: string, sender?: string): Promise<CompletedUpload | undefined> {
     const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
-    const { fileId, version, metadata } = decodeDoneRow(item.value);
+    const { fileId, version, metadata, sender: last = sender } = decodeDoneRow(item.value);
+    checkSender({ uploadId, sender: last ?? undefined }, sender);
     const { info, manifest } = await this.#catalog.find(fileId, version);
     return { ...info, chunks: await firstChunks(this.deps.store, manifest), metadata };
   }
 
-  async #complete(held: HeldUpload, when: Condition | undefined): Promise<CompletedUpload> {
-    const { store, staging, budget } = this.deps;
-    const { uploadId, size, offset, tail, name, contentType, ifExists, metadata } = held.row;
+  async #complete(held: HeldUpload, options: CompleteUploadOptions): Promise<CompletedUpload> {
+    const { kv, store, staging, budget } = this.deps;
+    const { row } = held;
+    const { sender, when, ifExists, copiesMin, expectedSha256, idempotencyKey, ...others } = options;
+    others satisfies NoOptions;
+    checkSender(row, sender);
+    const { uploadId, size, offset, tail, name, contentType, metadata } = row;
     if (offset < size) {
       const subject = { kind: 'upload', id: uploadId } as const;
       throw new CairnError('invalid_argument', `the upload is incomplete: ${offset} of ${size} bytes received`, {
@@ -320,14 +311,31 @@ export class UploadSessions {
     try {
       const manifest = await withResumedWriter(writer, budget, async (rest) => writer.finish(await rest.finish()));
       const { deletedCount } = this.deps.retention;
-      await refuseMissingChunks(store, manifest).catch(async (error: unknown) => {
-        // Only a new upload can replace the missing blobs. Drop the session, or clients would keep resuming it.
-        if (errorCode(error) === 'conflict') await dropUpload(this.deps, held);
+      try {
+        await refuseMissingChunks(this.#storeFor({ copiesMin }), manifest);
+        await checkSha256(this.deps, manifest, row.expectedSha256);
+      } catch (error) {
+        // Only a new upload can replace the blobs. Drop the session, or clients would keep resuming it.
+        if (['conflict', 'digest_mismatch'].includes(errorCode(error))) await dropUpload(this.deps, held);
         throw error;
-      });
+      }
+      if (expectedSha256 !== row.expectedSha256) await checkSha256(this.deps, manifest, expectedSha256);
       const extra = this.#endOf(held);
-      const added = { name, manifest, contentType, ifExists, when, extra, deletedCount };
-      const info = await this.#catalog.addCharged({ ...added, writer: decodeWriter(held.row.by) });
+      const added = {
+        name,
+        manifest,
+        contentType,
+        when,
+        extra,
+        deletedCount,
+        ifExists: ifExists === 'fail' ? ifExists : row.ifExists,
+        idempotencyKey: row.idempotencyKey ?? idempotencyKey,
+        writer: decodeWriter(row.by),
+      };
+      const info = await withWholeSize(this.deps, row, () => this.#catalog.addCharged(added));
+      // If the key has found an earlier version, nothing has ended the session yet.
+      if (added.idempotencyKey !== undefined)
+        await kv.txn({ compares: extra.compares, success: extra.operations(info) });
       if (tail !== undefined) await staging.remove(tail.name);
       return { ...info, chunks: await firstChunks(store, manifest), metadata };
     } finally {
@@ -335,15 +343,37 @@ export class UploadSessions {
     }
   }
 
-  /** Deletes a session, interrupting any request that is appending to it. Throws `not_found`. */
-  async abort(uploadId: string, { when }: Pick<AppendOptions, 'when'> = {}): Promise<void> {
-    if (when !== undefined) when(await this.info(uploadId));
+  /**
+   * Deletes a session, interrupting any request that is appending to it. Throws `not_found`. With `sender`, throws `conflict`
+   * unless the last sender had this name. Without, also deletes the idle sessions that this one has superseded.
+   */
+  async abort(uploadId: string, { when, sender }: Pick<AppendOptions, 'when' | 'sender'> = {}): Promise<void> {
+    const check = (current: UploadInfo) => {
+      checkSender(current, sender);
+      when?.(current);
+    };
+    if (when !== undefined || sender !== undefined) check(await this.info(uploadId));
+    let dropped: UploadRow | undefined = await this.#drop(uploadId, check);
+    while (sender === undefined && dropped?.copiedFrom !== undefined) {
+      const source: HeldUpload | undefined = await readUpload(this.deps.kv, dropped.copiedFrom).catch(ignoreNotFound);
+      if (
+        source === undefined ||
+        copyOf(source.row)?.uploadId !== dropped.uploadId ||
+        !isIdle(source.row, this.deps.clock)
+      )
+        return;
+      dropped = await this.#drop(source.row.uploadId).catch(ignoreNotFound);
+    }
+  }
+
+  async #drop(uploadId: string, when?: AppendOptions['when']): Promise<UploadRow> {
     await this.#leases.interrupt(uploadId, new CairnError('canceled', 'the upload was aborted'));
-    await this.#working(uploadId, async () => {
+    return this.#working(uploadId, async () => {
       const held = await readUpload(this.deps.kv, uploadId);
       when?.(this.#info(held.row));
       await dropUpload(this.deps, held);
       this.deps.rules.onFreed?.(held.row.name);
+      return held.row;
     });
   }
 
@@ -398,12 +428,12 @@ export class UploadSessions {
   }
 
   #storeFor({ copiesMin }: Pick<UploadRow, 'copiesMin'>): BlobStore {
-    return copiesMin ? new MinReplicasStore(this.deps.store, copiesMin) : this.deps.store;
+    return withMinReplicas(this.deps.store, copiesMin);
   }
 
   /** The writes that end the session atomically with the commit of its version. */
   #endOf(held: HeldUpload): ExtraTxn {
-    const { uploadId, metadata } = held.row;
+    const { uploadId, metadata, sender = null } = held.row;
     const { kv, clock } = this.deps;
     const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
     return {
@@ -413,7 +443,7 @@ export class UploadSessions {
         {
           kind: 'put',
           key: uploadKeys.done(uploadId),
-          value: encodeUploadRow({ fileId, version, expiresAt, metadata }),
+          value: encodeUploadRow({ fileId, version, expiresAt, metadata, sender }),
         },
       ],
       check: async () => {
@@ -424,8 +454,8 @@ export class UploadSessions {
 
   #info(row: UploadRow): UploadInfo {
     const { uploadId, name, size, offset, partBytesMax, contentType, createdAt } = row;
-    const { ifExists, sender, metadata, copiesMin } = row;
-    const expiresAt = Math.max(row.expiresAt, this.#expiresFrom);
+    const { ifExists, sender, metadata, copiesMin, copiedFrom } = row;
+    const expiresAt = Math.max(expiryOf(row), this.#expiresFrom);
     return {
       uploadId,
       name,
@@ -439,8 +469,16 @@ export class UploadSessions {
       sender,
       metadata,
       copiesMin,
+      copiedFrom,
     };
   }
+}
+
+function checkSender({ uploadId, sender }: Pick<UploadRow, 'uploadId' | 'sender'>, expected: string | undefined): void {
+  if (expected === undefined || sender === expected) return;
+  throw new CairnError('conflict', 'the upload belongs to another sender', {
+    subject: { kind: 'upload', id: uploadId },
+  });
 }
 
 function otherOffset({ uploadId, offset }: UploadRow): CairnError {

@@ -8,6 +8,7 @@ import type { KeyRange, KeyValue, KvStore, Operation } from '../../../meta/kv.js
 import type { Retention } from '../../../store/gc/retaining-store.js';
 import { savedUploadReferrer } from '../file-roots.js';
 import { decodeDoneRow, decodeUploadRow, uploadKeys } from '../upload-rows.js';
+import { expiryOf } from './upload-quota.js';
 import { type HeldUpload, isUploadId, uploadUnchanged } from './upload-writer.js';
 
 export interface DropDeps {
@@ -48,7 +49,7 @@ async function dropExpired(deps: SweepDeps): Promise<void> {
   if (now < expiresFrom) return;
   for await (const { value, revision } of keysOf(kv, prefixRange(uploadKeys.sessions()))) {
     const row = decodeUploadRow(value);
-    if (row.expiresAt <= now) await unlessHeld(row.uploadId, () => dropUpload(deps, { row, revision }));
+    if (expiryOf(row) <= now) await unlessHeld(row.uploadId, () => dropUpload(deps, { row, revision }));
   }
   for await (const { key, value } of keysOf(kv, prefixRange(uploadKeys.allDone()))) {
     if (decodeDoneRow(value).expiresAt <= now) await kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });

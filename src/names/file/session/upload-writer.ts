@@ -18,8 +18,9 @@ import { builderReferrer } from '../file-roots.js';
 import type { FileServiceDeps } from '../file-service.js';
 import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import { StagedTail, TailSpill } from './staged-tail.js';
+import { withWholeSize } from './upload-quota.js';
 
-export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock'> {
+export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'rules'> {
   readonly staging: StagingArea;
   /** Whether other nodes, which share the store and the metadata but not the staging area, may resume an upload. */
   readonly isShared: () => boolean;
@@ -111,7 +112,7 @@ export class UploadWriter extends StoringSink {
     return this.#tail!.staged.readAt(position);
   }
 
-  /** Makes the bytes durable and updates the row. Throws `conflict` if another process has changed the row. */
+  /** Makes the bytes durable and updates the row. Throws `conflict` if another process has changed the row, and `no_space`. */
   async save(last: ChunkBatch, rest: Tail | undefined): Promise<UploadRow> {
     const { kv, clock, staging } = this.deps;
     const tail = await this.writeWith(last, () => this.#saveTail(rest));
@@ -123,7 +124,9 @@ export class UploadWriter extends StoringSink {
     if (builder.bytes !== this.#storedCut) {
       puts.push({ kind: 'put', key: uploadKeys.chunks(uploadId), value: builder.save() });
     }
-    const { succeeded, revision } = await kv.txn({ compares: [uploadUnchanged(this.#held)], success: puts });
+    const { succeeded, revision } = await withWholeSize(this.deps, this.row, () =>
+      kv.txn({ compares: [uploadUnchanged(this.#held)], success: puts }),
+    );
     if (!succeeded) throw changedByAnother(uploadId);
     this.#held = { row, revision };
     this.#storedCut = builder.bytes;

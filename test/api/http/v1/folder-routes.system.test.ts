@@ -103,14 +103,19 @@ describe('conversions', () => {
     expect((await files.list({ prefix: 'opened/' })).files.map(({ version }) => version)).toEqual([1, 1, 2]);
   });
 
-  it.each(['../x', 'b//c', 'a/b', 'b/', '/b'])('refuse the name %s, as archives do', async (path) => {
-    const prefix = `odd-${hashHex(hashBytes(Buffer.from(path)))}/`;
-    await put(prefix, 'a', path);
-    const refusal = { code: 'invalid_argument', message: expect.stringContaining(prefix + path) };
-    await expect(files.snapshot(prefix, 'odd')).rejects.toMatchObject(refusal);
-    expect(await root.status(`HEAD /api/v1/folders/archive?prefix=${prefix}`)).toBe(400);
-    expect(await root.get(`/files/${encodeURIComponent(prefix + path)}`)).toBe(path);
-  });
+  it.each(['../x', 'b//c', 'a/b', 'b/', '/b'])(
+    'refuse the name %s, as archives do unless a segment is empty',
+    async (path) => {
+      const prefix = `odd-${hashHex(hashBytes(Buffer.from(path)))}/`;
+      await put(prefix, 'a', path);
+      const refusal = { code: 'invalid_argument', message: expect.stringContaining(prefix + path) };
+      await expect(files.snapshot(prefix, 'odd')).rejects.toMatchObject(refusal);
+      expect(await root.status(`HEAD /api/v1/folders/archive?prefix=${prefix}`)).toBe(
+        ['b//c', '/b'].includes(path) ? 200 : 400,
+      );
+      expect(await root.get(`/files/${encodeURIComponent(prefix + path)}`)).toBe(path);
+    },
+  );
 
   it('report a result or a failure after keep-alives', async () => {
     await put('slow/', 'a');

@@ -37,6 +37,7 @@ describe('an upload session', () => {
       if_exists: 'version',
       sender: null,
       copies: null,
+      copied_from: null,
     });
     expect((await put(path, 0, content.subarray(0, 1_500_000))).data).toMatchObject({ uploaded_size: 1_500_000 });
     expect((await put(path, 1_500_000, content.subarray(1_500_000, 1_500_007))).data).toMatchObject({
