@@ -12,6 +12,7 @@ const commits = {
   '0.3.0': '40e76ac',
   '0.4.0': '91dedee8',
   '0.5.0': '505b990a',
+  '0.6.0': 'e5c0f1b0',
 } as const;
 
 type Release = keyof typeof commits;
