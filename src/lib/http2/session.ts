@@ -1,7 +1,8 @@
 // The server side of one HTTP/2 connection (RFC 9113), over any socket. Each request is passed to `onStream`.
 //
 // A stream error resets only that stream. A connection error, or an exhausted flood budget, ends the connection with
-// GOAWAY. `drain` shuts down gracefully: streams that the peer has opened may finish.
+// GOAWAY. A frame that both nginx and Go tolerate is no connection error, because clients are tested against those.
+// `drain` shuts down gracefully: streams that the peer has opened may finish.
 
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
@@ -55,6 +56,11 @@ export interface SessionDeps {
   readonly onException: (error: unknown) => void;
 }
 
+const peerMistakes = new Set<ErrorCode>([
+  errorCodes.protocolError,
+  errorCodes.flowControlError,
+  errorCodes.streamClosed,
+]);
 const noBytes = new Uint8Array(0);
 const probe = Uint8Array.from({ length: 8 }, (_, index) => index);
 const headersTooLarge = new HeaderBlock({ ':status': 431 });
@@ -120,7 +126,7 @@ export class Session {
       reset: (stream, code) => {
         this.#writeReset(stream.id, code);
         this.#forget(stream);
-        if (code === errorCodes.protocolError || code === errorCodes.flowControlError) this.#countReset(stream);
+        if (peerMistakes.has(code)) this.#countReset(stream);
       },
       forget: (stream) => this.#forget(stream),
       onException: deps.onException,
@@ -399,8 +405,8 @@ export class Session {
       throw new ConnectionError(errorCodes.flowControlError, 'connection window exceeded');
     this.#credit(length);
     this.#dataIsEnd = (flags & frameFlags.endStream) !== 0;
-    if (length === 0 && !this.#dataIsEnd) this.#floodBudget.spend();
     const stream = this.#openStream(streamId);
+    if (length === 0 && (stream === undefined || !this.#dataIsEnd)) this.#floodBudget.spend();
     this.#dataStream = stream?.admits(length) ? stream : undefined;
   }
 
@@ -421,12 +427,18 @@ export class Session {
     if (this.#dataIsEnd) stream?.receiveEnd();
   }
 
-  /** Returns the stream if the peer may still send on it, or undefined if the server has reset it. */
+  /**
+   * Returns the stream if the peer may still send on it. A late frame is an error of its stream alone: grpc-java sends
+   * its queued DATA after its own RST_STREAM.
+   */
   #openStream(streamId: number): Stream | undefined {
     const stream = this.#streams.get(streamId);
     if (stream !== undefined && !stream.hasEnded) return stream;
     if (this.#ownResets.has(streamId)) return undefined;
-    throw new ConnectionError(errorCodes.streamClosed, `stream ${streamId} has ended`);
+    this.#floodBudget.spend();
+    if (stream === undefined) this.#writeReset(streamId, errorCodes.streamClosed);
+    else stream.reset(errorCodes.streamClosed);
+    return undefined;
   }
 
   #headers(block: ReceivedBlock | undefined): void {
@@ -434,6 +446,9 @@ export class Session {
     const { streamId, isEnd, bytes } = block;
     const headers = this.#headerDecoder.decode(bytes);
     if (streamId <= this.#lastStreamId) {
+      if (this.#streams.get(streamId) === undefined && !this.#ownResets.has(streamId)) {
+        throw new ConnectionError(errorCodes.streamClosed, `stream ${streamId} cannot be opened again`);
+      }
       const stream = this.#openStream(streamId);
       // Request trailers are validated, then ignored.
       if (isEnd && headers !== undefined && areTrailers(headers)) stream?.receiveEnd();

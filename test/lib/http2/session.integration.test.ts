@@ -136,7 +136,13 @@ describe('a peer that breaks the rules', () => {
     { name: 'an even stream id', sent: [request(2)], code: 1 },
     { name: 'a push', sent: [frame(frameTypes.pushPromise, 0, 1)], code: 1 },
     { name: 'data for no stream', sent: [data(5, 'x')], code: 1 },
-    { name: 'DATA after END_STREAM', sent: [request(1), data(1, 'x')], code: 5 },
+    { name: 'a stream id that decreases', sent: [request(3), request(1)], code: 5 },
+    { name: 'a flood of empty late DATA', sent: [request(1), times(flood, data(1, '', endStream))], code: 11 },
+    {
+      name: 'a flood of DATA for closed streams',
+      sent: [request(2 * flood + 1), Buffer.concat(Array.from({ length: flood }, (_, at) => data(2 * at + 1, 'x')))],
+      code: 11,
+    },
     { name: 'a padding as long as its frame', sent: [open, frame(dataType, 8, 1, Uint8Array.of(1))], code: 1 },
     { name: 'a window that overflows', sent: [frame(windowUpdate, 0, 0, numbers(2 ** 31 - 1))], code: 3 },
     { name: 'a window update of 0', sent: [frame(windowUpdate, 0, 0, numbers(0))], code: 1 },
@@ -212,6 +218,13 @@ describe('a stream error', () => {
       name: 'more than its window',
       sent: [request(1, { 'x-held': 1 }, 0), times(9, data(1, new Uint8Array(16_384)))],
       code: 3,
+    },
+    { name: 'DATA after END_STREAM', sent: [request(1, { ':path': '/held' }), data(1, 'x')], code: 5 },
+    { name: 'HEADERS after END_STREAM', sent: [request(1, { ':path': '/held' }), request(1)], code: 5 },
+    {
+      name: "DATA after the client's own reset, as from grpc-java",
+      sent: [request(1, {}, 0), frame(resetStream, 0, 1, numbers(8)), times(flood, data(1, 'x'))],
+      code: 5,
     },
     { name: 'trailers without an end', sent: [request(1, {}, 0), request(1, {}, 0)], code: 1 },
     {
