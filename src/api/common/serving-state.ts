@@ -5,7 +5,7 @@ import { CairnError } from '../../base/errors.js';
 
 export type ServingStatus = 'serving' | 'read_only' | 'draining';
 
-/** `slow`: no sync has ended for a second or more. `stalled`: for so long that the server refuses requests. */
+/** `slow`: no sync has ended for a second or more. `stalled`: for so long that a node of a cluster refuses requests. */
 export type DiskState = 'ok' | 'slow' | 'stalled';
 
 export function diskIsStalled(): CairnError {

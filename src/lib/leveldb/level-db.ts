@@ -14,6 +14,7 @@ import { CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import { inheritOwner } from '../../base/node/inherit-owner.js';
+import { trackWrite } from '../../base/node/pending-writes.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { findDisplacedFile, lockIdentity } from './displaced-files.js';
 import { type DriveCache, openDriveCache } from './drive-cache.js';
@@ -275,7 +276,7 @@ export class LevelDb implements LevelReader {
       throw this.#failure(error);
     }
     try {
-      await batch.write({ sync: true });
+      await trackWrite(batch.write({ sync: true }));
     } catch (error) {
       this.#begin(levelError(error, this.#name), changes);
       return false;

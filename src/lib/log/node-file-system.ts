@@ -8,6 +8,7 @@ import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { inheritOwner } from '../../base/node/inherit-owner.js';
+import { trackWrite } from '../../base/node/pending-writes.js';
 import { errorCodeOf, permissionAdvice } from '../../base/node/system-error.js';
 import { lockFile } from './file-lock.js';
 import type { FileSystem, OpenFile } from './file-system.js';
@@ -26,6 +27,9 @@ function call<T>(
     start((error, result) => (error === null ? resolve(result as T) : reject(storageError(error, doing, path))));
   });
 }
+
+/** A `call` that writes to the disk. */
+const change: typeof call = (doing, path, start) => trackWrite(call(doing, path, start));
 
 function storageError(error: Failure, doing: string, path: string): CairnError {
   const advice = error.code === 'EACCES' ? `; ${permissionAdvice()}` : '';
@@ -91,7 +95,7 @@ class NodeFile implements OpenFile {
     let left = pieces.filter((piece) => piece.length > 0);
     let at = position;
     while (left.length > 0) {
-      const written = await call<number>('writing', this.path, (done) => fs.writev(this.fd, left, at, done));
+      const written = await change<number>('writing', this.path, (done) => fs.writev(this.fd, left, at, done));
       if (written === 0)
         throw new CairnError('storage', `writing ${this.path}: nothing was written`, { reason: 'disk_failed' });
       at += written;
@@ -101,14 +105,14 @@ class NodeFile implements OpenFile {
 
   async truncate(size: number): Promise<void> {
     this.#cutSinceSync = true;
-    await call<void>('truncating', this.path, (done) => fs.ftruncate(this.fd, size, done));
+    await change<void>('truncating', this.path, (done) => fs.ftruncate(this.fd, size, done));
   }
 
   async sync(): Promise<void> {
     // On some systems fdatasync need not make a smaller size durable.
     const sync = this.#cutSinceSync ? fs.fsync : fs.fdatasync;
     this.#cutSinceSync = false;
-    await call<void>('syncing', this.path, (done) => sync(this.fd, done));
+    await change<void>('syncing', this.path, (done) => sync(this.fd, done));
     fileSyncs.emit(this.path);
   }
 
@@ -167,7 +171,7 @@ function openDescriptor(path: string, flags: string, mode?: number): Promise<num
 }
 
 async function createFile(path: string, flags: string, mode: number, keepsOwner: boolean): Promise<NodeFile> {
-  const file = new NodeFile(path, await openDescriptor(path, flags, mode));
+  const file = new NodeFile(path, await trackWrite(openDescriptor(path, flags, mode)));
   if (!keepsOwner) inheritOwner(path);
   return file;
 }
@@ -175,7 +179,7 @@ async function createFile(path: string, flags: string, mode: number, keepsOwner:
 async function syncDirectory(path: string): Promise<void> {
   const fd = await openDescriptor(path, 'r');
   try {
-    await call<void>('syncing', path, (done) => fs.fsync(fd, done));
+    await change<void>('syncing', path, (done) => fs.fsync(fd, done));
   } finally {
     await call<void>('closing', path, (done) => fs.close(fd, done));
   }
@@ -183,7 +187,7 @@ async function syncDirectory(path: string): Promise<void> {
 
 async function makeDirectory(given: string, mode: number, keepsOwner: boolean): Promise<void> {
   const path = resolve(given);
-  const topMade = await call<string | undefined>('creating', path, (done) =>
+  const topMade = await change<string | undefined>('creating', path, (done) =>
     fs.mkdir(path, { recursive: true, mode }, done),
   );
   if (topMade === undefined) {
@@ -223,14 +227,14 @@ const fileSystemWith = (
     return fd === undefined ? undefined : new NodeFile(path, fd);
   },
 
-  rename: (from, to) => call<void>('renaming', from, (done) => fs.rename(from, to, done)),
+  rename: (from, to) => change<void>('renaming', from, (done) => fs.rename(from, to, done)),
 
   async remove(path) {
-    await unlessAbsent(call<void>('removing', path, (done) => fs.unlink(path, done)));
+    await unlessAbsent(change<void>('removing', path, (done) => fs.unlink(path, done)));
   },
 
   removeDirectory: (path) =>
-    call<void>('removing', path, (done) => fs.rm(path, { recursive: true, force: true }, done)),
+    change<void>('removing', path, (done) => fs.rm(path, { recursive: true, force: true }, done)),
 
   makeDirectory: (path, options) => makeDirectory(path, modes.directory, keepsOwner || options?.isStore === true),
 

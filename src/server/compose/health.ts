@@ -12,6 +12,7 @@ import type { ErrorCode } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
 import { FileWatch } from '../../base/monitoring/file-watch.js';
 import type { History } from '../../base/monitoring/history.js';
+import { hasPendingWrites } from '../../base/node/pending-writes.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
@@ -83,21 +84,27 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   });
 }
 
-async function watchDisk({ config, logger, monitor, serving, closers, onDiskChange }: HealthDeps): Promise<void> {
+/** Only a node of a cluster turns its clients away during a stall, because they can move on to another node. */
+async function watchDisk(deps: HealthDeps): Promise<void> {
+  const { config, logger, monitor, serving, closers, onDiskChange } = deps;
   const report = monitor.reporter('disk');
-  const finding = stalledDisk(resolve(config.data));
+  const hasPeers = () => engineOf(config).isShared && deps.nodeView.nodes.list().length > 1;
+  let isStalled = false;
   const watch = await DiskWatch.open({
     fs: nodeFileSystem,
     directory: config.data,
     syncs: fileSyncs,
     // The real disk does not follow a simulated clock.
     clock: systemClock,
+    needsProbe: () => hasPendingWrites() || hasPeers(),
     onChange(state) {
+      const finding = stalledDisk(resolve(config.data), hasPeers());
       if (state === 'stalled') logger.error({ advice: finding.advice }, finding.message);
-      else if (serving.disk === 'stalled') logger.info('the disk responds again');
-      serving.disk = state;
-      report(state === 'stalled' ? [finding] : []);
-      onDiskChange(state);
+      else if (isStalled) logger.info('the disk responds again');
+      isStalled = state === 'stalled';
+      serving.disk = isStalled && !finding.refusesReads ? 'slow' : state;
+      report(isStalled ? [finding] : []);
+      onDiskChange(serving.disk);
     },
   });
   closers.add(() => watch.close());

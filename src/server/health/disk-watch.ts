@@ -1,6 +1,6 @@
 // Detects a stalled disk: one that neither finishes nor fails its syncs. A probe rewrites and syncs one block of a file
-// that has no name, so the watch also works on an idle server, and whichever thread or database meets the stall. A busy
-// disk may delay the probe, but it finishes other syncs meanwhile.
+// that has no name, so it measures this disk alone. A busy disk may delay the probe, but it finishes other syncs
+// meanwhile.
 
 import { join, sep } from 'node:path';
 import type { DiskState } from '../../api/common/serving-state.js';
@@ -22,6 +22,8 @@ export interface DiskWatchDeps {
   /** Reports the path of each file that was synced. */
   readonly syncs: Pick<Listeners<[string]>, 'add'>;
   readonly clock: Pick<Clock, 'after'>;
+  /** False lets the disk rest. */
+  needsProbe(): boolean;
   onChange(state: DiskState): void;
 }
 
@@ -59,7 +61,7 @@ export class DiskWatch {
     this.#cancelTick = this.deps.clock.after(diskTickMilliseconds, () => {
       this.#scheduleTick();
       if (this.#probing !== undefined) this.#setSilence(this.#silentTicksCount + 1);
-      else if (++this.#ticksCount % ticksPerProbeCount === 0) this.#probing = this.#probe();
+      else if (++this.#ticksCount % ticksPerProbeCount === 0 && this.deps.needsProbe()) this.#probing = this.#probe();
     });
   }
 

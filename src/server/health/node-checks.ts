@@ -36,13 +36,13 @@ export function diskFailure(code: ErrorCode): Finding {
   return { ...failure, message: 'a write to the disk has failed: writes are refused', advice };
 }
 
-export function stalledDisk(directory: string): Finding {
+export function stalledDisk(directory: string, refusesReads: boolean): Finding {
   return {
     code: 'disk_stalled',
     state: 'failing',
     refusesWrites: true,
-    refusesReads: true,
-    message: `the disk of ${directory} does not finish its writes: requests are refused`,
+    refusesReads,
+    message: `the disk of ${directory} does not finish its writes: ${refusesReads ? 'requests are refused' : 'uploads wait'}`,
     advice: "check the disk or volume, and the kernel's log; the server resumes when the disk responds",
   };
 }

@@ -1,46 +1,38 @@
-// A real server whose disk stops responding.
+// A real single server whose disk stops responding.
 
 import { join } from 'node:path';
 import { it } from 'vitest';
-import { connect } from '../../../src/client/connect.js';
+import { mib } from '../../../src/base/units.js';
 import { runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 import { describeWith } from '../../support/shared.js';
 import { makeStallingDisks, stallingDisks } from '../../support/stalling-disks.js';
 
-describeWith('a server whose disk stalls', 'Linux and cc', stallingDisks, () => {
-  it.for(['0', '1'])(
-    'fails its probe and its calls until the disk returns, with %s workers',
-    { concurrent: true },
-    (workers, { expect }) =>
-      withDirectory(async (directory) => {
-        const { env, stall } = makeStallingDisks(directory);
-        const data = join(directory, 'data');
-        const server = await startCairnServer(['--data', data, '--workers', workers], { env, ownProcess: true });
-        const { url } = server;
-        const put = async () => (await fetch(`${url}/files/a`, { method: 'PUT', body: 'content' })).status;
-        const probe = async (name: string) => (await fetch(`${url}/${name}`)).status;
-        const client = connect(url, { retryCount: 0 });
+describeWith('a single server whose disk stalls', 'Linux and cc', stallingDisks, () => {
+  it.for([
+    { name: 'the log', workers: '0', path: '/files/b', request: { method: 'PUT', body: 'other' } },
+    { name: 'the metadata', workers: '0', path: '/files/old', request: { method: 'DELETE' } },
+    { name: 'a large blob', workers: '1', path: '/blobs', request: { method: 'POST', body: new Uint8Array(8 * mib) } },
+  ])('reports it, serves reads, and then finishes its write to $name', { concurrent: true }, (row, { expect }) =>
+    withDirectory(async (directory) => {
+      const { env, stall } = makeStallingDisks(directory);
+      const data = join(directory, 'data');
+      const server = await startCairnServer(['--data', data, '--workers', row.workers], { env, ownProcess: true });
+      const { url } = server;
+      const get = async (path: string) => (await fetch(url + path)).text();
+      try {
+        for (const name of ['a', 'old']) await fetch(`${url}/files/${name}`, { method: 'PUT', body: 'content' });
         const resume = stall('data');
-        try {
-          // The connection ends, unless a worker has turned that into a response.
-          expect(await put().catch(() => 503)).toBe(503);
-          await expect
-            .poll(() => Promise.all([put(), ...['healthz', 'readyz', 'livez'].map(probe)]))
-            .toEqual([503, 503, 503, 200]);
-          expect(await (await fetch(`${url}/healthz`)).json()).toEqual({
-            status: 'unavailable',
-            reason: 'disk_stalled',
-          });
-          await expect(client.put('content')).rejects.toMatchObject({ code: 'unavailable' });
-          expect((await runCairn(['status'], { server: url })).stdout).toContain(`the disk of ${data}`);
-          resume();
-          await expect.poll(() => probe('healthz')).toBe(200);
-          await expect.poll(put).toBeLessThan(300);
-        } finally {
-          client.close();
-          await server.stop('SIGKILL');
-        }
-      }),
+        const writing = fetch(url + row.path, row.request).catch(() => undefined);
+        await expect.poll(() => get('/healthz')).toContain('disk_stalled');
+        expect((await runCairn(['status'], { server: url })).stdout).toContain(`the disk of ${data}`);
+        expect([await get('/files/a'), (await fetch(`${url}/readyz`)).status]).toEqual(['content', 200]);
+        resume();
+        expect((await writing)?.ok).toBe(true);
+        await expect.poll(() => get('/healthz')).toContain('serving');
+      } finally {
+        await server.stop('SIGKILL');
+      }
+    }),
   );
 });

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { Listeners } from '../../../src/base/async/listeners.js';
 import type { OpenFile } from '../../../src/lib/log/file-system.js';
@@ -14,7 +14,14 @@ it.each([
   const file = { write: async () => {}, sync: () => sync.promise, close: async () => {} } as unknown as OpenFile;
   const fs = { create: async () => file, remove: async () => {} };
   const states: string[] = [];
-  const watch = await DiskWatch.open({ fs, directory: '/data', syncs, clock, onChange: (state) => states.push(state) });
+  const watch = await DiskWatch.open({
+    fs,
+    directory: '/data',
+    syncs,
+    clock,
+    needsProbe: () => true,
+    onChange: (state) => states.push(state),
+  });
   for (let ticks = 0; ticks < 4 * stalledTicksCount; ticks += step) {
     clock.advance(step * diskTickMilliseconds);
     syncs.emit(synced);
@@ -23,4 +30,17 @@ it.each([
   sync.resolve();
   await watch.close();
   expect(states.at(-1)).toBe('ok');
+});
+
+it('syncs only while a probe is needed', async () => {
+  const [clock, sync] = [new ManualClock(), vi.fn(async () => {})];
+  const file = { write: async () => {}, sync, close: async () => {} } as unknown as OpenFile;
+  const fs = { create: async () => file, remove: async () => {} };
+  const deps = { fs, directory: '/data', syncs: new Listeners<[string]>(), clock, onChange() {} };
+  for (const isNeeded of [false, true]) {
+    const watch = await DiskWatch.open({ ...deps, needsProbe: () => isNeeded });
+    for (let ticks = 0; ticks < stalledTicksCount; ticks++) clock.advance(diskTickMilliseconds);
+    await watch.close();
+    expect(sync).toHaveBeenCalledTimes(Number(isNeeded));
+  }
 });
