@@ -1,10 +1,10 @@
 // The entry point of a request worker thread. It serves the connections that the main thread passes to it, and forwards
 // the requests that it cannot handle. If it dies, its connections close and the main thread replaces it.
 
-import { parentPort, workerData } from 'node:worker_threads';
+import { workerData } from 'node:worker_threads';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
 import { sleep, systemClock } from '../base/clock.js';
-import { assert, CairnError } from '../base/errors.js';
+import { CairnError } from '../base/errors.js';
 import { metadataLimits } from '../base/limits/metadata.js';
 import { systemRandom } from '../base/random.js';
 import { nodeFileSystem } from '../lib/log/node-file-system.js';
@@ -54,9 +54,8 @@ async function run(start: WorkerStart): Promise<void> {
   const listeners: ProtocolListener[] = [];
   let tls: OpenedTls | undefined;
   let replication: WorkerReplication | undefined;
-  assert(parentPort !== null, 'a request worker runs in a worker thread');
   const storeOver = await openWorkerStore(shared, { clock, random, tracer });
-  const channel: WorkerChannel = new Channel(parentPort);
+  const channel: WorkerChannel = new Channel(workerData.port);
   const store = storeOver(channel);
   const disk = store instanceof SharedStore ? store : undefined;
   const replica = engineOf(config).isShared ? disk : undefined;

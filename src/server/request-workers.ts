@@ -5,7 +5,7 @@
 // replacement. Meanwhile new connections go to the other workers, or wait if there is none.
 
 import type { Socket } from 'node:net';
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
 import type { DiskState } from '../api/common/serving-state.js';
 import { type Snapshot, sumOfCounters } from '../api/metrics/metrics.js';
 import { backoff } from '../base/async/backoff.js';
@@ -18,7 +18,7 @@ import type { Logger } from '../base/monitoring/logger.js';
 import type { WorkerConfig } from './compose/worker.js';
 import type { ServerConfig } from './config/config.js';
 import type { WorkerStart } from './request-worker.js';
-import { Channel, fromPlainError, type Remote, toPlainError } from './threads/channel.js';
+import { fromPlainError, type Remote, startThread, toPlainError } from './threads/channel.js';
 import { openSocketPipe, type SocketSender } from './threads/socket-pipe.js';
 import {
   type MainThreadChannel,
@@ -127,8 +127,12 @@ export class RequestWorkers {
     };
     // V8 counts two semi-spaces, and a third for large objects.
     const resourceLimits = { maxYoungGenerationSizeMb: 3 * memoryLimits.semiSpaceMebibytes };
-    const thread = new Worker(script, { workerData, resourceLimits, name: `request worker ${index + 1}` });
-    const channel: MainThreadChannel = new Channel(thread);
+    const options = { resourceLimits, name: `request worker ${index + 1}` };
+    const { thread, channel }: { thread: Worker; channel: MainThreadChannel } = startThread(
+      script,
+      workerData,
+      options,
+    );
     shared.serve(channel);
     const start = deferred();
     channel.expose('startup', { ready: start.resolve, failed: (error) => start.reject(fromPlainError(error)) });
@@ -137,7 +141,6 @@ export class RequestWorkers {
       thrown = error;
     });
     const ended = new Promise<number>((resolve) => thread.once('exit', resolve)).then(async (exitCode) => {
-      channel.end();
       const cause = thrown ?? new Error(`a worker ended with exit code ${exitCode}`);
       const { code, message, ...details } = toPlainError(cause);
       const error = new CairnError(code, message, { cause, ...details });

@@ -450,11 +450,11 @@ describe('a worker that fails', () => {
       // Only the first thread starts.
       const script = `
         import { connect } from 'node:net';
-        import { parentPort, workerData } from 'node:worker_threads';
+        import { workerData } from 'node:worker_threads';
         if (Atomics.add(workerData.numbers.credentialGeneration, 0, 1) > 0) throw new Error('cannot start');
         connect(workerData.sockets);
-        parentPort.postMessage([{ kind: 'notify', service: 'startup', method: 'ready', args: [] }]);
-        parentPort.on('message', (messages) => {
+        workerData.port.postMessage([{ kind: 'notify', service: 'startup', method: 'ready', args: [] }]);
+        workerData.port.on('message', (messages) => {
           if (messages.some(({ method }) => method === 'snapshot')) throw new Error('a defect');
         });`;
       const failures: Error[] = [];
@@ -475,7 +475,7 @@ describe('a worker that fails', () => {
   it('returns its share of the budgets', async () => {
     await withDeps(async (given) => {
       const script = `
-        import { parentPort, workerData } from 'node:worker_threads';
+        import { workerData } from 'node:worker_threads';
         for (const name of ['budgetBytes', 'messageBytes']) {
           workerData.numbers[name][0] += 1000;
           workerData.shares[name][0] += 1000;
@@ -492,9 +492,9 @@ describe('a worker that fails', () => {
   it('at startup is reported with its error', async () => {
     await withDeps(async (given) => {
       const script = `
-        import { parentPort } from 'node:worker_threads';
+        import { workerData } from 'node:worker_threads';
         const error = { code: 'unavailable', message: 'no such address' };
-        parentPort.postMessage([{ kind: 'notify', service: 'startup', method: 'failed', args: [error] }]);`;
+        workerData.port.postMessage([{ kind: 'notify', service: 'startup', method: 'failed', args: [error] }]);`;
       const failures: Error[] = [];
       const starting = RequestWorkers.start({
         ...given,

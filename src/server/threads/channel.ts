@@ -7,7 +7,13 @@
 //   - An `ArrayBuffer` that is itself an argument of a call is transferred: the caller loses it.
 //   - An `AbortSignal` as the last argument is forwarded. The service's signal also aborts when the channel ends.
 
-import type { MessagePort } from 'node:worker_threads';
+import {
+  MessageChannel,
+  type MessagePort,
+  receiveMessageOnPort,
+  Worker,
+  type WorkerOptions,
+} from 'node:worker_threads';
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, isError } from '../../base/errors.js';
 import { TransientMap } from '../../base/memory/transient-map.js';
@@ -52,14 +58,26 @@ type Message =
 
 type Method = (...args: readonly unknown[]) => unknown;
 
-/** A `Worker`, its `parentPort`, or a `MessagePort`. */
-interface Port extends Pick<MessagePort, 'postMessage'> {
-  on(event: 'message', listener: (messages: readonly Message[]) => void): unknown;
+/**
+ * Starts a thread, and returns it with a channel that ends when it exits. The thread finds the other port in
+ * `workerData.port`. Its `parentPort` would not do, because `node --watch` and tracing agents also post there.
+ */
+export function startThread<Local, Peer>(script: URL, data: object, options: WorkerOptions = {}) {
+  const { port1, port2 } = new MessageChannel();
+  const thread = new Worker(script, { ...options, workerData: { ...data, port: port2 }, transferList: [port2] });
+  const channel = new Channel<Local, Peer>(port1);
+  thread.once('exit', () => {
+    // The thread's last calls must begin before its owner releases what it has held.
+    for (let last = receiveMessageOnPort(port1); last; last = receiveMessageOnPort(port1))
+      port1.emit('message', last.message);
+    channel.end();
+  });
+  return { thread, channel };
 }
 
 /** `Local` maps names to the services of this thread, `Peer` to those of the other. */
 export class Channel<Local, Peer> {
-  readonly #port: Port;
+  readonly #port: MessagePort;
   readonly #services = new Map<string, Record<string, Method>>();
   readonly #pending = new TransientMap<Deferred<unknown>>();
   /** The signals of incoming calls in flight. */
@@ -71,9 +89,9 @@ export class Channel<Local, Peer> {
   #nextId = 0;
   #ended: CairnError | undefined;
 
-  constructor(port: Port) {
+  constructor(port: MessagePort) {
     this.#port = port;
-    port.on('message', (messages) => {
+    port.on('message', (messages: readonly Message[]) => {
       for (const message of messages) this.#receive(message);
     });
   }

@@ -135,7 +135,7 @@ export class Forwarder {
       agent: this.#agentFor(request.socket),
       method: request.method,
       path: request.url,
-      headers: [...endToEnd(request.rawHeaders), ...http10Headers(request)],
+      headers: byName([...endToEnd(request.rawHeaders), ...http10Headers(request)]),
       setHost: false,
     });
     upstream.on('continue', () => response.writeContinue());
@@ -247,6 +247,18 @@ function forwardResponse(reply: IncomingMessage, response: ServerResponse): void
 function http10Headers({ httpVersion, headers }: IncomingMessage): string[] {
   if (httpVersion !== '1.0') return [];
   return ['via', '1.0 worker', ...(headers.host === undefined ? ['host', http10DefaultHost] : [])];
+}
+
+/** A tracing agent that wraps `http.request` expects an object, and would lose the names in a list. */
+function byName(rawHeaders: readonly string[]): Record<string, string | string[]> {
+  const headers: Record<string, string | string[]> = Object.create(null);
+  for (let i = 0; i < rawHeaders.length; i += 2) {
+    const [name, value] = [rawHeaders[i]!.toLowerCase(), rawHeaders[i + 1]!];
+    const earlier = headers[name];
+    if (Array.isArray(earlier)) earlier.push(value);
+    else headers[name] = earlier === undefined ? value : [earlier, value];
+  }
+  return headers;
 }
 
 /** Returns the headers to forward, as alternating names and values. */

@@ -1,12 +1,11 @@
 // Starts a Raft node in its own thread, and gives the main thread proxies for the metadata and the group's members.
 
-import { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import type { Listeners } from '../../base/async/listeners.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { PeerTls } from '../../meta/raft/peer-links.js';
-import { Channel } from './channel.js';
+import { startThread } from './channel.js';
 import { kvProxy } from './kv-proxy.js';
 import type { RaftFailure, RaftHostServices, RaftServices, RaftWorkerData } from './raft-worker.js';
 
@@ -39,14 +38,13 @@ export interface RaftThreadDeps {
 
 /** Resolves when the node has joined its group. */
 export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread> {
-  const { data, logger, makeSpace, onFailed, onWaiting, script } = deps;
-  const worker = new Worker(script ?? new URL('raft-worker.js', import.meta.url), { workerData: data });
+  const { data, logger, makeSpace, onFailed, onWaiting, script = new URL('raft-worker.js', import.meta.url) } = deps;
+  const { thread: worker, channel } = startThread<RaftHostServices, RaftServices>(script, data);
   let hasFailed = false;
   const fail = (failure?: RaftFailure) => {
     if (!hasFailed) onFailed(failure);
     hasFailed = true;
   };
-  const channel = new Channel<RaftHostServices, RaftServices>(worker);
   channel.expose('host', {
     log: (level, fields, message) => logger[level](fields, message),
     makeSpace: async () => makeSpace?.(),
@@ -63,7 +61,6 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
   let closing: Promise<void> | undefined;
   const exited = new Promise<void>((resolve) => {
     worker.once('exit', () => {
-      channel.end();
       if (closing === undefined) fail();
       resolve();
     });

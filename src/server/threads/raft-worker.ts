@@ -2,7 +2,7 @@
 // Client load on the other threads cannot delay its heartbeats.
 
 import { once } from 'node:events';
-import { parentPort, workerData } from 'node:worker_threads';
+import { workerData } from 'node:worker_threads';
 import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -60,7 +60,7 @@ let hasFailed = false;
 let startFailure: CairnError | undefined;
 let awaited: readonly string[] = [];
 
-const channel = new Channel<RaftServices, RaftHostServices>(parentPort!);
+const channel = new Channel<RaftServices, RaftHostServices>(workerData.port);
 const host = channel.notifier('host');
 const watch = new FileWatch(systemClock);
 watch.found.add((path) => host.displaced(path));

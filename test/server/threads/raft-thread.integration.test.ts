@@ -10,9 +10,10 @@ const channelModule = new URL('../../../dist/server/threads/channel.js', import.
 /** A thread that reports that it is open, and then runs this code. */
 function thread(work: string): URL {
   const code = `
-    import { parentPort } from 'node:worker_threads';
+    import { parentPort, workerData } from 'node:worker_threads';
     import { Channel } from '${channelModule}';
-    const channel = new Channel(parentPort);
+    parentPort.postMessage({ 'watch:import': ['as under node --watch'] });
+    const channel = new Channel(workerData.port);
     channel.expose('node', { open: () => void (${work}), close: () => {} });`;
   return new URL(`data:text/javascript,${encodeURIComponent(code)}`);
 }
