@@ -1,7 +1,8 @@
 // Keeps the JavaScript heaps of a server small. V8 sizes them by the machine's memory, and a busy server fills
 // whatever it gets: 128 MiB for the main thread's young generation alone, which saves no CPU time.
 
-import { statSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { fstatSync, readdirSync, statSync } from 'node:fs';
 import { systemClock } from '../../base/clock.js';
 import { memoryLimits } from '../../base/limits/memory.js';
 import type { ServerConfig } from '../../server/config/config.js';
@@ -26,8 +27,8 @@ type Process = NodeJS.Process & { execve?(file: string, args: string[], env: Nod
 
 /**
  * Only Node's command line can limit the young generation, so this replaces the program in this process with the same command
- * and that flag. It returns instead if the operator has set the flag, or if that could lose an input. `values` are those of
- * the server's flags.
+ * and that flag. It returns instead if the operator has set the flag, if Node lacks a flag, or if the restart could lose an
+ * input or a lock. `values` are those of the server's flags.
  */
 export function restartWithSmallHeaps(values: readonly unknown[], config: HeapConfig, node: Process = process): void {
   const { execPath, execArgv, argv, env } = node;
@@ -39,9 +40,37 @@ export function restartWithSmallHeaps(values: readonly unknown[], config: HeapCo
     growthFlag(config),
     '--no-allocation-site-pretenuring',
   ];
+  if (node.execve === undefined || !isRestartSafe(execPath, flags)) return;
   // glibc keeps the freed memory of each arena apart, and by default makes one for nearly every thread.
   const malloc = { MALLOC_ARENA_MAX: `${Math.max(1, config.workers)}` };
-  node.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
+  node.execve(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)], { ...malloc, ...env });
+}
+
+/** `execve` closes inherited descriptors, such as the lock of `flock`, and cannot return if the new program fails. */
+function isRestartSafe(execPath: string, flags: readonly string[]): boolean {
+  try {
+    return !hasInheritedDescriptors() && spawnSync(execPath, [...flags, '--version'], { stdio: 'ignore' }).status === 0;
+  } catch {
+    return false;
+  }
+}
+
+/** So far, Node has opened only devices, event queues, and pipes of which it has both ends. */
+function hasInheritedDescriptors(): boolean {
+  const open = readdirSync('/dev/fd').flatMap((name) => {
+    try {
+      return [{ fd: Number(name), stats: fstatSync(Number(name)) }];
+    } catch {
+      // The descriptor of the listing itself.
+      return [];
+    }
+  });
+  return open.some(({ fd, stats }) => {
+    if (fd <= 2) return false;
+    if (!stats.isFIFO()) return stats.isFile() || stats.isDirectory() || stats.isSocket();
+    // Only Linux gives both ends of a pipe the same inode.
+    return process.platform === 'linux' && !open.some((other) => other.fd !== fd && other.stats.ino === stats.ino);
+  });
 }
 
 /** Whether the value names a pipe, or a descriptor, which the new program would not inherit. */
