@@ -1,5 +1,3 @@
-//go:build go1.25
-
 package cairn
 
 import (
@@ -11,15 +9,26 @@ import (
 	"sync"
 )
 
-// checkIgnore refuses a pattern that matches nothing, but is the path of an unprotected entry of the directory. For a
-// checkout into work, that is work/results/ in place of /results/.
-func checkIgnore(lines []string, directory string, tree []Entry) error {
+// localUse is what a call does with the entries of its directory.
+type localUse int
+
+const (
+	keepsLocal localUse = iota
+	sendsLocal
+	destroysLocal
+)
+
+// checkIgnore refuses a pattern that matches nothing, but is the path of an entry that the call would send, write or
+// delete. For the directory work, that is work/results/ in place of /results/. A checkout passes its tree.
+func checkIgnore(lines []string, directory string, tree []Entry, use localUse) error {
 	directory = realPath(directory)
 	ignored := compilePatterns(lines)
 	local := sync.OnceValue(func() []Entry { return localEntries(directory, ignored) })
 	for _, line := range lines {
-		literals, intended := readAsPath(line, directory)
-		literals = slices.DeleteFunc(literals, func(name string) bool { return ignored.match(name, false) })
+		literals, intended := readAsPath(line, directory, use)
+		literals = slices.DeleteFunc(literals, func(name string) bool {
+			return ignored.match(name, isRealDirectory(filepath.Join(directory, name)))
+		})
 		if !isRule(line) || len(literals)+len(intended) == 0 {
 			continue
 		}
@@ -27,10 +36,14 @@ func checkIgnore(lines []string, directory string, tree []Entry) error {
 		if slices.ContainsFunc(tree, own.matchEntry) || slices.ContainsFunc(local(), own.matchEntry) {
 			continue
 		}
-		for _, entry := range local() {
+		atRisk := tree
+		if use != keepsLocal {
+			atRisk = slices.Concat(local(), tree)
+		}
+		for _, entry := range atRisk {
 			if (slices.Contains(literals, entry.Path) || intended.matchEntry(entry)) && !ignored.matchEntry(entry) {
-				return invalid("Ignore pattern %q matches nothing, so it would not protect %q. "+
-					"Patterns are relative to the target directory, as in a .gitignore", line, entry.Path)
+				return invalid("Ignore pattern %q matches nothing, so it would not exclude %q. "+
+					"Patterns are relative to the directory, as in a .gitignore", line, entry.Path)
 			}
 		}
 	}
@@ -39,9 +52,13 @@ func checkIgnore(lines []string, directory string, tree []Entry) error {
 
 // readAsPath returns the existing entries that the line names literally, and what it would match if it were relative to
 // the working directory.
-func readAsPath(line, directory string) (literals []string, intended patterns) {
+func readAsPath(line, directory string, use localUse) (literals []string, intended patterns) {
 	slash := line[len(strings.TrimSuffix(line, "/")):]
-	parent, base := filepath.Split(filepath.Clean(line))
+	expanded := line
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(line, "~/") {
+		expanded = home + line[1:]
+	}
+	parent, base := filepath.Split(filepath.Clean(expanded))
 	fromTop, fromShell := filepath.Join(directory, line), filepath.Join(realPath(parent), base)
 	for _, path := range []string{fromTop, fromShell} {
 		name, err := filepath.Rel(directory, path)
@@ -49,7 +66,8 @@ func readAsPath(line, directory string) (literals []string, intended patterns) {
 			continue
 		}
 		name = filepath.ToSlash(name)
-		if _, err := os.Stat(path + slash); err == nil {
+		// A shell completes a link to a directory with a slash. A sync sends nothing from behind a link.
+		if _, err := os.Stat(path + slash); err == nil && (use != sendsLocal || slash == "" || isRealDirectory(path)) {
 			literals = append(literals, name)
 		}
 		if path != fromTop && strings.Contains(line, "/") {
@@ -57,6 +75,11 @@ func readAsPath(line, directory string) (literals []string, intended patterns) {
 		}
 	}
 	return literals, intended
+}
+
+func isRealDirectory(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.IsDir()
 }
 
 func (p patterns) matchEntry(entry Entry) bool {

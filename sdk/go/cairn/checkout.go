@@ -75,10 +75,12 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 			return invalid("this operating system cannot represent %q", entry.Path)
 		}
 	}
+	use := keepsLocal
 	if options.Delete || options.Overwrite {
-		if err := checkIgnore(options.Ignore, directory, entries); err != nil {
-			return err
-		}
+		use = destroysLocal
+	}
+	if err := checkIgnore(options.Ignore, directory, entries, use); err != nil {
+		return err
 	}
 	target := &destination{
 		CheckoutOptions: options, ignored: compilePatterns(options.Ignore), directories: map[string]string{".": "."},

@@ -34,6 +34,9 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 	if directory == "" {
 		return Tree{}, invalid("directory is empty")
 	}
+	if err := checkIgnore(options.Ignore, directory, nil, sendsLocal); err != nil {
+		return Tree{}, err
+	}
 	var excluded []string
 	ignored := compilePatterns(options.Ignore)
 	entries, err := scanDirectory(ctx, directory, func(name string, isDirectory bool) bool {

@@ -89,7 +89,6 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     const { client, clock, signal } = context;
     const { onProblem, onChanged, onWarning } = reports;
     const memory = flags.cache ? statCachePath(directory) : undefined;
-    const { isExcluded } = excludes ?? {};
     const { times } = flags;
     return {
       client,
@@ -101,7 +100,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
       times,
       copiesMin,
       expectedVersion,
-      isExcluded,
+      excludes,
       // In a watch, later runs start from the previous one.
       like: last === undefined ? like : undefined,
       onProblem,
@@ -112,12 +111,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   const run = async (watch?: Pick<SyncDeps, 'onDirectory' | 'onChanged' | 'isResting'>) => {
     const isFirst = last === undefined;
     reports.beginRun();
-    last = await syncOnce(
-      context,
-      { ...parts(), ...watch, keepsUnread: watch !== undefined, last },
-      flags.name,
-      excludes,
-    );
+    last = await syncOnce(context, { ...parts(), ...watch, keepsUnread: watch !== undefined, last }, flags.name);
     if (isFirst) warnOfUnmatched(context, excludes);
     // Flush, so that a consumer gets the digest while the watch continues.
     await context.output.flush();
@@ -172,7 +166,6 @@ async function syncOnce(
   context: CommandContext,
   deps: Omit<SyncDeps, keyof Progress>,
   name: string | undefined,
-  excludes: Excludes | undefined,
 ): Promise<BlobHash> {
   const { last, directory, onWarning } = deps;
   const startedAt = context.clock.monotonic();
@@ -188,9 +181,11 @@ async function syncOnce(
     const { result, named } =
       name === undefined
         ? { result: await syncDirectory(syncDeps), named: undefined }
-        : await syncWithName(syncDeps, name, last, excludes);
+        : await syncWithName(syncDeps, name, last);
     progress.stop();
-    saveOmissions(directory, omissionsOf(excludes, result.skippedPaths), (message) => onWarning(directory, message));
+    saveOmissions(directory, omissionsOf(deps.excludes, result.skippedPaths), (message) =>
+      onWarning(directory, message),
+    );
     const { tree } = result;
     const isOld = last !== undefined && hashesEqual(last, tree);
     if (!isOld) report(context, result, named, meter, (context.clock.monotonic() - startedAt) / 1000);

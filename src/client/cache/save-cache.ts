@@ -1,6 +1,8 @@
 // Saves files and directories as a cache entry. The key is written last, and only if the server has every blob. The client
 // keeps no state, so a new machine sends as little as the one that saved before.
 
+import { lstatSync } from 'node:fs';
+import { basename, resolve } from 'node:path';
 import { allDone } from '../../base/async/all-done.js';
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { type Digest, hashKey } from '../../base/digest.js';
@@ -11,13 +13,15 @@ import { type EntryChunks, entryItems } from '../../format/entry/entry-tree.js';
 import { buildTree } from '../../format/tree/build-tree.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
 import { compressIfSmaller } from '../../lib/zstd/compress-in-steps.js';
-import { checkOptionNames, stringArgument } from '../arguments.js';
+import { checkOptionNames, stringArgument, wrongArgument } from '../arguments.js';
 import { progressOf } from '../local/directory-options.js';
-import { describeUnmatched, excludesArgument } from '../sync/sync-excludes.js';
+import { expandHome, withRealParents } from '../local/real-parents.js';
+import { refuseMisreadExcludes } from '../sync/check-excludes.js';
+import { describeUnmatched, Excludes, excludesArgument } from '../sync/sync-excludes.js';
 import { ChunkUploads } from './chunk-uploads.js';
 import { cutBytes, cutFiles } from './cut-files.js';
 import type { EntryDeps, EntryOptions, EntrySum } from './entry-options.js';
-import { entryPaths } from './entry-paths.js';
+import { type EntryPath, entryPaths } from './entry-paths.js';
 import { type ScannedPath, scanPath } from './scan-path.js';
 
 /** A busy cache may evict a chunk before the key is written. The next round sends only that chunk. */
@@ -46,7 +50,10 @@ export async function saveCache(
   const checking = entries.check(key, signal);
   const scanning = allDone(paths.map((path) => scanPath(path, { excludes, signal, onWarning })));
   const [scanned, limit] = await allDone([scanning, checking]);
-  if (excludes?.hasMatchedAll === false) onWarning(describeUnmatched(excludes.unmatched));
+  if (excludes?.hasMatchedAll === false) {
+    await refuseUnobeyed(excludes, paths, signal, options.cwd);
+    onWarning(describeUnmatched(excludes.unmatched));
+  }
   if (!limit.isCache)
     onWarning('the server is not a cache, so it never frees the space of an entry: see serve --cache');
   const roots = scanned.map(({ root }) => root);
@@ -73,6 +80,30 @@ export async function saveCache(
     'no_space',
     'the entry does not fit: the cache evicted its first chunks to admit the last; enlarge the cache, or save less',
   );
+}
+
+/** Patterns apply only inside the paths, so one that names a path of a list, as from `~/.cargo/*`, is refused too. */
+async function refuseUnobeyed(
+  excludes: Excludes,
+  paths: readonly EntryPath[],
+  signal: AbortSignal,
+  cwd = '.',
+): Promise<void> {
+  for (const { name, real } of paths) {
+    const isDirectory = lstatSync(real).isDirectory();
+    if (isDirectory) await refuseMisreadExcludes({ excludes, directory: real, cwd, signal });
+    if (isDirectory && paths.length === 1) continue;
+    const pattern = excludes.unmatched.find(
+      (each) =>
+        new Excludes([each]).isExcluded(basename(real), isDirectory) ||
+        new Excludes([withRealParents(resolve(cwd, expandHome(each)))]).isExcluded(real.slice(1), isDirectory),
+    );
+    if (pattern === undefined) continue;
+    throw wrongArgument(
+      'exclude',
+      `pattern ${JSON.stringify(pattern)} applies only inside the paths, so it would not exclude ${name}: leave that path out`,
+    );
+  }
 }
 
 /** Returns the root of the entry's tree. */

@@ -13,11 +13,11 @@ import type { DirectoryClient } from '../directory-client.js';
 import { isTemporaryName, temporaryName } from '../local/temporary-name.js';
 import { unwritable } from '../local/unwritable.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
+import { refuseMisreadExcludes, warnOfUnmatched } from '../sync/check-excludes.js';
 import { saveOrigin } from '../sync/directory-origin.js';
 import { readSavedOmissions } from '../sync/saved-omissions.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { foldsCase } from './case-folding.js';
-import { checkExcludes } from './check-excludes.js';
 import { CheckoutBases } from './checkout-bases.js';
 import { type CheckoutFlags, CheckoutGuard, type Verdict } from './checkout-guard.js';
 import { CheckoutRecord, isAtOrBelow } from './checkout-record.js';
@@ -115,7 +115,11 @@ async function writeTree(
   try {
     const directory = root === undefined ? resolve(path) : realpathSync(path);
     const isDestructive = flags.delete === true || flags.force === true;
-    if (excludes !== undefined) await checkExcludes({ excludes, reader, directory, isDestructive, signal, onWarning });
+    if (excludes !== undefined) {
+      const check = { excludes, directory, checkout: { reader, isDestructive }, signal };
+      await refuseMisreadExcludes(check);
+      await warnOfUnmatched(check, onWarning);
+    }
     const preserved = new PreservedEntries(
       [
         { patterns: excludes?.patterns ?? [], paths: [] },

@@ -19,7 +19,7 @@ import {
   removedEntries,
   warnOfLostWork,
 } from './replaced-version.js';
-import { type Excludes, omissionsOf } from './sync-excludes.js';
+import { omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 export interface NamedSync {
@@ -33,13 +33,8 @@ const unrecordedWarning =
   'is older than 0.4.0), so give a checkout into another directory its own exclude patterns';
 
 /** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
-export async function syncWithName(
-  deps: SyncDeps,
-  name: string,
-  last: BlobHash | undefined,
-  excludes?: Excludes,
-): Promise<NamedSync> {
-  const { client, signal, expectedVersion } = deps;
+export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
+  const { client, signal, expectedVersion, excludes } = deps;
   const names = await client.namedTrees();
   await names.checkQuota(name, () => directoryBytes(deps.directory, deps), { signal });
   for (let round = 1; ; round++) {

@@ -28,12 +28,14 @@ import { readSmallFile } from '../local/small-file.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
 import { replicationCodes } from '../transport/error-codes.js';
 import { inRunsOf } from '../transport/wire.js';
+import { refuseMisreadExcludes } from './check-excludes.js';
 import { statFile } from './file-stats.js';
 import { isGone, keptEntries } from './kept-entries.js';
 import { ReliableTimes } from './reliable-times.js';
 import { StatCache, writeStatCache } from './stat-cache.js';
 import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
 import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
+import type { Excludes } from './sync-excludes.js';
 import type { SyncReader } from './sync-reader.js';
 import { type WalkedEntry, type WalkOptions, walk } from './walk.js';
 
@@ -60,7 +62,7 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOpt
   readonly copiesMin?: number | undefined;
   /** How long mmap writes may leave timestamps unchanged; by default derived from the kernel's settings. */
   readonly writeDelay?: ((path: string) => number) | undefined;
-  readonly isExcluded: WalkOptions['isExcluded'];
+  readonly excludes: Excludes | undefined;
   readonly onDirectory?: WalkOptions['onDirectory'];
   /** For a watch: unreadable entries keep their state from the previous tree. */
   readonly keepsUnread?: boolean | undefined;
@@ -197,12 +199,13 @@ class SyncRun {
 
   /** Records the directory's entries, and yields batches of the files that must be read. */
   async *#walk(): AsyncGenerator<readonly Slot[]> {
-    const { directory, clock, signal, isExcluded, onDirectory, onWarning } = this.deps;
+    const { directory, clock, signal, excludes, onDirectory, onWarning } = this.deps;
+    if (excludes !== undefined) await refuseMisreadExcludes({ excludes, directory, signal });
     const onProblem = (path: string, error: CairnError) => this.#problem(path, error);
     let turnEnds = clock.monotonic() + turnMilliseconds;
     let visited = 0;
     let found: Slot[] = [];
-    for (const entry of walk(directory, { isExcluded, onDirectory, onProblem, onWarning })) {
+    for (const entry of walk(directory, { isExcluded: excludes?.isExcluded, onDirectory, onProblem, onWarning })) {
       const slot = this.#takeIn(entry);
       if (slot !== undefined) found.push(slot);
       if (++visited % entriesPerClockCheck !== 0) continue;
@@ -390,10 +393,10 @@ class SyncRun {
   }
 
   async #keepUnread(): Promise<void> {
-    const { client, last = this.#memory?.tree, isExcluded } = this.deps;
+    const { client, last = this.#memory?.tree, excludes } = this.deps;
     if (this.#unread.size === 0 || last === undefined) return;
     const kept = await keptEntries(client, last, this.#unread, this.deps);
-    this.#entries.insert(kept.filter(({ path, kind }) => !isExcluded?.(path, kind === 'directory')));
+    this.#entries.insert(kept.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory')));
   }
 
   async #putTree(): Promise<BlobHash> {

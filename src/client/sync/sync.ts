@@ -9,7 +9,7 @@ import { realDirectory } from './real-directory.js';
 import { nothingRemoved, type RemovedEntries } from './replaced-version.js';
 import { saveOmissions } from './saved-omissions.js';
 import { statCachePath } from './stat-cache.js';
-import { type Excludes, excludesArgument, omissionsOf } from './sync-excludes.js';
+import { excludesArgument, omissionsOf } from './sync-excludes.js';
 import { SyncReader } from './sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
@@ -77,14 +77,14 @@ export async function sync(
     copiesMin,
     onReused,
     memory: cache ? statCachePath(directory) : undefined,
-    isExcluded: excludes?.isExcluded,
+    excludes,
     onProblem: options.onProblem ?? ((_, error) => failed.abort(error)),
     onWarning: (_, message) => onWarning?.(message),
     onChanged: (file) => onWarning?.(`${formatPath(file)} changed while it was read; what was read is stored`),
   };
   let synced: SyncedTree;
   try {
-    synced = await run(deps, name, excludes);
+    synced = await run(deps, name);
   } finally {
     await reader.close();
     // The problem replaces the `canceled` that it caused, or the result of a run that had nothing left to cancel.
@@ -94,8 +94,8 @@ export async function sync(
   return synced;
 }
 
-async function run(deps: SyncDeps, name: string | undefined, excludes: Excludes | undefined): Promise<SyncedTree> {
+async function run(deps: SyncDeps, name: string | undefined): Promise<SyncedTree> {
   if (name === undefined) return { ...(await syncDirectory(deps)), ...nothingRemoved, version: undefined };
-  const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined, excludes);
+  const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined);
   return { ...result, version: named?.version };
 }

@@ -77,7 +77,7 @@ async function synced({ remembers = true } = {}): Promise<Omit<SyncResult, 'tree
     directory: work,
     memory: remembers ? statCachePath(work) : undefined,
     writeDelay: () => 0,
-    isExcluded: undefined,
+    excludes: undefined,
     onProblem: (path) => expect.unreachable(path),
     onChanged: (path) => expect.unreachable(path),
     onWarning: (path) => expect.unreachable(path),

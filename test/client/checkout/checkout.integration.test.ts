@@ -3,7 +3,8 @@
 import { chmod, chown, mkdir, mkdtemp, readdir, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
-import { afterAll, beforeAll, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { errorCode } from '../../../src/base/errors.js';
 import { clientLimits } from '../../../src/base/limits/client.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
@@ -30,6 +31,7 @@ interface CheckoutCase extends Partial<Record<'delete' | 'deleteExcluded' | 'for
 
 const cases: {
   readonly checkouts: CheckoutCase[];
+  readonly uploads: { readonly directory: Entries; readonly refused: string[][]; readonly accepted: string[][] };
   readonly patterns: Record<'patterns' | 'excluded' | 'included', string[]>[];
 } = JSON.parse(readProjectFile('sdk/checkout-cases.json'));
 
@@ -68,6 +70,47 @@ async function directoryOf(entries: Entries): Promise<string> {
 const cairn = (...args: string[]) =>
   runCairn(args, { server: server.url, env: { XDG_CACHE_HOME: join(work, 'cache') } });
 
+const withPaths = (lines: readonly string[], directory: string) =>
+  lines.map((line) => line.replace('TARGET', relative('.', directory)).replace('ABSOLUTE', directory));
+
+describe.each<{ call: string; upload(directory: string, exclude: string[]): Promise<unknown> }>([
+  { call: 'sync', upload: (directory, exclude) => client.sync(directory, { exclude }) },
+  { call: 'a named sync', upload: (directory, exclude) => client.sync(directory, { exclude, name: 'upload' }) },
+  { call: 'saveCache', upload: (directory, exclude) => client.saveCache('ci/upload', [directory], { exclude }) },
+])('$call', ({ upload }) => {
+  const { refused, accepted } = cases.uploads;
+  it.for([...refused, ...accepted].map((lines) => ({ lines })))(
+    'obeys or refuses $lines',
+    async ({ lines }, { onTestFinished }) => {
+      const directory = await directoryOf(cases.uploads.directory);
+      await writeFile(join(directory, 'a'), directory);
+      const [home, before] = [process.env.HOME, await client.usage()];
+      vi.stubEnv('HOME', directory);
+      onTestFinished(() => void vi.stubEnv('HOME', home));
+      const code = await upload(directory, withPaths(lines, directory)).then(() => 'ok', errorCode);
+      const hasSent = (await client.usage()).bytes !== before.bytes;
+      expect([code, hasSent]).toEqual(refused.includes(lines) ? ['invalid_argument', false] : ['ok', true]);
+    },
+  );
+});
+
+it.each([
+  'sync work --exclude work/key',
+  'sync work --dry-run --exclude work/key',
+  'sync work --watch --exclude work/key',
+  'cache save ci/a work --exclude work/key',
+  'cache save ci/a work/out work/key --exclude work/key',
+  'cache save ci/a work/out work/key --exclude k*',
+])('refuses `%s`', async (line) => {
+  const cwd = await directoryOf({ 'work/key': '644 secret', 'work/out/a': '644 a' });
+  const result = await runCairn(line.split(' '), {
+    server: server.url,
+    cwd,
+    env: { XDG_CACHE_HOME: join(work, 'cache') },
+  });
+  expect(result).toMatchObject({ code: exitCodes.usage, stderr: expect.stringContaining('would not exclude') });
+});
+
 it.each(cases.patterns)('matches $patterns', ({ patterns, excluded, included }) => {
   const { isExcluded } = new Excludes(patterns);
   const matches = (path: string) => isExcluded(path.replace(/\/$/, ''), path.endsWith('/'));
@@ -90,9 +133,7 @@ it.each(cases.checkouts)('$name', async (each) => {
   await rename(await directoryOf(each.before), directory);
 
   const onWarning = vi.fn();
-  const exclude = each.ignore?.map((line) =>
-    line.replace('TARGET', relative('.', directory)).replace('ABSOLUTE', directory),
-  );
+  const exclude = each.ignore && withPaths(each.ignore, directory);
   const options = { delete: each.delete, exclude, force, deleteExcluded, onWarning };
   const checkout = client.checkout(name ?? tree, directory, options);
   if (each.fails) await expect(checkout).rejects.toHaveProperty('code');

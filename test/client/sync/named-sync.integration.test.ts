@@ -48,7 +48,7 @@ function partsOf(name: string, files: readonly string[], over = client): SyncDep
     reader,
     directory: path,
     memory: undefined,
-    isExcluded: undefined,
+    excludes: undefined,
     onWarning: () => {},
     expect: () => {},
     advance: () => {},

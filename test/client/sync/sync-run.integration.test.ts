@@ -22,6 +22,7 @@ import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import { CairnClient } from '../../../src/client/cairn-client.js';
 import { openNodeTransport } from '../../../src/client/node-transport.js';
 import { StatCache } from '../../../src/client/sync/stat-cache.js';
+import { Excludes } from '../../../src/client/sync/sync-excludes.js';
 import { SyncReader } from '../../../src/client/sync/sync-reader.js';
 import {
   doubtfulFilesCountMax,
@@ -96,7 +97,7 @@ function run(changes: Partial<SyncDeps> = {}): Promise<SyncResult> {
     directory,
     memory: join(folder, 'memory'),
     writeDelay: () => 0,
-    isExcluded: undefined,
+    excludes: undefined,
     onProblem: (path, error) => problems.push(`${path}: ${error.message}`),
     onWarning: () => {},
     onChanged: (path) => changed.push(path),
@@ -237,7 +238,12 @@ describe('syncDirectory', () => {
       return false;
     };
     writeFileSync(join(directory, 'b'), 'changed');
-    const kept = await run({ isExcluded: spoil, keepsUnread: true, last, memory: undefined });
+    const kept = await run({
+      excludes: Object.assign(new Excludes([]), { isExcluded: spoil }),
+      keepsUnread: true,
+      last,
+      memory: undefined,
+    });
     expect(kept).toMatchObject({ files: 5, problems: 2 });
     expect((await client.checkTree(kept.tree)).complete).toBe(true);
     expect(await pathsOf(kept.tree)).toEqual(['a', 'b', 'd-e/z', 'd/x', 'd/y']);
@@ -249,7 +255,12 @@ describe('syncDirectory', () => {
       return false;
     };
     problems = [];
-    const without = await run({ isExcluded: remove, keepsUnread: true, last: kept.tree, memory: undefined });
+    const without = await run({
+      excludes: Object.assign(new Excludes([]), { isExcluded: remove }),
+      keepsUnread: true,
+      last: kept.tree,
+      memory: undefined,
+    });
     expect(await pathsOf(without.tree)).toEqual(['b', 'd', 'd-e/z']);
     expect(problems).toEqual([]);
   });

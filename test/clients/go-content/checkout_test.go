@@ -91,7 +91,7 @@ func TestSharedCheckouts(t *testing.T) {
 				defer requestAsAdmin(t, "POST", "/cairn.v1.TreeService/DeleteNamedTree", fmt.Appendf(nil, `{"name":%q}`, name))
 			}
 			hasWarned := false
-			options := cas.CheckoutOptions{Overwrite: c.Force, Delete: c.Delete, DeleteExcluded: c.DeleteExcluded, Ignore: c.Ignore}
+			options := cas.CheckoutOptions{Overwrite: c.Force, Delete: c.Delete, DeleteExcluded: c.DeleteExcluded}
 			options.OnWarning = func(message string) {
 				hasWarned = true
 				equal(t, strings.Contains(message, c.Warning), true)
@@ -100,16 +100,39 @@ func TestSharedCheckouts(t *testing.T) {
 				options.Previous = must(writer.Sync(ctx, c.Previous.create(t), cas.SyncOptions{})).Hash
 			}
 			directory := c.Before.create(t)
-			paths := strings.NewReplacer("TARGET", must(filepath.Rel(must(os.Getwd()), directory)), "ABSOLUTE", directory)
-			for i, line := range options.Ignore {
-				options.Ignore[i] = paths.Replace(line)
-			}
+			options.Ignore = withPaths(c.Ignore, directory)
 			if err := reader.Checkout(ctx, tree.Hash, directory, options); (err != nil) != c.Fails {
 				t.Error("got the error", err)
 			}
 			equal(t, entriesOf(directory), c.After)
 			equal(t, hasWarned, c.Warning != "")
 		})
+	}
+}
+
+func withPaths(lines []string, directory string) (replaced []string) {
+	paths := strings.NewReplacer("TARGET", must(filepath.Rel(must(os.Getwd()), directory)), "ABSOLUTE", directory)
+	for _, line := range lines {
+		replaced = append(replaced, paths.Replace(line))
+	}
+	return replaced
+}
+
+func TestSharedUploads(t *testing.T) {
+	var cases struct {
+		Uploads struct {
+			Directory         entries
+			Refused, Accepted [][]string
+		}
+	}
+	check(json.Unmarshal(must(os.ReadFile("checkout-cases.json")), &cases))
+	f, directory := connect(t), cases.Uploads.Directory.create(t)
+	t.Setenv("HOME", directory)
+	for i, lines := range append(cases.Uploads.Refused, cases.Uploads.Accepted...) {
+		_, err := f.Sync(ctx, directory, cas.SyncOptions{Ignore: withPaths(lines, directory)})
+		if (err != nil) != (i < len(cases.Uploads.Refused)) {
+			t.Error(lines, "got the error", err)
+		}
 	}
 }
 

@@ -27,6 +27,10 @@ def create(root, entries):
     return root
 
 
+def with_paths(lines, root):
+    return [line.replace("TARGET", os.path.relpath(root)).replace("ABSOLUTE", str(root)) for line in lines]
+
+
 def describe(path):
     if path.is_symlink():
         return f"-> {os.readlink(path)}"
@@ -54,14 +58,19 @@ def test_checkout(client, server, tmp_path, caplog, case):
     previous = client.sync(create(tmp_path / "previous", case["previous"])) if "previous" in case else None
     root = create(tmp_path / "directory", case["before"])
     options = {key: case[key] for key in ("force", "delete") if key in case}
-    options["ignore"] = [
-        line.replace("TARGET", os.path.relpath(root)).replace("ABSOLUTE", str(root)) for line in case.get("ignore", ())
-    ]
+    options["ignore"] = with_paths(case.get("ignore", ()), root)
     with pytest.raises(LumeoFSError) if "fails" in case else nullcontext():
         client.checkout(name or tree, root, previous=previous, delete_excluded="deleteExcluded" in case, **options)
     assert {str(path.relative_to(root)): describe(path) for path in root.rglob("*") if describe(path)} == case["after"]
     assert len(caplog.messages) == ("warning" in case)
     assert case.get("warning", "") in caplog.text
+
+
+@pytest.mark.parametrize("lines", CASES["uploads"]["refused"] + CASES["uploads"]["accepted"], ids=str)
+def test_upload(client, tmp_path, monkeypatch, lines):
+    monkeypatch.setenv("HOME", str(create(tmp_path, CASES["uploads"]["directory"])))
+    with pytest.raises(LumeoFSError, match="not exclude") if lines in CASES["uploads"]["refused"] else nullcontext():
+        client.sync(tmp_path, ignore=with_paths(lines, tmp_path))
 
 
 def test_keeps_what_a_function_excluded(client, tmp_path):

@@ -1,40 +1,51 @@
-"""Finds the patterns of a checkout that were meant as paths, such as `work/results/` for a checkout into `work`."""
+"""Finds the patterns that were meant as paths, such as `work/results/` for the directory `work`."""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from pathlib import Path
+from typing import Literal
 
 from ..arguments import wrong_argument
 from ..formats.tree_entry import TreeEntry
 from .patterns import Patterns
 
 
-def check_ignore(ignore: Patterns, directory: Path, tree: Sequence[TreeEntry]) -> None:
-    """Refuses a pattern that matches nothing, but is the path of an unprotected entry of the directory."""
+def check_ignore(
+    ignore: Patterns, directory: Path, tree: Sequence[TreeEntry], local: Literal["kept", "sent", "destroyed"]
+) -> None:
+    """Refuses a pattern that matches nothing, but is the path of an entry that the call would send, write or delete.
+
+    `local` says what may become of the directory's entries. A checkout passes its tree.
+    """
     root = os.path.realpath(directory)
     for line in ignore.lines:
         literals, intended = _read_as_path(line, root)
+        if local == "sent" and line.endswith("/"):
+            # A shell completes a link to a directory with a slash. A sync sends nothing from behind a link.
+            literals = [path for path in literals if not os.path.islink(f"{root}/{path}")]
         own = Patterns([line])
         if not (literals or intended.lines) or any(own.match(*entry) for entry in _local_entries(root, ignore)):
             continue
-        if any(own.match(entry.path, entry.kind == "directory") for entry in tree):
+        written = [(entry.path, entry.kind == "directory") for entry in tree]
+        if any(own.match(*entry) for entry in written):
             continue
-        for path, is_directory in _local_entries(root, ignore):
+        for path, is_directory in chain(() if local == "kept" else _local_entries(root, ignore), written):
             if (path in literals or intended.match(path, is_directory)) and not ignore.match(path, is_directory):
                 raise wrong_argument(
                     "ignore",
-                    f"pattern {line!r} matches nothing, so it would not protect {path!r}. "
-                    "Patterns are relative to the target directory, as in a .gitignore",
+                    f"pattern {line!r} matches nothing, so it would not exclude {path!r}. "
+                    "Patterns are relative to the directory, as in a .gitignore",
                 )
 
 
 def _read_as_path(line: str, root: str) -> tuple[list[str], Patterns]:
     """The existing entries that the line names literally, and what it would match from the working directory."""
     slash = "/" if line.endswith("/") else ""
-    parent, name = os.path.split(os.path.abspath(line))
+    parent, name = os.path.split(os.path.abspath(os.path.expanduser(line)))
     from_top = os.path.relpath(f"{root}/{line}", root)
     from_shell = os.path.relpath(os.path.join(os.path.realpath(parent), name), root)
     inside = [path for path in (from_top, from_shell) if path.split("/")[0] not in (".", "..")]

@@ -14,6 +14,7 @@ from ..errors import InvalidParameter
 from ..formats.digest import Digest
 from ..formats.tree_entry import TreeEntry
 from ..limits import PIECE_BYTES, TREE_TIME_MS_MAX, TREE_TIME_MS_MIN
+from .check_ignore import check_ignore
 from .omissions import Omissions
 from .patterns import Patterns
 
@@ -25,6 +26,7 @@ def scan(
     root: Path, exclude: Callable[[str], bool] | None, ignore: Patterns, times: bool
 ) -> tuple[list[TreeEntry], Omissions]:
     """Returns the entries sorted by path, and what was left out."""
+    check_ignore(ignore, root, (), "sent")
     entries, excluded = [], []
     pending = [""]
     while pending:

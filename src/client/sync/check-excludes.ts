@@ -1,0 +1,108 @@
+// Refuses the exclude patterns that would not do what their caller meant. The usual mistake is a path that the shell has
+// completed: in `sync work --exclude work/results/`, the pattern means `work/work/results/`. This file only reads.
+
+import { existsSync, lstatSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join, relative, resolve } from 'node:path';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
+import type { TreeReader } from '../../format/tree/tree-reader.js';
+import { wrongArgument } from '../arguments.js';
+import { expandHome, withRealParents } from '../local/real-parents.js';
+import { describeUnmatched, Excludes } from './sync-excludes.js';
+
+export interface ExcludesCheck {
+  readonly excludes: Excludes;
+  /** A real path. */
+  readonly directory: string;
+  /** Where the caller's relative paths begin. Defaults to the working directory. */
+  readonly cwd?: string | undefined;
+  /** Undefined for an upload. A destructive checkout may delete or overwrite local data. */
+  readonly checkout?: { readonly reader: Pick<TreeReader, 'items'>; readonly isDestructive: boolean };
+  readonly signal: AbortSignal;
+}
+
+interface Entry {
+  readonly path: string;
+  readonly isDirectory: boolean;
+  /** Whether the call may send, write or delete it, unless it is excluded. */
+  readonly isAtRisk: boolean;
+}
+
+/** A warning alone does not justify reading all of a large directory, most of which a checkout may never visit. */
+const searchedEntriesCountMax = 100_000;
+
+/**
+ * Throws `invalid_argument` if a pattern matches nothing, but is the path of an entry that the call would send, write or
+ * delete. Reads the directory only if a pattern can be such a path.
+ */
+export async function refuseMisreadExcludes(check: ExcludesCheck): Promise<void> {
+  const { excludes } = check;
+  const suspects = excludes.unmatched.flatMap((pattern) => {
+    const meant = meantBy(check, pattern).map((each) => new Excludes([each]));
+    return meant.map((intended) => ({ pattern, intended, missed: undefined as string | undefined }));
+  });
+  if (suspects.length === 0) return;
+  for await (const { path, isDirectory, isAtRisk } of includedEntries(check)) {
+    for (const each of suspects) if (isAtRisk && each.intended.isExcluded(path, isDirectory)) each.missed ??= path;
+  }
+  const misread = suspects.find(({ pattern, missed }) => missed !== undefined && excludes.unmatched.includes(pattern));
+  if (misread === undefined) return;
+  const [pattern, missed, right] = [misread.pattern, misread.missed, misread.intended.patterns[0]].map((text) =>
+    JSON.stringify(text),
+  );
+  throw wrongArgument(
+    'exclude',
+    `pattern ${pattern} matches nothing, so it would not exclude ${missed}. Patterns are relative to ${check.directory}, as in a .gitignore: write ${right}`,
+  );
+}
+
+/** For a checkout, which does not visit every entry by itself. */
+export async function warnOfUnmatched(check: ExcludesCheck, onWarning: (message: string) => void): Promise<void> {
+  const { excludes } = check;
+  let searchedCount = 0;
+  for await (const { isAtRisk } of includedEntries(check)) {
+    if (excludes.hasMatchedAll || (!isAtRisk && ++searchedCount > searchedEntriesCountMax)) return;
+  }
+  if (!excludes.hasMatchedAll) onWarning(describeUnmatched(excludes.unmatched));
+}
+
+/** The patterns that would match what this one names if it is read as a path, or as a list of paths. */
+function meantBy({ excludes, directory, cwd = '.', checkout }: ExcludesCheck, pattern: string): string[] {
+  const slash = pattern.endsWith('/') ? '/' : '';
+  const inDirectory = (path: string) => relative(directory, join(directory, path));
+  const fromTop = inDirectory(pattern);
+  const fromShell = relative(directory, withRealParents(resolve(cwd, expandHome(pattern))));
+  const inside = [...new Set([fromTop, fromShell, ...pattern.split(',').map(inDirectory)])].filter(
+    (path) => !/^(\.\.(\/|$)|$)/.test(path),
+  );
+  // An existing name may look like a pattern.
+  const literals = inside.filter((path) => {
+    if (!existsSync(join(directory, path) + slash)) return false;
+    const isDirectory = lstatSync(join(directory, path)).isDirectory();
+    // A shell completes a link to a directory with a slash. An upload sends nothing from behind a link.
+    return (isDirectory || slash === '' || checkout !== undefined) && !excludes.isExcluded(path, isDirectory);
+  });
+  const isShifted = fromShell !== fromTop && inside.includes(fromShell) && pattern.includes('/');
+  return [
+    ...literals.map((path) => `/${path.replace(/[\\*?[]| $/g, '\\$&')}`),
+    ...(isShifted ? [`/${fromShell}${slash}`] : []),
+  ];
+}
+
+/** The entries of the directory and the tree that are not excluded. Skips unreadable directories, and follows no links. */
+async function* includedEntries({ excludes, directory, checkout, signal }: ExcludesCheck): AsyncGenerator<Entry> {
+  const parents = [''];
+  for (let parent = parents.pop(); parent !== undefined; parent = parents.pop()) {
+    throwIfCanceled(signal);
+    for (const entry of await readdir(join(directory, parent), { withFileTypes: true }).catch(() => [])) {
+      const [path, isDirectory] = [parent + entry.name, entry.isDirectory()];
+      if (excludes.isExcluded(path, isDirectory)) continue;
+      if (isDirectory) parents.push(`${path}/`);
+      yield { path, isDirectory, isAtRisk: checkout?.isDestructive ?? true };
+    }
+  }
+  for await (const { path, kind } of checkout?.reader.items() ?? []) {
+    const isDirectory = kind === 'directory';
+    if (!excludes.isExcluded(path, isDirectory)) yield { path, isDirectory, isAtRisk: true };
+  }
+}
