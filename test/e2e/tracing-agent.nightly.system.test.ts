@@ -23,7 +23,8 @@ it('serves forwarded and direct requests, which the agent traces', async () => {
   await once(collector, 'listening');
   onTestFinished(() => void collector.close());
   const env = {
-    NODE_OPTIONS: `--require ${join(prefix, 'node_modules', agent, 'build/src/register.js')}`,
+    NODE_OPTIONS: `--require ${agent}/register`,
+    NODE_PATH: join(prefix, 'node_modules'),
     // The default detectors query the metadata services of clouds.
     OTEL_NODE_RESOURCE_DETECTORS: 'none',
     OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,

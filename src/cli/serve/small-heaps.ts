@@ -2,7 +2,7 @@
 // whatever it gets: 128 MiB for the main thread's young generation alone, which saves no CPU time.
 
 import { spawnSync } from 'node:child_process';
-import { fstatSync, readdirSync, statSync } from 'node:fs';
+import { fstatSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { systemClock } from '../../base/clock.js';
 import { memoryLimits } from '../../base/limits/memory.js';
 import type { ServerConfig } from '../../server/config/config.js';
@@ -57,6 +57,7 @@ function isRestartSafe(execPath: string, flags: readonly string[]): boolean {
 
 /** So far, Node has opened only devices, event queues, and pipes of which it has both ends. */
 function hasInheritedDescriptors(): boolean {
+  const isLinux = process.platform === 'linux';
   const open = readdirSync('/dev/fd').flatMap((name) => {
     try {
       return [{ fd: Number(name), stats: fstatSync(Number(name)) }];
@@ -66,11 +67,17 @@ function hasInheritedDescriptors(): boolean {
     }
   });
   return open.some(({ fd, stats }) => {
-    if (fd <= 2) return false;
+    if (fd <= 2 || (isLinux && !closesOnExec(fd))) return false;
     if (!stats.isFIFO()) return stats.isFile() || stats.isDirectory() || stats.isSocket();
     // Only Linux gives both ends of a pipe the same inode.
-    return process.platform === 'linux' && !open.some((other) => other.fd !== fd && other.stats.ino === stats.ino);
+    return isLinux && !open.some((other) => other.fd !== fd && other.stats.ino === stats.ino);
   });
+}
+
+/** Node sets `O_CLOEXEC` only on the low descriptors that it inherits. */
+function closesOnExec(fd: number): boolean {
+  const [, flags] = /^flags:\s+(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'latin1'))!;
+  return (Number.parseInt(flags!, 8) & 0o2000000) !== 0;
 }
 
 /** Whether the value names a pipe, or a descriptor, which the new program would not inherit. */
