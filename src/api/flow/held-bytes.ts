@@ -9,7 +9,7 @@ import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 
 /** How far each stage may fill the budget. The step to `body` is more than the largest message, even in the smallest budget. */
-const shares = { piece: 1 / 4, body: 5 / 8, processing: 7 / 8 };
+const shares = { piece: 1 / 4, frames: 1 / 2, body: 5 / 8, processing: 7 / 8 };
 /** Half of Bazel's default timeout. */
 export const budgetWaitMillisecondsMax = 30_000;
 /** Other threads refund without notice. */
@@ -17,7 +17,8 @@ const pollMilliseconds = 25;
 /** In each thread. */
 const waitersCountMax = 1024;
 
-export type RequestStage = 'body' | 'processing';
+/** `frames` is a WebSocket's message, which its handler then receives as a body. */
+export type RequestStage = 'frames' | 'body' | 'processing';
 
 export class HeldBytes {
   #bytes = 0;
@@ -41,7 +42,7 @@ export class HeldBytes {
     if (bytes === 0 || this.#tryTake(bytes, shares.piece * bytesMax)) return bytes;
     if (this.#bytes + bytes <= bytesMax) {
       // A larger charge might never fit beside the requests of the stage before.
-      const step = stage === 'body' ? shares.body - shares.piece : shares.processing - shares.body;
+      const step = shares[stage] - (stage === 'processing' ? shares.body : shares.piece);
       const wanted = Math.max(bytes, Math.min(bytes + restBytesMax, Math.floor(step * bytesMax)));
       const totalBytesMax = this.isFromNode ? bytesMax : Math.max(shares[stage] * bytesMax, this.#bytes + wanted);
       if (this.#tryTake(wanted, totalBytesMax)) return wanted;

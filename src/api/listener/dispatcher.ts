@@ -2,12 +2,13 @@
 // before they read a body. Calls from other nodes go to separate handlers.
 
 import type { IncomingHttpHeaders } from 'node:http2';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { CairnError } from '../../base/errors.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { nodeTokenHeader } from '../auth/node-tokens.js';
 import { hasTwoHosts, normalizeAuthority, normalizeTarget } from '../common/authority.js';
 import type { GetListener } from '../common/plain-gets.js';
-import type { RequestListener, RequestListeners, StreamListener } from '../common/request-listener.js';
+import type { RequestListener, RequestListeners, StreamListener, WebSocketPolicy } from '../common/request-listener.js';
 import { diskIsStalled, type ServingState } from '../common/serving-state.js';
 import type { HttpHandler } from '../http/http-handler.js';
 import type { FastPath } from '../rpc/fast-path/fast-path.js';
@@ -114,6 +115,11 @@ export function plainGets({
     serve: (get, socket) =>
       serving.status !== 'draining' && serving.disk !== 'stalled' && (httpNow()?.gets.serve(get, socket) ?? false),
   };
+}
+
+/** Applies the host and origin check to a WebSocket handshake. One that fails it goes to the general handler, which refuses it. */
+export function webSocketPolicy(originCheck: OriginCheck, messageBudget: ByteBudget): WebSocketPolicy {
+  return { admits: (handshake) => !hasTwoHosts(handshake) && originCheck(handshake) === undefined, messageBudget };
 }
 
 export function createDispatcher(deps: DispatcherDeps): RequestListeners {

@@ -59,6 +59,21 @@ export function exposedOriginCheck({ corsOrigins, requestsClientCertificates }: 
   };
 }
 
+/**
+ * The further check of WebSocket handshakes, on every address. CORS does not apply to them, so the browser would let any page
+ * read the responses. As in CORS, `*` does not cover ambient credentials.
+ */
+export function webSocketOriginCheck({ corsOrigins, requestsClientCertificates }: ExposedOriginCheckDeps): OriginCheck {
+  const refuseForeign = originCheck(corsOrigins);
+  const refuseUnnamed = originCheck(corsOrigins.filter((origin) => origin !== '*'));
+  return (request) => {
+    const { headers } = request;
+    if (headers['sec-websocket-key'] === undefined) return undefined;
+    const isAmbient = requestsClientCertificates || headers.authorization !== undefined;
+    return (isAmbient ? refuseUnnamed : refuseForeign)(request, headers.host ?? '');
+  };
+}
+
 /** Refuses origins other than the configured ones and the server's own, which `host` names. */
 function originCheck(corsOrigins: readonly string[], needsAuthorization = () => false) {
   const allowsEveryOrigin = corsOrigins.includes('*');

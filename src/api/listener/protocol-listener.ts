@@ -2,7 +2,7 @@
 // first bytes of a connection, puts them back, and hands the socket to an inner server:
 //   `PRI ` (the client preface, RFC 9113 section 3.4)  → HTTP/2
 //   `LMOF` (see docs/reference/lmof.md)                → LMOF, if enabled
-//   anything else                                      → HTTP/1.1
+//   anything else                                      → HTTP/1.1, which may upgrade to WebSocket
 // The listener owns a socket until the handover, and tracks all sockets until they close.
 
 import {
@@ -18,6 +18,7 @@ import type { Clock } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import type { Logger } from '../../base/monitoring/logger.js';
 import { OpenStreams } from '../../lib/http2/open-streams.js';
+import type { ServerStream } from '../../lib/http2/server-stream.js';
 import { failResponse, failStream, logException } from '../common/contain-errors.js';
 import { requestOf } from '../common/http2-request.js';
 import { PlainGets } from '../common/plain-gets.js';
@@ -29,6 +30,8 @@ import { nodeHttp2 } from './node-http2.js';
 import { closeWithConnection } from './queued-responses.js';
 import { serveHttp1 } from './serve-http1.js';
 import type { TlsServer } from './tls-server.js';
+import { serveUpgrades } from './upgrades.js';
+import { handshakeOf } from './web-socket/handshake.js';
 
 /** Bytes read from a new connection to detect its protocol. */
 const firstBytesMax = 24;
@@ -50,6 +53,7 @@ export interface ProtocolListenerDeps {
   readonly handler: RequestListeners['handler'];
   readonly streams?: RequestListeners['streams'] | undefined;
   readonly gets?: RequestListeners['gets'];
+  readonly webSockets?: RequestListeners['webSockets'];
   /** Takes LMOF connections, if LMOF is enabled. */
   readonly lmof?: ((socket: Socket) => OtherConnection) | undefined;
   readonly tls?: TlsServer | undefined;
@@ -126,15 +130,24 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
   socket.on('readable', onReadable).on('end', onEnd).on('error', onError).on('close', release);
 }
 
+/** The last response of each connection, until it has been sent. */
+const unsentResponses = new WeakMap<Socket, ServerResponse>();
+
 /**
  * An HTTP/1.1 response with a lingering close. After the last response of a connection Node closes both directions, and
  * request bytes that still arrive make the kernel discard the response. This class closes only the sending direction, and
  * the other one when the request has ended or timed out. `linger` may close it earlier.
  */
 class LingeringResponse extends ServerResponse {
+  constructor(...args: ConstructorParameters<typeof ServerResponse>) {
+    super(...args);
+    unsentResponses.set(this.req.socket, this);
+  }
+
   /** Node calls this after sending the response, and then `destroySoon` if the connection is to close. */
   override detachSocket(socket: Socket): void {
     super.detachSocket(socket);
+    if (unsentResponses.get(socket) === this) unsentResponses.delete(socket);
     const request = this.req;
     if (request.complete) return;
     socket.destroySoon = () => {
@@ -184,6 +197,15 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
     }
   };
   const onException = (error: unknown) => logException(logger, error);
+  const onStream = (stream: ServerStream) => {
+    try {
+      if (deps.streams?.(stream)) return;
+      const { request, response } = requestOf(stream);
+      handler(request, response);
+    } catch (error) {
+      failStream(logger, stream, error);
+    }
+  };
   const http1 = createInnerHttp1(deps, handler);
   const milliseconds = deps.firstBytesMilliseconds ?? connectionLimits.firstBytesMillisecondsMax;
   const http2 = (deps.http2 === 'node' ? nodeHttp2 : ownHttp2)({
@@ -192,15 +214,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
     settingsMilliseconds: milliseconds,
     openStreams: new OpenStreams(),
     onException,
-    onStream(stream) {
-      try {
-        if (deps.streams?.(stream)) return;
-        const { request, response } = requestOf(stream);
-        handler(request, response);
-      } catch (error) {
-        failStream(logger, stream, error);
-      }
-    },
+    onStream,
   });
   const gets = deps.gets && new PlainGets(deps.gets, (socket) => serveHttp1(http1, socket), onException);
   const sockets = new Set<Socket>();
@@ -213,6 +227,22 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
   const checkClosed = () => {
     if (draining && !listener.isListening && sockets.size === 0) onClosed();
   };
+
+  const { webSockets, clock } = deps;
+  if (webSockets !== undefined) {
+    const callDeps = { clock, messageBudget: webSockets.messageBudget, onStream, onException };
+    serveUpgrades(http1, {
+      clock,
+      onException,
+      unsentResponseOf: (socket) => unsentResponses.get(socket),
+      takes: (request) => handshakeOf(request) !== undefined && webSockets.admits(request),
+      async serve(request) {
+        // Most servers never need `ws`.
+        const { acceptCall } = await import('./web-socket/web-socket-call.js');
+        acceptCall(callDeps, request, handshakeOf(request)!);
+      },
+    });
+  }
 
   const serveLmof = (connection: OtherConnection) => {
     lmofConnections.set(

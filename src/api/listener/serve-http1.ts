@@ -3,20 +3,26 @@
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 
+const parserRestorers = new WeakMap<Socket, () => void>();
+
 export function serveHttp1(server: Server, socket: Socket): void {
   server.emit('connection', socket);
-  stayPaused(socket);
+  socket.on('resume', stayPaused);
   keepParsing(socket);
+}
+
+/** Must be called as soon as Node's server gives up the connection for an upgrade. */
+export function leaveHttp1(socket: Socket): void {
+  socket.off('resume', stayPaused);
+  parserRestorers.get(socket)?.();
 }
 
 /**
  * Node's server reads directly from the socket's handle, between the events `resume` and `pause`. A stream emits `resume` a tick
  * late, even if the next body has paused it again. New bytes would then overtake those in the stream's buffer, without backpressure.
  */
-function stayPaused(socket: Socket): void {
-  socket.on('resume', () => {
-    if (socket.isPaused()) socket.emit('pause');
-  });
+function stayPaused(this: Socket): void {
+  if (this.isPaused()) this.emit('pause');
 }
 
 /**
@@ -28,5 +34,9 @@ function keepParsing(socket: Socket & { encrypted?: boolean; parser?: { pause?()
   if (!encrypted || !parser) return;
   parser.pause = () => {};
   // Node reuses its parsers.
-  socket.once('close', () => delete parser.pause);
+  const restore = () => {
+    delete parser.pause;
+    socket.off('close', restore);
+  };
+  parserRestorers.set(socket.on('close', restore), restore);
 }

@@ -32,6 +32,7 @@ import {
   fastPathStreams,
   isForNodes,
   plainGets,
+  webSocketPolicy,
 } from '../../api/listener/dispatcher.js';
 import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
@@ -297,6 +298,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
           else if (enters(request, response)) serve(request, response);
         },
         streams: takesStream,
+        webSockets: webSocketPolicy(originCheck, fastPathDeps.messageBudget),
         gets:
           protocol === 'grpc'
             ? undefined

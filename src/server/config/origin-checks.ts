@@ -1,6 +1,6 @@
 // Chooses the host and origin check for a listener, depending on whether it is bound to loopback.
 
-import { exposedOriginCheck, loopbackOriginCheck, type OriginCheck } from '../../api/listener/origin-check.js';
+import { exposedOriginCheck, loopbackOriginCheck, type OriginCheck, webSocketOriginCheck } from '../../api/listener/origin-check.js';
 import { isLoopback } from '../../base/network/loopback.js';
 import type { ServerConfig } from './config.js';
 
@@ -13,5 +13,9 @@ export function originChecksFor(
   const needsAuthorization = () => hasAccounts() && !requestsClientCertificates;
   const onLoopback = loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorization });
   const exposed = exposedOriginCheck({ corsOrigins, requestsClientCertificates });
-  return (host) => (isLoopback(host) ? onLoopback : exposed);
+  const ofWebSockets = webSocketOriginCheck({ corsOrigins, requestsClientCertificates });
+  return (host) => {
+    const ofAddress = isLoopback(host) ? onLoopback : exposed;
+    return (request) => ofAddress(request) ?? ofWebSockets(request);
+  };
 }

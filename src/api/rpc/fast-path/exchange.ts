@@ -31,6 +31,8 @@ export interface FastPathExchange {
   readonly isResponseSent: boolean;
   /** Must be called once, synchronously when the request arrives. */
   listen(listener: ExchangeListener): void;
+  /** Called when the caller is admitted. Sends `100 Continue`, if the client waits for it. */
+  invite(): void;
   /** Applies backpressure until `resume`. Some bytes may still arrive. */
   pause(): void;
   resume(): void;

@@ -46,7 +46,7 @@ function protocolOf({ isText, isUnary, json }: FastPathMethod, headers: Incoming
 
 /** Anything else, including a missing or invalid host, is left to the general handler. */
 function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, host = headers.host): boolean {
-  return method === 'POST' && headers.expect === undefined && host !== undefined && isHost(host);
+  return method === 'POST' && host !== undefined && isHost(host);
 }
 
 export class FastPath {
@@ -139,6 +139,7 @@ export class FastPath {
       const admitted = this.deps.admit(name, headers, caller, exchange.session);
       const principal = admitted instanceof Promise ? await admitted : admitted;
       call.admitted(principal);
+      exchange.invite();
       // Only bidirectional streams are open-ended.
       if (needsHttp2)
         stopWatching = this.deps.watchRevocation?.(principal, permissionOfMethod(name), () => exchange.destroy());

@@ -42,6 +42,10 @@ export class Http1Exchange implements FastPathExchange {
     this.#sink.once('close', closed);
   }
 
+  invite(): void {
+    if (this.headers.expect !== undefined) this.#sink.writeContinue();
+  }
+
   pause(): void {
     this.#source.pause();
   }

@@ -61,6 +61,10 @@ export class Http2Exchange implements FastPathExchange {
     });
   }
 
+  invite(): void {
+    if (this.headers.expect !== undefined && !this.isGone) this.#stream.respond(new HeaderBlock({ ':status': 100 }));
+  }
+
   pause(): void {
     this.#isPaused = true;
   }
