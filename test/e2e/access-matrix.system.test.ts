@@ -3,6 +3,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
@@ -36,11 +37,28 @@ const rights: Record<string, Record<string, readonly string[]>> = {
   anonymous: {},
 };
 
+const streamingRules = methods.filter(({ methodKind }) => /^(client|bidi)/.test(methodKind)).map(ruleOf);
+const cases = namedOperations.flatMap((each) =>
+  (streamingRules.includes(each.rule) ? ['HTTP', 'WebSocket'] : ['HTTP']).map((over) => ({ over, ...each })),
+);
+
+/** The code with which a call with an empty request fails before its first response. */
+function codeOf(caller: TeamCaller, method: DescMethod): Promise<Code | undefined> {
+      const call = (caller.rpc(method.parent) as Record<string, (request: unknown) => Promise<unknown>>)[
+        method.localName
+      ]!;
+      const response = call(/^(client|bidi)/.test(method.methodKind) ? messages({}) : {});
+      const first =
+        response instanceof Promise ? response : (response as AsyncIterable<unknown>)[Symbol.asyncIterator]().next();
+return first.then(() => undefined, (error) => ConnectError.from(error).code);
+}
+
 describe.each([0, 1])('with %i workers', (workers) => {
   let directory: string;
   let teams: Teams;
   let callers: Record<string, TeamCaller>;
   let count = 0;
+  const callerOver = (over: string, name: string) => over === 'WebSocket' ? teams.overWebSocket(callers[name]!) : callers[name]!;
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-matrix-'));
@@ -127,7 +145,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
     ]);
   });
 
-  it.each(namedOperations)('$rule needs $operation', async ({ rule, operation, create, attempt }) => {
+  it.each(cases)('$rule over $over needs $operation', async ({ over, rule, operation, create, attempt }) => {
     const needsCredentials =
       rule.endsWith('/CreateLink') ||
       rulesThat((each) => each === 'read:report' || each === 'read:metrics').includes(rule);
@@ -142,7 +160,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
         const has = (namespace = '') => enough.some((each) => rights[caller]![namespace]?.includes(each));
         const isOpen = owner === 'open' && operation === 'read' && !(caller === 'anonymous' && needsCredentials);
         const id = await create(teams.root, name);
-        if (await attempt(callers[caller]!, name, id)) outcomes.push(`${caller}: ${name}`);
+        if (await attempt(callerOver(over, caller), name, id)) outcomes.push(`${caller}: ${name}`);
         const lacksRead = caller.startsWith('short writing') && /\/(folders\/snapshot|objects\/batch)$/.test(rule);
         if (((has('*') || has(owner)) && !lacksRead) || isOpen) expected.push(`${caller}: ${name}`);
         if (rule.includes('/api/v1/uploads') || rule.includes('/tus')) await abortUploads();
@@ -158,10 +176,12 @@ describe.each([0, 1])('with %i workers', (workers) => {
   }
 
   it.each([
-    ['account of team-a', 403, Code.PermissionDenied],
-    ['anonymous', 401, Code.Unauthenticated],
-  ])('refuses %s everything that concerns the whole store', async (name, status, code) => {
-    const caller = callers[name]!;
+    ['account of team-a', 'HTTP', 403, Code.PermissionDenied],
+    ['account of team-a', 'WebSocket', 403, Code.PermissionDenied],
+    ['anonymous', 'HTTP', 401, Code.Unauthenticated],
+    ['anonymous', 'WebSocket', 401, Code.Unauthenticated],
+  ])('refuses %s over %s everything that concerns the whole store', async (name, over, status, code) => {
+    const caller = callerOver(over, name);
     const rules = rulesThat((permission) => ['read', 'write', 'delete', 'admin', 'node'].includes(permission));
     const admitted: string[] = [];
     for (const rule of rules.filter((each) => routeRules.has(each))) {
@@ -170,13 +190,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
     // This server has neither of the two services.
     for (const method of methods.filter(({ parent }) => parent !== AgentService && parent !== MemberService)) {
       if (!rules.includes(ruleOf(method))) continue;
-      const call = (caller.rpc(method.parent) as Record<string, (request: unknown) => Promise<unknown>>)[
-        method.localName
-      ]!;
-      const response = call(/^(client|bidi)/.test(method.methodKind) ? messages({}) : {});
-      const first =
-        response instanceof Promise ? response : (response as AsyncIterable<unknown>)[Symbol.asyncIterator]().next();
-      if ((await first.catch((error) => ConnectError.from(error).code)) !== code) admitted.push(ruleOf(method));
+      if ((await codeOf(caller, method)) !== code) admitted.push(ruleOf(method));
     }
     expect(rules).toEqual(expect.arrayContaining(['cairn.v1.BlobService/List', 'DELETE /blobs/{hash}']));
     expect(admitted).toEqual([]);
@@ -187,6 +201,17 @@ describe.each([0, 1])('with %i workers', (workers) => {
       const mayWrite = Object.values(rights[name]!).some((operations) => operations.includes('write'));
       expect(await caller.get(contentPath), name).toBe(content);
       expect((await caller.status('POST /blobs', name)) === 201, name).toBe(mayWrite);
+    }
+  });
+
+  it('gives each caller the same outcome over WebSocket as over gRPC, in the streams of blobs', async () => {
+    const rules = rulesThat((permission) => permission.endsWith(':blob')).filter((rule) => streamingRules.includes(rule));
+    expect(rules).toContain('zako.v1.transport.Transport/Upload');
+    for (const method of methods.filter((each) => rules.includes(ruleOf(each)))) {
+      for (const name of Object.keys(callers)) {
+        const expected = await codeOf(callers[name]!, method);
+        expect(await codeOf(callerOver('WebSocket', name), method), `${name}: ${method.name}`).toBe(expected);
+      }
     }
   });
 

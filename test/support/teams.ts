@@ -10,6 +10,7 @@ import type { GrantInfo, RoleName } from '../../src/client/services/account-clie
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
 import { serve } from './served.js';
+import { withWebSocket } from './web-socket-call.js';
 
 export const everything = ['read', 'write', 'delete'];
 
@@ -27,6 +28,7 @@ export class TeamCaller {
   constructor(
     readonly url: string,
     readonly token: string | undefined,
+    private readonly usesWebSocket = false,
   ) {
     this.client = connect(url, { token, retryCount: 0 });
     this.#sessions = new Http2SessionManager(url);
@@ -64,9 +66,7 @@ export class TeamCaller {
   }
 
   rpc<Service extends DescService>(service: Service) {
-    return createClient(
-      service,
-      createGrpcTransport({
+    const grpc = createGrpcTransport({
         baseUrl: this.url,
         sessionManager: this.#sessions,
         interceptors: [
@@ -75,8 +75,9 @@ export class TeamCaller {
             return next(call);
           },
         ],
-      }),
-    );
+      });
+    const headers = this.token ? { authorization: `Bearer ${this.token}` } : {};
+    return createClient(service, this.usesWebSocket ? withWebSocket(grpc, this.url, headers) : grpc);
   }
 
   close(): void {
@@ -89,6 +90,8 @@ export interface Teams {
   readonly url: string;
   readonly root: TeamCaller;
   as(token: string | undefined, url?: string): TeamCaller;
+  /** The same caller, which streams its requests over WebSocket. */
+  overWebSocket(caller: TeamCaller): TeamCaller;
   /** Creates an account, and returns a caller with an unrestricted token of it. */
   add(name: string, roles: readonly RoleName[], grants?: readonly GrantInfo[]): Promise<TeamCaller>;
   /** A caller with a new token of `root` that has only these grants. */
@@ -113,6 +116,10 @@ export async function startTeams(data: string, settings: Partial<ServerConfig> =
     url,
     root,
     as,
+    overWebSocket(caller) {
+      callers.push(new TeamCaller(caller.url, caller.token, true));
+      return callers.at(-1)!;
+    },
     async add(name, roles, grants) {
       await accounts.addAccount({ name, roles, grants });
       return as((await accounts.createToken({ account: name })).token);
