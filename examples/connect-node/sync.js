@@ -17,8 +17,8 @@ const baseUrl = process.env.CAIRN_SERVER ?? 'http://127.0.0.1:9000';
 const connection = createConnectTransport({ baseUrl, httpVersion: '2' });
 const storage = createClient(ContentAddressableStorage, connection);
 const transport = createClient(Transport, connection);
-const bearer = (token) => (token ? { headers: { authorization: `Bearer ${token}` } } : {});
-const asAccount = bearer(process.env.CAIRN_TOKEN);
+const token = process.env.CAIRN_TOKEN;
+const asAccount = { headers: token ? { authorization: `Bearer ${token}` } : {} };
 const hex = (digest) => Buffer.from(digest.blake3).toString('hex');
 
 // A digest is the BLAKE3 hash and the size of the content, so equal files are one blob.
@@ -43,7 +43,8 @@ console.log(`${missing.length} of ${digests.length} blobs missing`);
 // 2. GetTransportDetails returns a token for the transfers of one connection, and their recommended concurrency. Its
 // `serverAddr` is this same server unless the operator has set --advertise, so the example keeps its connection.
 const details = await storage.getTransportDetails({ supportedProtocols: [Protocol.grpc] }, asAccount);
-const asTransfer = bearer(details.authToken);
+// A proxy spreads the calls over many connections, so they keep the account's token too.
+const asTransfer = { headers: { ...asAccount.headers, 'x-cairn-transport-token': details.authToken } };
 
 // 3. Upload takes the digest, and then the bytes. The server stores them only if they match.
 async function* messages({ path, digest }) {

@@ -141,6 +141,11 @@ describeWith('connect-go', 'go', installed('go'), () => {
     await shell('connect-go', 'buf generate; go vet .; go build -ldflags="-s -w"');
     expect(await shell('connect-go', './app input; ./app input')).toBe(reports.join(''));
   });
+
+  it('negotiates and uploads over WebSocket', async () => {
+    await cp(join(projectRoot, 'test/clients/connect-go'), join(work, 'examples/connect-go'), { recursive: true });
+    expect(await shell('connect-go', 'buf generate; go test -count=1 -ldflags="-s -w" .')).toMatch(/^ok/);
+  });
 });
 
 describeWith('with the Python package', 'python3', installed('python3'), () => {

@@ -2,7 +2,7 @@
 // transport token. That token is in `x-cairn-transport-token` or in `authorization`, where a bearer token counts as one
 // only if it is a UUID. A caller that presents only a transport token acts as the account that obtained it.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
 import type { Authorizer } from '../auth/authorizer.js';
@@ -54,32 +54,36 @@ function admit(
 ): ReturnType<Admission> {
   const need = permissionOfMethod(method);
   if (!involvesTransportToken(deps.transportTokens, method, header)) return deps.authorizer.admit(caller, need);
-  const token = redeemTransportToken(deps, header, session);
+  const token = presentedToken(header);
+  if (token === undefined) throw new CairnError('unauthenticated', 'this server requires a token from GetTransportDetails');
+  const defect = redeemTransportToken(deps, token, session);
   const presentsAccount = caller.authorization !== undefined && bearerToken(header) === undefined;
   if (presentsAccount) return deps.authorizer.admit(caller, need);
-  const holder = token === undefined ? undefined : deps.tokenHolders.holder(token, session);
-  return deps.authorizer.admit(holder ?? { ...caller, authorization: undefined }, need);
+  const holder = defect === undefined ? deps.tokenHolders.holder(token, session) : undefined;
+  const admitHolder = () => deps.authorizer.admit(holder ?? { ...caller, authorization: undefined }, need);
+  if (defect === undefined) return admitHolder();
+  return Promise.resolve()
+    .then(admitHolder)
+    .catch((error) => {
+      if (errorCode(error) !== 'unauthenticated') throw error;
+      const advice = `keep the account's token in authorization, and send this one as ${tokenHeader}`;
+      throw new CairnError('unauthenticated', `the transport token is ${defect}: ${advice}`);
+    });
 }
 
 /**
- * Returns the transport token if it is valid, and binds it to the HTTP/2 session. For an absent, unknown, expired or
- * spent one, throws `unauthenticated` if tokens are required, else returns undefined. Throws `overloaded` if too many
- * are in use.
+ * Binds a valid token to the HTTP/2 session. For another, returns why it is ignored. If tokens are required, throws
+ * `unauthenticated` instead, or `overloaded` if too many are in use.
  */
-function redeemTransportToken({ tokens, transportTokens }: AdmissionDeps, header: Header, session: object | undefined) {
+function redeemTransportToken({ tokens, transportTokens }: AdmissionDeps, token: string, session: object | undefined) {
   const required = transportTokens === 'required';
-  const token = presentedToken(header);
-  if (token === undefined) {
-    if (required) throw new CairnError('unauthenticated', 'this server requires a token from GetTransportDetails');
-    return undefined;
-  }
   const redemption = tokens.redeem(token, session);
-  if (redemption === 'redeemed' || redemption === 'owned') return token;
+  if (redemption === 'redeemed' || redemption === 'owned') return undefined;
   if (redemption === 'overloaded' && required)
     throw new CairnError('overloaded', 'too many transport tokens are in use');
   if (required) throw new CairnError('unauthenticated', `the transport token is ${redemption}`);
   tokens.countIgnored();
-  return undefined;
+  return redemption === 'overloaded' ? 'one of too many' : redemption;
 }
 
 function presentedToken(header: Header): string | undefined {
