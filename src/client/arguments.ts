@@ -32,10 +32,28 @@ export function pathArgument(value: string, name: string): string {
   return value;
 }
 
+type Sequence<T> = Iterable<T> | AsyncIterable<T>;
+
+/** Wraps a `ReadableStream` that cannot be iterated, as in WebKit. Returns any other value unchanged. */
+export function asIterable<T>(value: Sequence<T>): Sequence<T> {
+  const stream = value as Partial<ReadableStream<T>> | undefined;
+  if (typeof stream?.getReader !== 'function' || Symbol.asyncIterator in value) return value;
+  return {
+    [Symbol.asyncIterator]() {
+      const reader = stream.getReader!();
+      return {
+        next: () => reader.read() as Promise<IteratorResult<T>>,
+        return: () => reader.cancel().then(() => ({ done: true, value: undefined })),
+      };
+    },
+  };
+}
+
 /** Accepts an iterable or async iterable. Rejects strings and byte arrays, which are iterable but are single items. */
-export function checkSequence(value: unknown, name: string): void {
+export function sequenceArgument<T>(given: Sequence<T>, name: string): Sequence<T> {
+  const value = asIterable(given);
   const isObject = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value);
-  if (isObject && (Symbol.asyncIterator in value || Symbol.iterator in value)) return;
+  if (isObject && (Symbol.asyncIterator in value || Symbol.iterator in value)) return value;
   throw wrongType(name, 'an array or another iterable', value);
 }
 

@@ -3,7 +3,7 @@
 
 import { slicesOf } from '../base/bytes.js';
 import type { BlobSource } from '../base/store/blob-store.js';
-import { wrongArgument, wrongType } from './arguments.js';
+import { asIterable, wrongArgument, wrongType } from './arguments.js';
 
 /** Bytes in memory, or text to be stored as UTF-8. */
 export type BytesInput = ArrayBufferView | ArrayBuffer | string;
@@ -42,7 +42,8 @@ export function bytesArgument(value: BytesInput, name: string): Uint8Array {
 export function sourceArgument(value: ContentInput, name: string): BlobSource {
   if (isBytesInput(value)) return bytesArgument(value, name);
   if (value instanceof Blob) return slicesOf(value);
-  if (typeof value !== 'object' || value === null || !(Symbol.asyncIterator in value || Symbol.iterator in value)) {
+  const pieces = asIterable(value);
+  if (typeof pieces !== 'object' || pieces === null || !(Symbol.asyncIterator in pieces || Symbol.iterator in pieces)) {
     throw wrongType(name, 'bytes, a string, a Blob or a stream', value);
   }
   const stream = value as Partial<NodeStreamState>;
@@ -54,7 +55,7 @@ export function sourceArgument(value: ContentInput, name: string): BlobSource {
   if (typeof encoding === 'string' && !/^utf-?8$/i.test(encoding)) {
     throw wrongArgument(name, `decodes its bytes as ${encoding}: open it without an encoding`);
   }
-  return { [Symbol.asyncIterator]: () => new CheckedPieces(value, name, typeof encoding === 'string') };
+  return { [Symbol.asyncIterator]: () => new CheckedPieces(pieces, name, typeof encoding === 'string') };
 }
 
 /** Like `sourceArgument`, but always returns an iterable. */

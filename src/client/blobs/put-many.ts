@@ -13,7 +13,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobSource, NamedBlob } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
-import { checkSequence, digestArgument, isExactDigest, wrongType } from '../arguments.js';
+import { sequenceArgument, digestArgument, isExactDigest, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
 import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from '../transport/delta-calls.js';
@@ -96,8 +96,7 @@ export async function putMany<Item extends PutItem, Pack extends PutPack = never
   items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
   options: PutManyOptions<Item, Pack>,
 ): Promise<PutSummary> {
-  checkSequence(items, 'items');
-  return new Put<Item, Pack>(calls, options).run(items);
+  return new Put<Item, Pack>(calls, options).run(sequenceArgument(items, 'items'));
 }
 
 const present: PutOutcome = { status: 'present' };

@@ -12,7 +12,7 @@ import {
   type BlockVersion as Message,
 } from '../../gen/cairn/v1/block_service_pb.js';
 import { StorageService } from '../../gen/hugo/v1/storage/storage_pb.js';
-import { checkSequence } from '../arguments.js';
+import { sequenceArgument } from '../arguments.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
@@ -88,10 +88,10 @@ export class BlockClient {
     blocks: Iterable<BytesInput> | AsyncIterable<BytesInput>,
     { signal }: CallOptions = {},
   ): Promise<number[]> {
-    checkSequence(blocks, 'blocks');
+    const checked = sequenceArgument(blocks, 'blocks');
     async function* requests() {
       yield { mode: { case: 'header' as const, value: { ino: BigInt(ino) } } };
-      for await (const block of blocks)
+      for await (const block of checked)
         yield { mode: { case: 'block' as const, value: bytesArgument(block, 'a block') } };
     }
     return (await called(this.#blocks.streamWrite(requests(), signal && { signal }), signal)).blockIdx.map(Number);

@@ -5,7 +5,7 @@ import { CairnError } from '../../base/errors.js';
 import { streamLimits } from '../../base/limits/stream.js';
 import { mib } from '../../base/units.js';
 import { type PublishRequestSchema, StreamRecord_Type as RecordType } from '../../gen/cairn/v1/stream_service_pb.js';
-import { checkSequence, wrongType } from '../arguments.js';
+import { sequenceArgument, wrongType } from '../arguments.js';
 import { type BytesInput, bytesArgument, isBytesInput } from '../content-argument.js';
 import { sourceError } from '../transport/error-codes.js';
 
@@ -43,8 +43,8 @@ export class Publication {
   /** Everything before this offset is durable. */
   end = 0;
 
-  constructor(records: PublishedRecords, stream: PublishedStream) {
-    checkSequence(records, 'records');
+  constructor(given: PublishedRecords, stream: PublishedStream) {
+    const records = sequenceArgument(given, 'records');
     this.#source = Symbol.asyncIterator in records ? records[Symbol.asyncIterator]() : oneByOne(records);
     this.#stream = stream;
   }

@@ -1,11 +1,14 @@
 // Previews a PDF one page at a time, on a canvas. Screen readers get the page's text.
 
-import type { PDFDocumentProxy } from 'pdfjs-dist/legacy/build/pdf.mjs';
+import type { PDFDocumentProxy, PDFPageProxy } from 'pdfjs-dist/legacy/build/pdf.mjs';
 import { useRef, useState } from 'preact/hooks';
+import { asIterable } from '../../client/arguments.js';
 import { Failure } from '../components/failure.js';
 import { useLoaded } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
 import { type Content, readPrefix } from './content.js';
+
+type TextContent = Awaited<ReturnType<PDFPageProxy['getTextContent']>>;
 
 const sidePixelsMax = 4096;
 
@@ -71,7 +74,9 @@ function Page({ pdf, number }: { readonly pdf: PDFDocumentProxy; readonly number
       const rendering = page.render({ canvas, viewport });
       signal.addEventListener('abort', () => rendering.cancel());
       await rendering.promise;
-      const { items } = await page.getTextContent();
+      // `getTextContent` iterates this stream, which WebKit cannot.
+      const items: TextContent['items'] = [];
+      for await (const part of asIterable<TextContent>(page.streamTextContent())) items.push(...part.items);
       page.cleanup();
       return items.map((item) => ('str' in item ? item.str + (item.hasEOL ? '\n' : '') : '')).join('');
     },
