@@ -46,6 +46,10 @@ describe.each([
   { name: 'text split inside a character', make: () => [content.slice(0, 4), content.slice(4)] },
   { name: 'a stream with the encoding UTF-8', make: () => decoded(bytes, 'utf8') },
   { name: 'a web stream', make: () => new Blob([content]).stream() },
+  {
+    name: 'a web stream that cannot be iterated',
+    make: () => ({ getReader: () => new Blob([content]).stream().getReader() }),
+  },
 ])('$name', ({ name, make }) => {
   it('is stored as a blob', async () => {
     expect((await client.put(make())).digest).toEqual(digest);

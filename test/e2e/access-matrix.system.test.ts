@@ -44,13 +44,14 @@ const cases = namedOperations.flatMap((each) =>
 
 /** The code with which a call with an empty request fails before its first response. */
 function codeOf(caller: TeamCaller, method: DescMethod): Promise<Code | undefined> {
-      const call = (caller.rpc(method.parent) as Record<string, (request: unknown) => Promise<unknown>>)[
-        method.localName
-      ]!;
-      const response = call(/^(client|bidi)/.test(method.methodKind) ? messages({}) : {});
-      const first =
-        response instanceof Promise ? response : (response as AsyncIterable<unknown>)[Symbol.asyncIterator]().next();
-return first.then(() => undefined, (error) => ConnectError.from(error).code);
+  const call = (caller.rpc(method.parent) as Record<string, (request: unknown) => Promise<unknown>>)[method.localName]!;
+  const response = call(/^(client|bidi)/.test(method.methodKind) ? messages({}) : {});
+  const first =
+    response instanceof Promise ? response : (response as AsyncIterable<unknown>)[Symbol.asyncIterator]().next();
+  return first.then(
+    () => undefined,
+    (error) => ConnectError.from(error).code,
+  );
 }
 
 describe.each([0, 1])('with %i workers', (workers) => {
@@ -58,7 +59,8 @@ describe.each([0, 1])('with %i workers', (workers) => {
   let teams: Teams;
   let callers: Record<string, TeamCaller>;
   let count = 0;
-  const callerOver = (over: string, name: string) => over === 'WebSocket' ? teams.overWebSocket(callers[name]!) : callers[name]!;
+  const callerOver = (over: string, name: string) =>
+    over === 'WebSocket' ? teams.overWebSocket(callers[name]!) : callers[name]!;
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-matrix-'));
@@ -205,7 +207,9 @@ describe.each([0, 1])('with %i workers', (workers) => {
   });
 
   it('gives each caller the same outcome over WebSocket as over gRPC, in the streams of blobs', async () => {
-    const rules = rulesThat((permission) => permission.endsWith(':blob')).filter((rule) => streamingRules.includes(rule));
+    const rules = rulesThat((permission) => permission.endsWith(':blob')).filter((rule) =>
+      streamingRules.includes(rule),
+    );
     expect(rules).toContain('zako.v1.transport.Transport/Upload');
     for (const method of methods.filter((each) => rules.includes(ruleOf(each)))) {
       for (const name of Object.keys(callers)) {

@@ -67,15 +67,15 @@ export class TeamCaller {
 
   rpc<Service extends DescService>(service: Service) {
     const grpc = createGrpcTransport({
-        baseUrl: this.url,
-        sessionManager: this.#sessions,
-        interceptors: [
-          (next) => (call) => {
-            if (this.token) call.header.set('authorization', `Bearer ${this.token}`);
-            return next(call);
-          },
-        ],
-      });
+      baseUrl: this.url,
+      sessionManager: this.#sessions,
+      interceptors: [
+        (next) => (call) => {
+          if (this.token) call.header.set('authorization', `Bearer ${this.token}`);
+          return next(call);
+        },
+      ],
+    });
     const headers = this.token ? { authorization: `Bearer ${this.token}` } : {};
     return createClient(service, this.usesWebSocket ? withWebSocket(grpc, this.url, headers) : grpc);
   }

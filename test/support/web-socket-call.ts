@@ -37,7 +37,8 @@ export async function openCall(url: string, options: ClientOptions = {}, format 
     webSocket,
     responses,
     sendHeaders: (headers = {}) => webSocket.send(`M${JSON.stringify(Object.entries(headers))}`),
-    sendRequest: (message) => webSocket.send(Buffer.concat([Buffer.from('B'), message]), { binary: format === 'proto' }),
+    sendRequest: (message) =>
+      webSocket.send(Buffer.concat([Buffer.from('B'), message]), { binary: format === 'proto' }),
     async outcome() {
       try {
         for await (const _ of responses());

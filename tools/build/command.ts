@@ -8,7 +8,7 @@ import { compiled, project, toolsBuildInfo } from '../project.js';
 import { quickStart } from './quick-start.js';
 
 /** Packages that load their own files at run time (native code, worker modules) cannot be bundled. */
-const leftAlone = /^(@napi-rs\/|fs-native-extensions|level|pino|piscina)/;
+const leftAlone = /^(@napi-rs\/|bufferutil|fs-native-extensions|level|pino|piscina)/;
 
 export interface BundleOptions {
   /** Additional entry points. */

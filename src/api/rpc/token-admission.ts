@@ -55,7 +55,8 @@ function admit(
   const need = permissionOfMethod(method);
   if (!involvesTransportToken(deps.transportTokens, method, header)) return deps.authorizer.admit(caller, need);
   const token = presentedToken(header);
-  if (token === undefined) throw new CairnError('unauthenticated', 'this server requires a token from GetTransportDetails');
+  if (token === undefined)
+    throw new CairnError('unauthenticated', 'this server requires a token from GetTransportDetails');
   const defect = redeemTransportToken(deps, token, session);
   const presentsAccount = caller.authorization !== undefined && bearerToken(header) === undefined;
   if (presentsAccount) return deps.authorizer.admit(caller, need);

@@ -13,7 +13,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobSource, NamedBlob } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
-import { sequenceArgument, digestArgument, isExactDigest, wrongType } from '../arguments.js';
+import { digestArgument, isExactDigest, sequenceArgument, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
 import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from '../transport/delta-calls.js';

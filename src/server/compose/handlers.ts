@@ -16,7 +16,7 @@ import { historyRoute } from '../../api/http/history-route.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { linkRoutes } from '../../api/http/link-routes.js';
 import { createCors } from '../../api/listener/cors.js';
-import { webSocketPolicy, createDispatcher } from '../../api/listener/dispatcher.js';
+import { createDispatcher, webSocketPolicy } from '../../api/listener/dispatcher.js';
 import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
 import { lmofHandler } from '../../api/lmof/lmof-handler.js';
 import type { Metrics } from '../../api/metrics/metrics.js';

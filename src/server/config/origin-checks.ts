@@ -1,6 +1,11 @@
 // Chooses the host and origin check for a listener, depending on whether it is bound to loopback.
 
-import { exposedOriginCheck, loopbackOriginCheck, type OriginCheck, webSocketOriginCheck } from '../../api/listener/origin-check.js';
+import {
+  exposedOriginCheck,
+  loopbackOriginCheck,
+  type OriginCheck,
+  webSocketOriginCheck,
+} from '../../api/listener/origin-check.js';
 import { isLoopback } from '../../base/network/loopback.js';
 import type { ServerConfig } from './config.js';
 

@@ -119,7 +119,10 @@ describe.each([true, false])('with accounts, fast path: %s', (withFastPath) => {
     }
     const once = { authorization: `Bearer ${await token(as('root'))}` };
     await upload(overHttp1, once);
-    await expect(upload(overHttp1, once)).rejects.toMatchObject({ ...refused, message: expect.stringContaining('spent') });
+    await expect(upload(overHttp1, once)).rejects.toMatchObject({
+      ...refused,
+      message: expect.stringContaining('spent'),
+    });
   });
 
   it('a token grants nothing if its account is gone, or other credentials accompany it', async () => {

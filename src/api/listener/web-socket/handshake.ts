@@ -31,7 +31,8 @@ export function handshakeOf({ method: verb, url = '', headers }: IncomingMessage
 /** Neither a browser nor a proxy checks the first message, so it can set only these. The protocol has no compressed messages. */
 function isCallersHeader(name: string): boolean {
   return (
-    name !== compressionHeader && /^(authorization|x-cairn-transport-token|trace(parent|state)|cairn-[a-z-]+)$/.test(name)
+    name !== compressionHeader &&
+    /^(authorization|x-cairn-transport-token|trace(parent|state)|cairn-[a-z-]+)$/.test(name)
   );
 }
 

@@ -43,9 +43,10 @@ export class Inbox {
   readonly #cost: MessageCost;
   readonly #messages: Message[] = [];
   #state: 'first' | 'open' | 'closed' = 'first';
-  /** The bytes of the incomplete message, and those of its reads that are worth freeing. */
+  /** The bytes of the incomplete message. */
   #partBytes = 0;
-  #reads: Buffer[] = [];
+  /** Its long reads, to be freed at its end. The references are weak, because `ws` may have copied a read before that. */
+  #reads: WeakRef<Buffer>[] = [];
   /** What `ws` has found in the current read. */
   #hasEndedMessage = false;
   #controlBytes = 0;
@@ -93,7 +94,10 @@ export class Inbox {
   }
 
   #add(message: Message): void {
-    for (const read of this.#reads.splice(0)) if (read.buffer !== message.bytes.buffer) freeBuffer(read);
+    for (const reference of this.#reads.splice(0)) {
+      const read = reference.deref();
+      if (read !== undefined && read.buffer !== message.bytes.buffer) freeBuffer(read);
+    }
     this.#partBytes = 0;
     this.#hasEndedMessage = true;
     this.#cancelDeadline?.();
@@ -114,7 +118,7 @@ export class Inbox {
     this.#partBytes = Math.max(0, this.#partBytes + bytes);
     if (bytes <= 0) return;
     if (this.#state === 'open') {
-      if (bytes >= memoryLimits.freedBufferBytesMin) this.#reads.push(read);
+      if (bytes >= memoryLimits.freedBufferBytesMin) this.#reads.push(new WeakRef(read));
       this.#charge(bytes).catch(this.#deps.onFailure);
     } else if (this.#partBytes > firstMessageBytesMax) {
       if (this.#state === 'first') this.#deps.onFailure(headersTooLong());

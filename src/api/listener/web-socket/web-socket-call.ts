@@ -120,7 +120,8 @@ class WebSocketCall implements ServerStream {
     this.#isReadDue = true;
     this.#later(() => {
       const inbox = this.#inbox;
-      while (inbox.oldest && this.#awaited !== 'admission' && this.#untakenBytes < windowBytes) this.#read(inbox.oldest);
+      while (inbox.oldest && this.#awaited !== 'admission' && this.#untakenBytes < windowBytes)
+        this.#read(inbox.oldest);
       this.#isReadDue = false;
     });
   }

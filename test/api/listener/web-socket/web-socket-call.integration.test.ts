@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
+import { connect } from 'node:http2';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { create, fromBinary, type MessageInitShape, toBinary, toJsonString } from '@bufbuild/protobuf';
@@ -117,6 +118,18 @@ describe.each([
     call.webSocket[cut]();
     await sleep(systemClock, 200);
     expect(await read(blob)).toBe(404);
+  });
+
+  it('stores nothing after a reset over HTTP/2 either, which takes the same route', async () => {
+    const session = connect(teams.url);
+    onTestFinished(() => session.destroy());
+    const cut = new AbortController();
+    const headers = { ':method': 'PUT', ':path': '/cache/team/cut', authorization: `Bearer ${teams.root.token}` };
+    session.request(headers, { signal: cut.signal }).on('error', () => {}).write('the first half');
+    await sleep(systemClock, 200);
+    cut.abort();
+    await sleep(systemClock, 200);
+    expect(await teams.root.get('/cache/team/cut')).toBe(404);
   });
 
   it('refuses callers that may not write, also while they send', async () => {
@@ -266,7 +279,7 @@ describe('a server without accounts', () => {
   });
 
   it('ends an idle call when the drain is over', async () => {
-    const { server, url } = await serve(new MemoryStore());
+    const { server, url } = await serve(new MemoryStore(), { drainMilliseconds: 200 });
     const call = await begin(url + negotiate);
     const responses = call.responses();
     call.sendRequest(question(newBlob(20)));
