@@ -1,5 +1,6 @@
 // The web UI's entry point.
 
+import './text/repair-language.js';
 import { render } from 'preact';
 import { App } from './app.js';
 import { shareTokenWithWorker } from './content/content-url.js';
@@ -19,5 +20,6 @@ route.onChange(() => {
 });
 shareTokenWithWorker();
 guardUploads();
+document.body.replaceChildren();
 render(<App />, document.body);
 void openSession();

@@ -89,8 +89,7 @@ function daysBetween(earlier: number, later: number): number {
 
 /** Returns noon UTC of the local date, so that daylight saving time does not affect the distance between days. */
 function noonOf(time: number): number {
-  const parts = cached(Intl.DateTimeFormat, 'en-CA', { year: 'numeric', month: '2-digit', day: '2-digit' }).format(
-    time,
-  );
-  return parseTime(`${parts}T12:00:00Z`);
+  const format = cached(Intl.DateTimeFormat, 'en', { year: 'numeric', month: '2-digit', day: '2-digit' });
+  const { year, month, day } = Object.fromEntries(format.formatToParts(time).map(({ type, value }) => [type, value]));
+  return parseTime(`${year}-${month}-${day}T12:00:00Z`);
 }
