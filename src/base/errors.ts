@@ -68,6 +68,8 @@ export const errorReasons = [
   'upstream_away',
   /** A tier's upstream failed the request, refuses the tier, or cannot check the caller's credentials. */
   'upstream_failed',
+  /** The request comes from a web page whose origin the server does not allow. */
+  'origin_refused',
   /** The server's release lacks the route, method or encoding. The client sets this reason. */
   'old_server',
 ] as const;

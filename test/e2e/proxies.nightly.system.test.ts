@@ -20,11 +20,11 @@ import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { StorageService } from '../../src/gen/hugo/v1/storage/storage_pb.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { useAuthority } from '../support/certificates.js';
+import { documentedProxies } from '../support/documented-proxies.js';
 import { freePorts } from '../support/free-ports.js';
 import { nginxProgram, startNginx } from '../support/nginx.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
 
 const content = Buffer.from(seededRandom(5).bytes(3_000_000));
 const authority = useAuthority();
@@ -69,15 +69,9 @@ describeWith('nginx', 'nginx', nginxProgram, (program) => {
   };
 
   /** Runs `use` with the HTTPS address of an nginx that has the manual's configuration. */
-  const throughDocumentedProxy = (use: (url: string) => Promise<void>) => {
-    const [, lines] = /^server \{\n {2}listen 443 ssl http2;\n([\s\S]*?)^}/m.exec(
-      readProjectFile('docs/operating/proxy.md'),
-    )!;
-    const local = lines!
-      .replace('server.pem', authority.server.cert)
-      .replace('server.key', authority.server.key)
-      .replaceAll('127.0.0.1:9000', new URL(server.url).host);
-    return through(local, (url) => use(url.replace('http://127.0.0.1', 'https://localhost')), 'ssl http2');
+  const throughDocumentedProxy = async (use: (url: string) => Promise<void>) => {
+    const proxy = await documentedProxies.nginx(server.url, authority.server);
+    await use(proxy.url).finally(proxy.stop);
   };
 
   /** Runs `use` with a plain gRPC transport. Unlike Cairn's own client, it cannot fall back to gRPC-Web. */

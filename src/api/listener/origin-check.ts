@@ -36,7 +36,7 @@ export function loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorizat
     if (first === undefined || !hosts.every(isGood)) {
       return new CairnError(
         'permission_denied',
-        `host ${JSON.stringify(first ?? '')} is not allowed on this loopback server`,
+        `host ${JSON.stringify(first ?? '')} is not allowed on this loopback server: pass its name to --allow-host`,
       );
     }
     return refuseForeign(request, first);
@@ -91,7 +91,10 @@ function originCheck(corsOrigins: readonly string[], needsAuthorization = () => 
       return new CairnError('permission_denied', `cross-site requests are not allowed: ${advice}`);
     }
     if (corsOrigins.includes(origin) || isSameOrigin(origin, host)) return undefined;
-    return new CairnError('permission_denied', `requests from origin ${origin} are not allowed`);
+    const advice = 'pass it to --cors-origin, or let the proxy at that address pass the Host header';
+    return new CairnError('permission_denied', `requests from origin ${origin} are not allowed: ${advice}`, {
+      reason: 'origin_refused',
+    });
   };
 }
 

@@ -238,6 +238,7 @@ export const chinese: Texts = {
     invalid_argument: ['输入有误', '原因见下。'],
     no_node: ['没有节点接受新内容', '节点正在维护或已满。'],
     write_once: ['此名称的内容不可更改', '其命名空间只允许写入一次，请使用其他名称。'],
+    origin_refused: ['服务器拒绝来自此地址的页面', '代理必须转发 Host 请求头。'],
     upstream_away: ['无法连接上游服务器', '请稍后重试。'],
     other: ['出错了', '原因见下，服务器日志中可能有更多信息。'],
   },

@@ -246,6 +246,7 @@ export const english = {
     invalid_argument: ['Invalid input', 'See the details below.'],
     no_node: ['No node is accepting writes', 'The nodes are full or in maintenance.'],
     write_once: ['This name cannot be changed', 'Its namespace is write-once. Use another name.'],
+    origin_refused: ['The server refuses pages at this address', 'Its proxy must pass the Host header.'],
     upstream_away: ['This tier cannot reach its upstream', 'Try again shortly.'],
     other: ['Something went wrong', 'See the details below. The server log may have more.'],
   } as Readonly<Record<string, readonly [title: string, advice: string]>>,

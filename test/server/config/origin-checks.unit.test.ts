@@ -17,6 +17,6 @@ describe.each(['127.0.0.1', '0.0.0.0'])('a WebSocket handshake at %s', (address)
   ])('%j', ({ origin, allowed, authorization, tls, passes }) => {
     const check = originChecksFor({ allowedHosts: [], corsOrigins: allowed, tls })(address);
     const headers = { host: 'localhost:9000', 'sec-websocket-key': 'a', origin, authorization };
-    expect(check({ headers })?.code).toBe(passes ? undefined : 'permission_denied');
+    expect(check({ headers })?.reason).toBe(passes ? undefined : 'origin_refused');
   });
 });
