@@ -19,6 +19,7 @@ import { contained } from '../../api/common/contain-errors.js';
 import type { Http2Request, Http2Response } from '../../api/common/http2-request.js';
 import { lingerOver } from '../../api/common/linger.js';
 import type { NodeRequest, NodeResponse } from '../../api/common/request-listener.js';
+import { requestInterrupted } from '../../api/flow/cut-off.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import type { Logger } from '../../base/monitoring/logger.js';
@@ -99,7 +100,8 @@ export class Forwarder {
     upstream.on('continue', () => response.writeContinue());
     forwardEnd(upstream, response);
     request.once('close', () => {
-      if (!request.complete) upstream.close(constants.NGHTTP2_CANCEL);
+      // `close` would first end the request, and the main thread would store what it has received.
+      if (!request.complete) upstream.destroy(requestInterrupted());
     });
     return upstream;
   }

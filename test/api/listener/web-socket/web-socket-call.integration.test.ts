@@ -66,6 +66,7 @@ describe.each([
   { workers: 0, fastPath: false },
   { workers: 1, fastPath: true },
   { workers: 1, fastPath: false },
+  { workers: 1, fastPath: false, http2: 'node' as const },
 ])('with %o', (settings) => {
   let directory: string;
   let teams: Teams;
@@ -125,7 +126,10 @@ describe.each([
     onTestFinished(() => session.destroy());
     const cut = new AbortController();
     const headers = { ':method': 'PUT', ':path': '/cache/team/cut', authorization: `Bearer ${teams.root.token}` };
-    session.request(headers, { signal: cut.signal }).on('error', () => {}).write('the first half');
+    session
+      .request(headers, { signal: cut.signal })
+      .on('error', () => {})
+      .write('the first half');
     await sleep(systemClock, 200);
     cut.abort();
     await sleep(systemClock, 200);
@@ -268,7 +272,10 @@ describe('a server without accounts', () => {
   const authority = useAuthority();
 
   it('finishes a call over TLS while it drains', async () => {
-    const { server, url } = await serve(new MemoryStore(), { tls: authority.server, drainMilliseconds: 60_000 });
+    const { server, url } = await serve(new MemoryStore(), {
+      tls: { clientCa: undefined, ...authority.server },
+      drainMilliseconds: 60_000,
+    });
     const call = await begin(url + upload, { ca: authority.trusted, origin: url });
     sendBlob(call, newBlob(3 * mib));
     await sleep(systemClock, 100);
