@@ -4,7 +4,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { assert, CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
@@ -146,6 +146,7 @@ export class ExplicitDeletes {
   }
 
   async #deleteNow(deletions: readonly DeleteRequest[]): Promise<void> {
+    assert(this.deps.barrier.excludesCommits, 'no root is committed during a delete');
     await Promise.all(
       deletions.map(({ hashes, collectableOnly, resolve, reject }) =>
         this.deps.store.delete(hashes, { collectableOnly }).then(resolve, reject),

@@ -5,6 +5,7 @@
 
 import { deferred } from '../../base/async/deferred.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
+import { assert } from '../../base/errors.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { type DeletionEpoch, EpochChanged, type RootWriter } from './deletion-epoch.js';
 
@@ -81,8 +82,14 @@ export class GcBarrier {
     return true;
   }
 
-  /** Waits for the commits in flight, and blocks new ones while `work` deletes blobs. */
+  /** Whether no root is being committed, and none can begin. */
+  get excludesCommits(): boolean {
+    return this.#blocked !== undefined && this.#inFlight.size === 0;
+  }
+
+  /** Waits for the commits in flight, and blocks new ones while `work` deletes blobs. Calls must not overlap. */
   async whileDeleting(work: () => Promise<void>): Promise<void> {
+    assert(this.#blocked === undefined, 'one delete at a time is behind the barrier');
     const { promise, resolve: release } = deferred();
     this.#blocked = promise;
     await Promise.allSettled([...this.#inFlight]);

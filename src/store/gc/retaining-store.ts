@@ -13,7 +13,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
-import type { CairnError } from '../../base/errors.js';
+import { assert, type CairnError } from '../../base/errors.js';
 import type { RootLabel } from '../../base/names/root-label.js';
 import type {
   BlobSource,
@@ -212,6 +212,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
         if (this.#shared() !== undefined) return;
         // The query itself may have found a key record damaged.
         this.#trust.refuseDeletes();
+        assert(this.#barrier.excludesCommits, 'no root is committed during a sweep');
+        const isHidden = (hash: BlobHash) => this.#sweep?.blobs.has(hashKey(hash));
+        assert(left.every(isHidden), 'a sweep deletes only blobs that it has hidden from writers');
         const existed = await remove(left);
         deleted = left.filter((_, index) => existed[index]);
       } finally {

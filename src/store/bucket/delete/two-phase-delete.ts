@@ -14,7 +14,7 @@
 // in flight have ended, so they precede the delete in the commit log.
 
 import { type BlobHash, hashKey } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { assert, CairnError, errorCode } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { Compare, Operation } from '../../../meta/kv.js';
@@ -227,7 +227,7 @@ export class TwoPhaseDelete {
     candidates: readonly BlobHash[],
     change: { readonly compares: readonly Compare[]; readonly success: readonly Operation[] },
   ): Promise<BlobHash[] | undefined> {
-    const { writer, changes } = this.deps;
+    const { commitLog, writer, changes } = this.deps;
     // From here on, no blob can be withdrawn.
     local.isDecided = true;
     announced.isDecided = true;
@@ -236,6 +236,8 @@ export class TwoPhaseDelete {
       if (change.success.length > 0 && !(await changes.make(change))) return undefined;
       return [];
     }
+    assert(announced.awaited.size === 0, 'a delete commits only after every ready session has voted');
+    assert(commitLog.pendingDeletes.get(local.id) === local, 'this node blocks the blobs until their delete has ended');
     const items = left.map((hash) => ({ entry: { kind: 'deleted', hash } as const }));
     const applied = await writer.commit(items, change);
     return applied && left.filter((_, i) => applied[i]!.wasPresent);

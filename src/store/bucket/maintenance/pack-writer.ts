@@ -7,7 +7,7 @@ import { concurrently } from '../../../base/async/concurrently.js';
 import { forEachInTurns } from '../../../base/async/for-each-in-turns.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { hashKey } from '../../../base/digest.js';
-import { errorCode } from '../../../base/errors.js';
+import { assert, errorCode } from '../../../base/errors.js';
 import type { NewRecord } from '../../../lib/log/record.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { present, textKey } from '../../../meta/keys.js';
@@ -94,6 +94,7 @@ export class PackWriter {
     const revision = commitLog.applied;
     const items = this.#collectItems(sources, mentions);
     if (items === undefined) return false;
+    assert(!this.#omitsLiveRecord(sources, items), 'a pack has every live record of the objects that it replaces');
     const replaces = sources.map(({ object }) => object.name);
     const name = logName(session, `p${++this.#count}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision, replaces }, items);
@@ -180,6 +181,17 @@ export class PackWriter {
     // Keep key records contiguous, so that listing them fetches no blobs.
     const isBlob = ({ entry }: LogItem) => Number(entry.kind !== 'keyRecord');
     return items.sort((a, b) => isBlob(a) - isBlob(b));
+  }
+
+  #omitsLiveRecord(sources: readonly Source[], packed: readonly LogItem[]): boolean {
+    const records = new Set(packed.map(({ record }) => record));
+    return sources.some(({ object, items }) =>
+      items.some(({ entry, record }) => {
+        if (!isPlaced(entry) || (record !== undefined && records.has(record))) return false;
+        const row = this.deps.rows.catalog.find(entry.hash);
+        return row?.segment === object.number && row.offset === entry.offset;
+      }),
+    );
   }
 
   /** Whether the entry marks its blob as incompressible, and the blob's own entry may be too old to do so. */

@@ -11,7 +11,7 @@
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
-import type { CairnError } from '../../../base/errors.js';
+import { assert, type CairnError } from '../../../base/errors.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import type { DeletionCause } from '../../../base/store/deletion-cause.js';
@@ -97,20 +97,20 @@ export class TwoPhaseDeletes {
     if (cause !== 'ordered') return this.#prepareUnheld(blobs, cause);
     const transaction = await this.#begin(blobs, cause);
     const refused = this.#refusals(blobs, (blob) => isPreparedAt(transaction, blob));
-    const commit = (unreachable: readonly BlobHash[]) => this.#commit(transaction, unreachable);
-    return { blobs: blobs.filter((blob) => !refused.has(hashKey(blob))), refused, commit };
+    const allowed = blobs.filter((blob) => !refused.has(hashKey(blob)));
+    return { blobs: allowed, refused, commit: (unreachable) => this.#commit(transaction, allowed, unreachable) };
   }
 
   async #prepareUnheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
     // Filter out held blobs first, so that their clients do not have to wait for the delete.
     const free = await this.#unheld(blobs, cause);
     const transaction = await this.#begin(free, cause);
-    const commit = (unreachable: readonly BlobHash[]) => this.#commit(transaction, unreachable);
     try {
       const prepared = free.filter((blob) => this.#isEnough(cause, blob, isPreparedAt(transaction, blob)));
-      return { blobs: await this.#unheld(prepared, cause), commit };
+      const allowed = await this.#unheld(prepared, cause);
+      return { blobs: allowed, commit: (unreachable) => this.#commit(transaction, allowed, unreachable) };
     } catch (error) {
-      await commit([]);
+      await this.#commit(transaction, [], []);
       throw error;
     }
   }
@@ -179,7 +179,16 @@ export class TwoPhaseDeletes {
     return (await awaitQuorum(attempts, judge, this.deps.clock, { lag: nodes.lag })).done;
   }
 
-  #commit(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {
+  #commit(
+    transaction: DeleteTransaction,
+    allowed: readonly BlobHash[],
+    unreachable: readonly BlobHash[],
+  ): Promise<CommitResult> {
+    const keys = new Set(allowed.map(hashKey));
+    assert(
+      unreachable.every((blob) => keys.has(hashKey(blob))),
+      'a delete commits only blobs that a quorum has prepared and no vote has retained',
+    );
     return this.deps.changes.add(unreachable, this.#recordAndDelete(transaction, unreachable));
   }
 

@@ -9,7 +9,7 @@
 import { allDone } from '../../../base/async/all-done.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, formatHash, hashKey } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { assert, CairnError } from '../../../base/errors.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
@@ -85,6 +85,7 @@ export async function classifyBlobs(
       const message = `waiting for ${awaited} to confirm whether ${formatHash(hash)} was written again after its deletion`;
       found.undecided.set(key, new CairnError('unavailable', message));
     } else if (verdict === 'deleted' || verdict === 'probably deleted') {
+      assert(revision !== undefined, 'only a blob with a tombstone counts as deleted');
       found.gone.add(key);
     } else if (responses.some(({ hasCopy }) => !hasCopy)) {
       const lacking = responses

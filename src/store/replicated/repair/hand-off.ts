@@ -3,7 +3,7 @@
 
 import { throwIfCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { hashKey } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { assert, CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { majority } from '../placement/placement.js';
 import { type MoveDeps, type MoveProgress, nothingMoved } from './backfill.js';
@@ -63,6 +63,7 @@ export async function* handOffPartition(
       sent.map(({ hash }) => hash),
       signal,
     );
+    assert(!others.includes(self), 'a leaving node does not count its own copies toward the majority');
     for (let at = 0; at < hashes.length; at += protocolLimits.batchItemsCountMax) {
       await local.delete(hashes.slice(at, at + protocolLimits.batchItemsCountMax));
     }

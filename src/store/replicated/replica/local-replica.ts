@@ -7,7 +7,7 @@ import { deferred } from '../../../base/async/deferred.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { assert, CairnError } from '../../../base/errors.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { boundedMap } from '../../../base/memory/bounded-map.js';
@@ -146,6 +146,8 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     return this.#whileWritersWait(hashes, async (blobs) => {
       await this.#writes.settled((blob) => blobs.has(hashKey(blob)));
       const left = hashes.filter((hash) => !written.has(hashKey(hash)));
+      const writing = this.#writtenNow();
+      assert(!left.some((hash) => writing.has(hashKey(hash))), 'a replica drops no blob that is being written');
       if (left.length > 0) await this.#counted(this.store.delete(left));
       return left.length;
     });
