@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { Links, linkSecondsMax } from '../../../src/api/auth/links.js';
+import { Links, type LinkTarget, linkSecondsMax } from '../../../src/api/auth/links.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
 import { password, testAccounts } from '../../support/accounts.js';
@@ -32,5 +32,17 @@ it('is the same throughout a period if it is stable, and never lasts longer than
   expect(await sign()).toEqual(first);
   clock.pass(1);
   expect((await sign()).expiresAt).toBe(first.expiresAt + 100_000);
+  await expect(sign(100)).rejects.toMatchObject({ code: 'invalid_argument' });
+});
+
+it.each<LinkTarget>([
+  { kind: 'upload', hash: '', size: 1 },
+  { kind: 'uploadFile', name: 'a', bytesMax: 1, contentType: undefined, overwrite: false },
+])('cannot be stable if it uploads: $kind', async (target) => {
+  const { accounts, clock } = await testAccounts();
+  onTestFinished(() => accounts.close());
+  const links = new Links({ accounts, clock });
+  const sign = (stableSeconds: number) => links.sign(unrestrictedPrincipal, target, 150, undefined, stableSeconds);
+  await expect(sign(0)).resolves.toHaveProperty('token');
   await expect(sign(100)).rejects.toMatchObject({ code: 'invalid_argument' });
 });

@@ -3,7 +3,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
-import { type Principal, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
+import { type Permission, type Principal, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import {
   credentialsRecheckMilliseconds,
   type Readmit,
@@ -28,10 +28,11 @@ afterEach(() => Promise.all([test.accounts.close(), other.accounts.close()]));
 async function endsInAMinute(
   principal: Principal,
   readmit: Readmit = other.accounts.authorizer.readmit,
+  permission: Permission = 'write',
 ): Promise<boolean> {
   const clock = new ManualClock();
   const end = vi.fn();
-  new RevocationWatch(clock, readmit).watch(principal, 'write', end);
+  new RevocationWatch(clock, readmit).watch(principal, permission, end);
   for (let second = 0; second < 59; second++) {
     clock.advance(1000);
     await setImmediate();
@@ -83,6 +84,20 @@ it.each<[string, (admitted: Record<string, Principal>) => unknown, string[]]>([
   for (const kind of all) if (await endsInAMinute(admitted[kind]!)) ended.push(kind);
   expect(ended).toEqual(want);
 });
+
+it.each(['read:name', 'write:name', 'read:report'] as const)(
+  'ends a %s call when its account is narrowed from a role to a namespace',
+  async (permission) => {
+    const { admit, readmit } = other.accounts.authorizer;
+    const admitAnn = () => admit({ authorization: basic('ann'), address: '', certificateName: undefined }, permission);
+    const wide = await admitAnn();
+    await other.accounts.accountStore.setGrant('ann', { namespace: 'team', operations: ['read', 'write'] });
+    expect(await endsInAMinute(wide, readmit, permission)).toBe(false);
+    await other.accounts.accountStore.setRoles('ann', []);
+    expect(await endsInAMinute(wide, readmit, permission)).toBe(true);
+    expect(await endsInAMinute(await admitAnn(), readmit, permission)).toBe(false);
+  },
+);
 
 it('ends a call that began before the first account', async () => {
   expect(await endsInAMinute(unrestrictedPrincipal)).toBe(true);

@@ -2,6 +2,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { ReadHolds } from '../../../src/api/trees/read-holds.js';
 import { readHoldMilliseconds } from '../../../src/base/held-content.js';
 import { encodeNode } from '../../../src/format/tree/tree-node.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { openRetained } from '../../support/retained.js';
 import { makeItem } from '../../support/upload-tree.js';
@@ -36,6 +37,12 @@ it('keeps only the held tree, and collects it in the background after its last r
       return (await plain.usage()).blobs;
     })
     .toBe(0);
+});
+
+it.each(['blob', 'manifest', 'tree'] as const)('refuses to hold a %s that is absent', async (kind) => {
+  const { holds } = await start();
+  const { hash } = digestBlob(Buffer.from('absent'));
+  await expect(holds.take('a', { kind, hash }, false)).rejects.toMatchObject({ code: 'not_found' });
 });
 
 it('ends a hold that is not renewed', async () => {
