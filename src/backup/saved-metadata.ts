@@ -106,8 +106,8 @@ export class SavedMetadata {
     const released = this.#released;
     this.#released = [];
     const rows = await db.snapshot();
-    const snapshot = await writeSnapshot(fs, directory, ++this.#number, rows).finally(() => rows.close());
-    const name = `${folder}${String(this.#number).padStart(16, '0')}-${hashHex(snapshot.hash)}`;
+    const snapshot = await writeSnapshot(fs, join(directory, 'saving'), rows).finally(() => rows.close());
+    const name = `${folder}${String(++this.#number).padStart(16, '0')}-${hashHex(snapshot.hash)}`;
     this.#known.add(name);
     const file = await fs.open(snapshot.path, 'read');
     try {

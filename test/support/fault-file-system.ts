@@ -6,7 +6,7 @@
 //   Names     A create, rename or remove is visible immediately, and durable after `syncDirectory` of its directory. In a
 //             crash, each unsynced change survives independently. A rename within a directory is one change; across
 //             directories it is two, so both need a sync. `makeDirectory` is durable when it resolves. Syncing a file
-//             does not make its name durable.
+//             does not make its name durable. A directory is renamed in one change, which needs a sync of both parents.
 //   Failure   A failed sync randomly persists or drops each unsynced sector. Readers still see dropped sectors, but no later
 //             sync persists them. A failed write has written a random prefix. Other failed operations have no effect.
 //   Crash     The operation that crashes takes effect but is not durable; it and all later calls throw `CrashError`.
@@ -167,13 +167,26 @@ class Tree {
     this.files.set(path, inode);
   }
 
+  moveDirectory(from: string, to: string): void {
+    const isMoved = (path: string) => path === from || path.startsWith(`${from}/`);
+    for (const path of [...this.directories].filter(isMoved)) {
+      this.directories.delete(path);
+      this.makeDirectory(to + path.slice(from.length));
+    }
+    for (const [path, inode] of [...this.files].filter(([path]) => isMoved(path))) {
+      this.files.delete(path);
+      this.set(to + path.slice(from.length), inode);
+    }
+  }
+
   makeDirectory(path: string): void {
     for (let made = path; !this.directories.has(made); made = dirname(made)) this.directories.add(made);
   }
 }
 
 interface NameChange {
-  readonly directory: string;
+  /** The directories that must still be synced. */
+  directories: readonly string[];
   readonly apply: (tree: Tree) => void;
 }
 
@@ -270,6 +283,7 @@ export class FaultFileSystem implements FileSystem {
 
   async rename(from: string, to: string): Promise<void> {
     this.#refuseWhenCrashed();
+    if (this.#seen.directories.has(from)) return this.#renameDirectory(from, to);
     const inode = this.#seen.files.get(from);
     if (inode === undefined || !this.#seen.directories.has(dirname(to))) throw systemError('ENOENT', from);
     this.#perform('rename', from, () => {
@@ -285,6 +299,14 @@ export class FaultFileSystem implements FileSystem {
     });
   }
 
+  #renameDirectory(from: string, to: string): void {
+    if (!this.#seen.directories.has(dirname(to))) throw systemError('ENOENT', to);
+    if (this.#seen.directories.has(to)) throw systemError('EEXIST', to);
+    this.#perform('rename', from, () =>
+      this.#changeNames([dirname(from), dirname(to)], (tree) => tree.moveDirectory(from, to)),
+    );
+  }
+
   async remove(path: string): Promise<void> {
     this.#perform('remove', path, () => {
       if (this.#seen.files.has(path)) this.#changeNames(dirname(path), (tree) => tree.files.delete(path));
@@ -296,7 +318,8 @@ export class FaultFileSystem implements FileSystem {
       // In a crash, each entry survives independently until the parent directory is synced.
       const inside = (name: string) => name === path || name.startsWith(`${path}/`);
       const directory = dirname(path);
-      this.#pending = this.#pending.map((change) => (inside(change.directory) ? { ...change, directory } : change));
+      for (const change of this.#pending)
+        change.directories = change.directories.map((each) => (inside(each) ? directory : each));
       for (const file of [...this.#seen.files.keys()].filter(inside)) {
         this.#changeNames(dirname(path), (tree) => tree.files.delete(file));
       }
@@ -321,8 +344,11 @@ export class FaultFileSystem implements FileSystem {
 
   async syncDirectory(path: string): Promise<void> {
     this.#perform('syncDirectory', path, nothing);
-    for (const change of this.#pending) if (change.directory === path) change.apply(this.#durable);
-    this.#pending = this.#pending.filter((change) => change.directory !== path);
+    for (const change of this.#pending) {
+      change.directories = change.directories.filter((each) => each !== path);
+      if (change.directories.length === 0) change.apply(this.#durable);
+    }
+    this.#pending = this.#pending.filter(({ directories }) => directories.length > 0);
   }
 
   async space(): Promise<DiskSpace> {
@@ -408,9 +434,9 @@ export class FaultFileSystem implements FileSystem {
     }
   }
 
-  #changeNames(directory: string, apply: (tree: Tree) => void): void {
+  #changeNames(directories: string | readonly string[], apply: (tree: Tree) => void): void {
     apply(this.#seen);
-    this.#pending.push({ directory, apply });
+    this.#pending.push({ directories: [directories].flat(), apply });
   }
 
   #refuseWhenCrashed(): void {
@@ -425,6 +451,6 @@ function joined(pieces: readonly Uint8Array[]): Uint8Array {
 }
 
 function systemError(code: 'EIO' | 'ENOSPC' | 'ENOENT' | 'EEXIST' | 'EBADF', path: string): CairnError {
-  const cause = Object.assign(new Error(`${code}: ${path}`), { code });
+  const cause = Object.assign(new Error(`${code}: ${path}`), { code, syscall: 'simulated' });
   return new CairnError(code === 'ENOSPC' ? 'no_space' : 'storage', cause.message, { cause });
 }

@@ -113,6 +113,22 @@ describe('names', () => {
     expect(await outcomes(fs, names)).toEqual(new Set(['[[],["a"]]']));
   });
 
+  it.each([
+    ['/', '/e'],
+    ['/e', '/'],
+  ])('move together with their directory, durably after syncs of %s and %s', async (...parents) => {
+    const fs = await withDirectory();
+    await fs.makeDirectory('/e');
+    await durableFile(fs, '/d/a', Uint8Array.of(1));
+    await fs.rename('/d', '/e/d');
+    const paths = async (left: FaultFileSystem) => left.paths();
+    for (const parent of parents) {
+      expect(await outcomes(fs, paths)).toEqual(new Set(['["/d/a"]', '["/e/d/a"]']));
+      await fs.syncDirectory(parent);
+    }
+    expect(await outcomes(fs, paths)).toEqual(new Set(['["/e/d/a"]']));
+  });
+
   it('inside a removed directory stay removed once the parent is synced', async () => {
     const fs = await withDirectory();
     await fs.create('/d/a');

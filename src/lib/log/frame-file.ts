@@ -1,10 +1,10 @@
 // A file of frames, for data that is too large to assemble in one buffer. Each frame is its length (4), a CRC-32 of all
 // payloads up to and including its own (4), and its payload. The reader must know how many frames to expect.
 
-import { dirname } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { crc32 } from '../../base/node/crc32.js';
 import type { FileSystem } from './file-system.js';
+import { replaceFile } from './replace-file.js';
 
 /** Returns the next saved frame, which is aligned and valid until the next call. Throws if it is damaged or missing. */
 export type NextFrame = () => Promise<Uint8Array>;
@@ -13,11 +13,8 @@ const headerBytes = 8;
 const writeBytesMin = 64 * 1024;
 
 /** Replaces the file atomically and durably. Calls for the same path must not overlap. */
-export async function writeFrames(fs: FileSystem, path: string, frames: Iterable<Uint8Array>): Promise<void> {
-  const temporary = `${path}.new`;
-  await fs.remove(temporary);
-  const file = await fs.create(temporary);
-  try {
+export function writeFrames(fs: FileSystem, path: string, frames: Iterable<Uint8Array>): Promise<void> {
+  return replaceFile(fs, path, async (file) => {
     let [position, checksum] = [0, 0];
     let pending: Uint8Array[] = [];
     let pendingBytes = 0;
@@ -33,15 +30,7 @@ export async function writeFrames(fs: FileSystem, path: string, frames: Iterable
       [position, pending, pendingBytes] = [position + pendingBytes, [], 0];
     }
     if (pendingBytes > 0) await file.write(pending, position);
-    await file.sync();
-    await file.close();
-    await fs.rename(temporary, path);
-  } catch (error) {
-    await file.close();
-    await fs.remove(temporary);
-    throw error;
-  }
-  await fs.syncDirectory(dirname(path));
+  });
 }
 
 /** Returns the result of `decode`; undefined if there is no such file. */

@@ -39,6 +39,8 @@ export interface StateMachineDeps {
   readonly directory: string;
   readonly snapshots: SnapshotStore;
   readonly clock: Clock;
+  /** Opens or creates a database in a directory of `fs`. Default: LevelDB, which needs the real file system. */
+  readonly openDb?: typeof openLevelRowDb;
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
   readonly watch?: LevelDbOptions['watch'];
@@ -88,7 +90,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     const initial = number === undefined ? await initialize() : undefined;
     const rows = initial === undefined ? [] : [{ key: groupKey, value: encodeGroup(initial.group) }];
     if (initial?.metadata !== undefined) {
-      await takeOver({ fs, from: initial.metadata, directory, rows, level: levelOptions(deps) });
+      await takeOver({ fs, from: initial.metadata, directory, rows, openDb: (path) => openRows(deps, path) });
       await settle();
     }
     const current = await openDatabase(deps, number ?? firstNumber);
@@ -200,7 +202,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     const reader = await this.#current.db.snapshot();
     try {
       const group = await readGroup(reader);
-      snapshots.put(group.index, await writeSnapshot(fs, snapshots.directory, group.index, reader));
+      snapshots.put(group.index, await writeSnapshot(fs, snapshots.newPath(group.index), reader));
       return coreState(group);
     } finally {
       await reader.close();
@@ -215,10 +217,10 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
   }
 
   async #install(fetched: SnapshotFile, { index, term }: GroupState): Promise<void> {
-    const { fs, directory, onReplaced, onGroup, refuse } = this.#deps;
+    const { fs, directory, onReplaced, onGroup, refuse, openDb = openLevelRowDb } = this.#deps;
     const number = this.#current.number + 1;
     await fs.removeDirectory(join(directory, `${number}`));
-    const db = await openLevelRowDb(join(directory, `${number}`));
+    const db = await openDb(join(directory, `${number}`));
     let group: Group;
     try {
       await loadSnapshot(fs, fetched, db);
@@ -256,12 +258,15 @@ async function readGroup(reader: RowReader): Promise<Group> {
   return decodeGroup(row);
 }
 
-function levelOptions({ clock, makeSpace, watch }: StateMachineDeps): LevelDbOptions {
-  return { clock, makeSpace, watch };
+function openRows(
+  { openDb = openLevelRowDb, clock, makeSpace, watch }: StateMachineDeps,
+  path: string,
+): Promise<RowDb> {
+  return openDb(path, { clock, makeSpace, watch });
 }
 
 async function openDatabase(deps: StateMachineDeps, number: number): Promise<Current> {
-  const db = await openLevelRowDb(join(deps.directory, `${number}`), levelOptions(deps));
+  const db = await openRows(deps, join(deps.directory, `${number}`));
   return { number, db, state: await KvState.open(db) };
 }
 

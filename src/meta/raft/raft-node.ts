@@ -389,7 +389,7 @@ export class RaftNode implements PeerHost {
     const address = this.#addressOf(from);
     if (address === undefined) throw new CairnError('unavailable', 'the address of the leader is not known');
     const { fs } = this.deps;
-    const target = { fs, directory: this.snapshots.directory };
+    const target = { fs, path: this.snapshots.newPath(index) };
     return fetchSnapshot(this.#links.clientAt(address), { ...this.#caller(), index }, target, this.#closing.signal);
   }
 

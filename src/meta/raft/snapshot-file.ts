@@ -1,15 +1,16 @@
-// The snapshot file: all rows of the state machine, in a file named by its index and BLAKE3 hash. After a magic number
-// come the rows in order, each preceded by its key and value lengths (u32, big-endian). A fetched snapshot is verified
-// against the hash before it is used. docs/reference/formats.md has the format.
+// The snapshot file: all rows of the state machine. After a magic number come the rows in order, each preceded by its key
+// and value lengths (u32, big-endian). A fetched snapshot is verified against its BLAKE3 hash before it is used.
+// docs/reference/formats.md has the format.
 
-import { join } from 'node:path';
-import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
+import { dirname } from 'node:path';
+import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { mib } from '../../base/units.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
 import type { FileSystem, OpenFile } from '../../lib/log/file-system.js';
 import { remakingDirectory } from '../../lib/log/remaking-directory.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
 import type { RowChange, RowDb, RowReader } from '../row-db.js';
 
 const magic = Buffer.from('CAIRNRS1');
@@ -27,48 +28,46 @@ export interface SnapshotFile {
   readonly bytes: number;
 }
 
-/** Writes all rows into a file of the directory, durably. `reader` must be a snapshot, so that the rows do not change. */
-export async function writeSnapshot(
-  fs: FileSystem,
-  directory: string,
-  index: number,
-  reader: RowReader,
-): Promise<SnapshotFile> {
-  const temporary = join(directory, `making-${index}.tmp`);
-  await fs.remove(temporary);
-  const file = await remakingDirectory(fs, directory, () => fs.create(temporary));
-  const hasher = createHasher();
-  let bytes = 0;
-  const write = async (pieces: readonly Uint8Array[]) => {
-    for (const piece of pieces) hasher.update(piece);
-    await file.write(pieces, bytes);
-    bytes += pieces.reduce((sum, { length }) => sum + length, 0);
-  };
-  try {
-    await write([magic]);
+/** Writes all rows into a file, durably. `reader` must be a snapshot, so that the rows do not change. */
+export function writeSnapshot(fs: FileSystem, path: string, reader: RowReader): Promise<SnapshotFile> {
+  return createSnapshotFile(fs, path, async (append) => {
+    await append([magic]);
     const cursor = reader.cursor(everything);
     try {
       for (;;) {
         const rows = await cursor.next(snapshotRowsReadCountMax);
         if (rows.length === 0) break;
-        await write(rows.flatMap(([key, value]) => [lengths(key, value), key, value]));
+        await append(rows.flatMap(([key, value]) => [lengths(key, value), key, value]));
       }
     } finally {
       await cursor.close();
     }
-    await file.sync();
-  } catch (error) {
-    await file.close();
-    hasher.discard();
-    await fs.remove(temporary);
-    throw error;
-  }
-  await file.close();
-  const { hash } = hasher.digest();
-  const path = join(directory, `${index}-${hashHex(hash)}.snapshot`);
-  await fs.rename(temporary, path);
-  await fs.syncDirectory(directory);
-  return { path, hash, bytes };
+  });
+}
+
+/** Durably stores and hashes the bytes that `fill` appends. If the directory is removed meanwhile, `fill` runs again. */
+export function createSnapshotFile(
+  fs: FileSystem,
+  path: string,
+  fill: (append: (pieces: readonly Uint8Array[]) => Promise<void>) => Promise<void>,
+): Promise<SnapshotFile> {
+  return remakingDirectory(fs, dirname(path), async () => {
+    const hasher = createHasher();
+    let bytes = 0;
+    try {
+      await replaceFile(fs, path, (file) =>
+        fill(async (pieces) => {
+          for (const piece of pieces) hasher.update(piece);
+          await file.write(pieces, bytes);
+          bytes += pieces.reduce((sum, { length }) => sum + length, 0);
+        }),
+      );
+    } catch (error) {
+      hasher.discard();
+      throw error;
+    }
+    return { path, hash: hasher.digest().hash, bytes };
+  });
 }
 
 function lengths(key: Uint8Array, value: Uint8Array): Uint8Array {

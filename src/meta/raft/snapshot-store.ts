@@ -12,10 +12,11 @@ export interface OpenSnapshot {
 
 export class SnapshotStore {
   #newest: { readonly index: number; readonly snapshot: SnapshotFile } | undefined;
+  #pathsCount = 0;
 
   private constructor(
     private readonly fs: FileSystem,
-    readonly directory: string,
+    private readonly directory: string,
   ) {}
 
   /** Deletes any files from an earlier process, which this process has not offered to any node. */
@@ -25,12 +26,16 @@ export class SnapshotStore {
     return new SnapshotStore(fs, directory);
   }
 
+  /** An unused path for a snapshot that this node takes or fetches. Two snapshots at one index may differ in their bytes. */
+  newPath(index: number): string {
+    return join(this.directory, `${index}-${++this.#pathsCount}.snapshot`);
+  }
+
   /** Replaces the previous snapshot. Readers that have its file open are unaffected. */
   put(index: number, snapshot: SnapshotFile): void {
     const before = this.#newest;
     this.#newest = { index, snapshot };
-    if (before !== undefined && before.snapshot.path !== snapshot.path)
-      void this.fs.remove(before.snapshot.path).catch(() => {});
+    if (before !== undefined) void this.fs.remove(before.snapshot.path).catch(() => {});
   }
 
   /** Throws `not_found` if this is not the newest snapshot; the leader will offer that one. The caller closes the file. */

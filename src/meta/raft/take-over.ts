@@ -2,11 +2,9 @@
 // it is always complete in one place or the other, and needs no extra disk space.
 
 import { dirname, join } from 'node:path';
-import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { KvState } from '../kv-state.js';
-import { openLevelRowDb } from '../level-row-db.js';
-import type { RowChange } from '../row-db.js';
+import type { RowChange, RowDb } from '../row-db.js';
 import { encodeState, stateKey } from '../rows.js';
 
 const takenName = 'taken-over';
@@ -19,12 +17,12 @@ export interface TakeOverDeps {
   readonly directory: string;
   /** The rows that the group adds to the database. */
   readonly rows: readonly RowChange[];
-  readonly level?: LevelDbOptions | undefined;
+  readonly openDb: (directory: string) => Promise<RowDb>;
 }
 
 /** Moves the database. Until the rename, it is still usable by a single node. Durable when it resolves. */
-export async function takeOver({ fs, from, directory, rows, level }: TakeOverDeps): Promise<void> {
-  const db = await openLevelRowDb(from, level);
+export async function takeOver({ fs, from, directory, rows, openDb }: TakeOverDeps): Promise<void> {
+  const db = await openDb(from);
   const state = await KvState.open(db);
   const { revision, compacted } = state;
   try {
@@ -40,7 +38,7 @@ export async function takeOver({ fs, from, directory, rows, level }: TakeOverDep
 
 /**
  * Completes an adoption by renaming the moved database to `name`. First calls `announce`, which must record it as the
- * active database. Does nothing if no database was moved.
+ * active database. Does nothing if no database was moved. Durable when it resolves.
  */
 export async function finishTakeOver(
   fs: FileSystem,

@@ -6,12 +6,12 @@
 // Layout (docs/reference/formats.md): a 64-byte header; for each shard, a 16-byte header and its slots as in memory;
 // the filter; and a trailer, which is known only at the end. Checksums cover everything.
 
-import { dirname } from 'node:path';
 import { CairnError } from '../../../base/errors.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import { mib } from '../../../base/units.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 import type { LogPosition } from '../../../lib/log/record.js';
+import { replaceFile } from '../../../lib/log/replace-file.js';
 import { BlobFilter, filterBlockBytes } from './blob-filter.js';
 import { BlobTable, type TableSecret } from './blob-table.js';
 import type { IndexEntry } from './index-db.js';
@@ -60,35 +60,24 @@ const completeFlag = 1;
 /** Written in the machine's byte order, so that a machine with the other order rejects the file. */
 const byteOrderMark = 0x01020304;
 
+class CheckpointStopped extends Error {}
+
 /**
  * Writes a new file and renames it into place, durably. Table and filter may change
  * meanwhile. Returns false, and leaves the old file, if `source` was stopped.
  */
 export async function saveTable(fs: FileSystem, path: string, source: TableSource): Promise<boolean> {
-  const temporary = `${path}.new`;
-  await fs.remove(temporary);
-  const file = await fs.create(temporary);
   try {
-    const isWhole = await writeTable(new PieceWriter(file), source);
-    if (isWhole) {
-      await file.sync();
+    await replaceFile(fs, path, async (file) => {
+      await writeTable(new PieceWriter(file), source);
       await source.indexed();
-    }
-    if (!isWhole || source.isStopped()) {
-      await file.close();
-      await fs.remove(temporary);
-      return false;
-    }
+      if (source.isStopped()) throw new CheckpointStopped();
+    });
+    return true;
   } catch (error) {
-    await file.close();
-    // The caller must get the first error, not one from removing the file.
-    await fs.remove(temporary).catch(() => {});
+    if (error instanceof CheckpointStopped) return false;
     throw error;
   }
-  await file.close();
-  await fs.rename(temporary, path);
-  await fs.syncDirectory(dirname(path));
-  return true;
 }
 
 /** Undefined when there is no such file, or it is damaged, unreadable, or of another version or machine. */
@@ -105,13 +94,13 @@ export async function loadTable(fs: FileSystem, path: string): Promise<LoadedTab
   }
 }
 
-async function writeTable(writer: PieceWriter, source: TableSource): Promise<boolean> {
+async function writeTable(writer: PieceWriter, source: TableSource): Promise<void> {
   const { table, filter } = source;
   const { bytes, checksum } = encodeHeader(source);
   await writer.put(bytes);
   let slots = new Uint8Array(0);
   for (let shard = 0; shard < shardCount; shard++) {
-    if (source.isStopped()) return false;
+    if (source.isStopped()) throw new CheckpointStopped();
     const words = table.shardWords(shard);
     // Copy the shard without yielding, since it may change during the writes.
     if (slots.length < words.byteLength) slots = new Uint8Array(2 * words.byteLength);
@@ -125,7 +114,6 @@ async function writeTable(writer: PieceWriter, source: TableSource): Promise<boo
   if (filter !== undefined) await writer.put(filter.bytes);
   await writer.put(encodeClosing(writer.checksum, source));
   await writer.flush();
-  return true;
 }
 
 async function readTable(reader: PieceReader): Promise<LoadedTable | undefined> {
@@ -275,7 +263,7 @@ class PieceWriter {
   /** Once set, a running CRC-32 of all further bytes. */
   checksum: number | undefined;
 
-  constructor(private readonly file: OpenFile) {}
+  constructor(private readonly file: Pick<OpenFile, 'write'>) {}
 
   async put(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length; ) {
