@@ -156,7 +156,13 @@ export function errorCode(error: unknown): ErrorCode {
   return error instanceof CairnError ? error.code : 'internal';
 }
 
+/** Lets a simulator see the failed assertions that a background task or a retry would hide. */
+export const assertionListeners: Set<(error: Error) => void> = new Set();
+
 /** Throws if an invariant is violated. For programming errors only. */
 export function assert(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new Error(`assertion failed: ${message}`);
+  if (condition) return;
+  const error = new Error(`assertion failed: ${message}`);
+  for (const listener of assertionListeners) listener(error);
+  throw error;
 }

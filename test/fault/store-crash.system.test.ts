@@ -6,12 +6,15 @@ import type { Durability } from '../../src/base/store/blob-store.js';
 import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
+import { watchAssertions } from '../support/watch-assertions.js';
 import { blobs, freshBlobs } from './blobs.js';
 import { inspect, inspectFiles, inspectLog, presences } from './inspect.js';
 import { type Allowed, Ledger, type Presence } from './ledger.js';
 import { crashDisk, type Disk, emptyDisk, lastOn, Machine } from './machine.js';
 import { loiter } from './slow-file-system.js';
 import { begin, live } from './workload.js';
+
+watchAssertions();
 
 /** What a restart must find. */
 interface Expected {

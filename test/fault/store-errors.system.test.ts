@@ -10,11 +10,14 @@ import type { Fault, Operation } from '../support/fault-file-system.js';
 import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';
 import { seededRandom } from '../support/random.js';
+import { watchAssertions } from '../support/watch-assertions.js';
 import { blobs, freshBlobs } from './blobs.js';
 import { inspect, inspectFiles, presences } from './inspect.js';
 import { Ledger } from './ledger.js';
 import { crashDisk, type Disk, emptyDisk, lastOn, Machine } from './machine.js';
 import { type Life, live } from './workload.js';
+
+watchAssertions();
 
 type Failing = (operation: Operation) => Exclude<Fault, 'crash'> | undefined;
 

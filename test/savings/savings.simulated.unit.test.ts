@@ -15,7 +15,10 @@ import { type SeededRandom, seededRandom } from '../support/random.js';
 import { memoryStorage } from '../support/retained.js';
 import { listClaims, openSavingServer, type SavingServer } from '../support/saving-server.js';
 import { TurnClock } from '../support/turn-clock.js';
+import { watchAssertions } from '../support/watch-assertions.js';
 import { parts, SharingClients } from './sharing-clients.js';
+
+watchAssertions();
 
 type PlantedBug = 'readers are not counted' | 'chunks are not held' | 'claims are never released';
 

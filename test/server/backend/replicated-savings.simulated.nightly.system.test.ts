@@ -32,6 +32,9 @@ import {
   type SimulatedNode,
 } from '../../support/simulated-cluster.js';
 import { tasksOn } from '../../support/tasks.js';
+import { watchAssertions } from '../../support/watch-assertions.js';
+
+watchAssertions();
 
 /** Local stores on disks that lose power whenever their process ends. */
 class SavingDisks implements SimulatedDisks {

@@ -7,6 +7,9 @@ import type { SeededRandom } from '../../support/random.js';
 import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
 import { SimulatedConversions } from '../../support/simulated-conversions.js';
 import { textBytes } from '../../support/text-bytes.js';
+import { watchAssertions } from '../../support/watch-assertions.js';
+
+watchAssertions();
 
 async function convert(random: SeededRandom, isCalm: boolean, bug?: PlantedBug) {
   const blobs = [4000, 4001, 200_000, 1_100_000].map((size) => textBytes(random, size));

@@ -7,6 +7,9 @@ import { itRandom } from '../../support/it-random.js';
 import type { SeededRandom } from '../../support/random.js';
 import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
 import { SimulatedNames } from '../../support/simulated-names.js';
+import { watchAssertions } from '../../support/watch-assertions.js';
+
+watchAssertions();
 
 /** Clients that hold and reference collectable blobs, and collectors that delete them. */
 async function nameParts(random: SeededRandom, isCalm: boolean, bug?: PlantedBug): Promise<SimulatedNames> {

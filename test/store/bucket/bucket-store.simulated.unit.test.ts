@@ -6,6 +6,9 @@ import { findPlantedBug } from '../../support/find-planted-bug.js';
 import { itRandom, roundsFor } from '../../support/it-random.js';
 import type { SeededRandom } from '../../support/random.js';
 import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
+import { watchAssertions } from '../../support/watch-assertions.js';
+
+watchAssertions();
 
 async function live(random: SeededRandom, bug?: PlantedBug): Promise<void> {
   const bucket = new SimulatedBucket(random, bug);

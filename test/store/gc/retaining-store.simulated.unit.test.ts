@@ -3,7 +3,10 @@
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../support/find-planted-bug.js';
 import { itRandom, roundsFor } from '../../support/it-random.js';
+import { watchAssertions } from '../../support/watch-assertions.js';
 import { CacheLife, type PlantedBug } from './cache-life.js';
+
+watchAssertions();
 
 itRandom('keeps leased and reachable blobs', roundsFor({ usual: 15, all: 50 }), (random) =>
   new CacheLife(random).run(),

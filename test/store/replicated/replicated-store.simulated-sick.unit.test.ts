@@ -3,6 +3,9 @@
 import { expect } from 'vitest';
 import { itRandom, roundsFor } from '../../support/it-random.js';
 import { SimulatedCluster, sicknesses } from '../../support/simulated-cluster.js';
+import { watchAssertions } from '../../support/watch-assertions.js';
+
+watchAssertions();
 
 function simulate(title: string, nemesis: (cluster: SimulatedCluster) => Promise<void>): void {
   itRandom(title, roundsFor({ usual: 1, all: 3 }), async (random) => {

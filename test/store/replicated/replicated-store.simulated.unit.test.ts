@@ -3,6 +3,9 @@
 import { describe, expect } from 'vitest';
 import { itRandom, roundsFor } from '../../support/it-random.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
+import { watchAssertions } from '../../support/watch-assertions.js';
+
+watchAssertions();
 
 describe('a cluster whose nodes come and go', () => {
   itRandom(

@@ -7,6 +7,9 @@ import { itRandom, roundsFor } from '../../../support/it-random.js';
 import type { SeededRandom } from '../../../support/random.js';
 import { type PlantedBug, SimulatedCluster } from '../../../support/simulated-cluster.js';
 import { SimulatedNames } from '../../../support/simulated-names.js';
+import { watchAssertions } from '../../../support/watch-assertions.js';
+
+watchAssertions();
 
 /** `rounds` is the number of faults that are injected. */
 async function simulate(random: SeededRandom, rounds: number, bug?: PlantedBug): Promise<SimulatedNames> {
