@@ -3,14 +3,20 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
+import { encodeDigest } from '../../src/client/transport/wire.js';
+import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
+import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { collect } from '../conformance/wire-blobs.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../sim/linearizability.js';
 import { type ServerWork, workCounter } from '../support/counted-server.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
 import { useCluster } from '../support/shared-cluster.js';
 import { suiteDirectory } from '../support/suite-directory.js';
+import { TeamCaller } from '../support/teams.js';
 import { installed } from './toolchains.js';
 import { type Transfer, transferClients } from './transfer-clients.js';
 
@@ -39,6 +45,26 @@ async function request(url: string, method: string, body: string | null = null):
 
 describe.each(['0', '1'])('with %s workers', (workers) => {
   const cluster = useCluster(() => ({ env, flags: ['--workers', workers] }));
+
+  it('takes the unary parts of a file on any node, and those of a blob on one', async () => {
+    const callers = cluster().group.urls.map((url) => new TeamCaller(url, undefined));
+    onTestFinished(() => {
+      for (const caller of callers) caller.close();
+    });
+    const content = Buffer.from(seededRandom(7).bytes(3 * mib));
+    const [files, blobs] = [callers[0]!.rpc(FileService), callers[0]!.rpc(BlobService)];
+    const digest = encodeDigest(digestBlob(content));
+    const { uploadId } = (await files.createFileUpload({ name: 'parts', size: BigInt(content.length), copiesMin: 3 }))
+      .upload!;
+    for (const [index, caller] of callers.entries()) {
+      const part = { offset: BigInt(index * mib), data: content.subarray(index * mib, (index + 1) * mib) };
+      await caller.rpc(FileService).uploadFilePart({ uploadId, ...part });
+      expect((await blobs.uploadPart({ digest, copiesMin: 3, ...part })).copies).toBe(index === 2 ? 3 : 0);
+    }
+    await files.completeFileUpload({ uploadId });
+    const pieces = await collect(callers[1]!.rpc(FileService).readFile({ name: 'parts' }));
+    expect(Buffer.concat(pieces.map(({ data }) => data)).equals(content)).toBe(true);
+  });
 
   for (const { client, needs, prepare } of transferClients.slice(0, workers === '0' ? undefined : 1)) {
     describeWith(client, needs, installed(needs), () => {

@@ -7,6 +7,7 @@ import type { DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
+import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
 import { content, contentPath, messages, namedOperations, treeNode } from '../support/named-operations.js';
 import { methods, readRouteRules, routeRules, ruleOf, rulesThat } from '../support/permission-table.js';
@@ -116,7 +117,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
         .map(short)
         .sort(),
     ).toEqual([
-      ...['BatchRead', 'BatchWrite', 'FindMissing', 'GetUploadOffset', 'ReadSlice', 'Stat'].map(
+      ...['BatchRead', 'BatchWrite', 'FindMissing', 'GetUploadOffset', 'ReadSlice', 'Stat', 'UploadPart'].map(
         (name) => `BlobService/${name}`,
       ),
       ...['QueryWriteStatus', 'Read', 'Write'].map((name) => `ByteStream/${name}`),
@@ -165,7 +166,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
         if (await attempt(callerOver(over, caller), name, id)) outcomes.push(`${caller}: ${name}`);
         const lacksRead = caller.startsWith('short writing') && /\/(folders\/snapshot|objects\/batch)$/.test(rule);
         if (((has('*') || has(owner)) && !lacksRead) || isOpen) expected.push(`${caller}: ${name}`);
-        if (rule.includes('/api/v1/uploads') || rule.includes('/tus')) await abortUploads();
+        if (/\/api\/v1\/uploads|\/tus|FileService.*Upload/.test(rule)) await abortUploads();
       }
     }
     expect(outcomes).toEqual(expected);
@@ -203,6 +204,12 @@ describe.each([0, 1])('with %i workers', (workers) => {
       const mayWrite = Object.values(rights[name]!).some((operations) => operations.includes('write'));
       expect(await caller.get(contentPath), name).toBe(content);
       expect((await caller.status('POST /blobs', name)) === 201, name).toBe(mayWrite);
+      const refusals: unknown[] = [Code.PermissionDenied, Code.Unauthenticated];
+      const outcome = await caller
+        .rpc(BlobService)
+        .uploadPart({})
+        .catch((error) => ConnectError.from(error).code);
+      expect(refusals.includes(outcome), name).toBe(!mayWrite);
     }
   });
 

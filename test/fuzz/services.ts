@@ -16,6 +16,7 @@ import { ClusterService } from '../../src/gen/cairn/v1/cluster_service_pb.js';
 import { CopyService } from '../../src/gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../src/gen/cairn/v1/event_service_pb.js';
+import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
 import { MetaService } from '../../src/gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
@@ -36,6 +37,7 @@ export const services: readonly DescService[] = [
   Transport,
   BlobService,
   DeltaService,
+  FileService,
   TreeService,
   RetentionService,
   StorageService,

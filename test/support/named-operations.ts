@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto';
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
-import { Code, ConnectError } from '@connectrpc/connect';
+import { type Client, Code, ConnectError } from '@connectrpc/connect';
 import type { DataOperation } from '../../src/api/auth/grants.js';
 import type { Action } from '../../src/api/lmof/message-types.js';
 import { hashHex } from '../../src/base/digest.js';
@@ -14,6 +14,7 @@ import { AccessService } from '../../src/gen/cairn/v1/access_service_pb.js';
 import { CacheService } from '../../src/gen/cairn/v1/cache_service_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
 import { EventKind, EventService } from '../../src/gen/cairn/v1/event_service_pb.js';
+import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { StreamService } from '../../src/gen/cairn/v1/stream_service_pb.js';
 import { TierService } from '../../src/gen/cairn/v1/tier_service_pb.js';
@@ -224,6 +225,17 @@ async function listsName(
   }
 }
 
+function fileRpc(
+  method: string,
+  operation: DataOperation,
+  create: Create,
+  call: (files: Client<typeof FileService>, name: string, id: string) => Promise<unknown>,
+): Row {
+  const mayHide = create === anUpload || create === anEmptyUpload;
+  const attempt: Attempt = (caller, name, id) => allowed(call(caller.rpc(FileService), name, id), mayHide);
+  return [`${FileService.typeName}/${method}`, operation, create, attempt];
+}
+
 const tusCreation = (rule: string): Row => [
   rule,
   'write',
@@ -298,6 +310,26 @@ const rows: readonly Row[] = [
   route('PUT /api/v1/uploads/{upload_id}', 'write', anUpload, content, {}, '?offset=0'),
   route('POST /api/v1/uploads/{upload_id}/complete', 'write', anEmptyUpload),
   route('DELETE /api/v1/uploads/{upload_id}', 'write', anUpload),
+  fileRpc('GetFile', 'read', aFile, (files, name) => files.getFile({ name })),
+  fileRpc('ListFolder', 'read', aFolder, (files, name) => mentions(files.listFolder({ folder: `${name}/` }), 'a.txt')),
+  fileRpc('ListFileVersions', 'read', aFile, (files, name) => files.listFileVersions({ name })),
+  fileRpc('ReadFile', 'read', aFile, (files, name) => textOf(files.readFile({ name }))),
+  fileRpc('WriteFile', 'write', nothing, (files, name) => files.writeFile({ name })),
+  fileRpc(
+    'CopyFile',
+    'write',
+    (root) => aFile(root, 'open/source'),
+    (files, newName) => files.copyFile({ name: 'open/source', newName }),
+  ),
+  fileRpc('RenameFile', 'delete', aFile, (files, name) => files.renameFile({ name, newName: `${name}.new` })),
+  fileRpc('DeleteFile', 'delete', aFile, (files, name) => files.deleteFile({ name })),
+  fileRpc('CreateFileUpload', 'write', nothing, (files, name) => files.createFileUpload({ name })),
+  fileRpc('UploadFilePart', 'write', anUpload, (files, _, uploadId) =>
+    files.uploadFilePart({ uploadId, data: Buffer.from(content) }),
+  ),
+  fileRpc('GetFileUpload', 'read', anUpload, (files, _, uploadId) => files.getFileUpload({ uploadId })),
+  fileRpc('CompleteFileUpload', 'write', anEmptyUpload, (files, _, uploadId) => files.completeFileUpload({ uploadId })),
+  fileRpc('AbortFileUpload', 'write', anUpload, (files, _, uploadId) => files.abortFileUpload({ uploadId })),
   tusCreation('POST /api/v1/tus'),
   tusCreation('POST /api/v1/tus/'),
   [

@@ -1,9 +1,10 @@
 // Builds a response body from ranges of an open blob.
 
 import { type Part, type PieceSource, ReadAhead } from '../flow/read-ahead.js';
+import { shortScratchBytes } from '../flow/short-read.js';
 import type { Exchange } from './exchange.js';
 import type { BodyPieces } from './response.js';
-import { onlyShortRange, readShortRange, shortScratchBytes } from './short-range.js';
+import { onlyShortRange, readShortRange } from './short-range.js';
 
 /** Takes ownership of the handle. Streams the body unless it is one short range. */
 export async function blobBody(

@@ -16,12 +16,13 @@ import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js
 import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
+import { isShort, shortScratchBytes } from '../flow/short-read.js';
 import { contentRange } from './byte-ranges.js';
 import { blobTag } from './conditions.js';
 import type { Content } from './content-response.js';
 import { blobContent, plainView } from './read-blob.js';
 import type { FoundRange, Router } from './router.js';
-import { isShort, type RangeRequest, readShortRange, shortScratchBytes } from './short-range.js';
+import { type RangeRequest, readShortRange } from './short-range.js';
 
 export interface PlainGetDeps extends ProxyDeps {
   readonly store: Pick<BlobStore, 'readNow'>;

@@ -25,6 +25,7 @@ import { refusalOf } from './call/call-ending.js';
 import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
+import { getAsPost } from './call/connect-get.js';
 import { withPlainMessage } from './call/grpc-message.js';
 import { withoutRestrictions } from './call/json-restrictions.js';
 import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
@@ -102,9 +103,17 @@ async function serve(
   // An upload whose responses only report progress. Connect would refuse it over HTTP/1.1, and it must not be idle.
   const isUpload = handler.method === DeltaService.method.assemble;
   if (isUpload) received = { ...received, httpVersion: '2.0' };
-  const { isText } = normalizeHeaders(received.header);
   const source = received.body as AsyncIterable<Uint8Array>;
   const body = new RequestBody({ request, source, clock: deps.clock });
+  const isGet = received.method === 'GET' && handler.allowedMethods.includes('GET');
+  const pieces = isGet ? getAsPost(received, body) : body;
+  if (isGet) {
+    received = { ...received, method: 'POST' };
+    // The response depends on the caller, and can change at any time.
+    response.setHeader('cache-control', 'private, no-cache');
+    response.setHeader('x-content-type-options', 'nosniff');
+  }
+  const { isText } = normalizeHeaders(received.header);
   const countAnonymous = () => {
     body.silentMillisecondsMax = connectionLimits.anonymousStallMillisecondsMax;
     markAnonymous(request, response);
@@ -141,7 +150,7 @@ async function serve(
   }
   try {
     const whole = wholeMessages({
-      pieces: isText ? decodeText(body) : body,
+      pieces: isText ? decodeText(pieces) : pieces,
       method: handler.method,
       header: received.header,
       cost: new MessageCost(messageLimitsOf(call.method), held),

@@ -10,6 +10,7 @@ import { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
 import { CopyService } from '../../gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../gen/cairn/v1/event_service_pb.js';
+import { FileService } from '../../gen/cairn/v1/file_service_pb.js';
 import { MemberService } from '../../gen/cairn/v1/member_service_pb.js';
 import { MetaService } from '../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../gen/cairn/v1/retention_service_pb.js';
@@ -33,6 +34,7 @@ import { type RpcService, rpcService } from './call/rpc-service.js';
 import type { AssembleDeps } from './delta/assemble.js';
 import { deltaService } from './delta/delta-service.js';
 import { type EventDeps, eventService } from './events/event-service.js';
+import { type FileCallDeps, fileService } from './files/file-service.js';
 import { type AccessServiceDeps, accessService } from './services/access-service.js';
 import { type AccountServiceDeps, accountService } from './services/account-service.js';
 import { type AgentDeps, agentService } from './services/agent-service.js';
@@ -65,6 +67,7 @@ export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServic
   readonly copies?: CopyCalls | undefined;
   readonly scrub?: ScrubDeps | undefined;
   readonly delta?: Pick<AssembleDeps, 'files'> | undefined;
+  readonly namedFiles?: FileCallDeps | undefined;
   readonly numberedFiles?: NumberedFiles | undefined;
   readonly streams?: LiveStreams | undefined;
   /** Counts the readers of a stream on other nodes. Undefined for calls from nodes, which count for themselves. */
@@ -84,6 +87,7 @@ export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[]
     rpcService(Transport, transportService(deps)),
     rpcService(BlobService, blobService(deps)),
     deps.delta && rpcService(DeltaService, deltaService({ ...deps, ...deps.delta })),
+    deps.namedFiles && rpcService(FileService, fileService(deps.namedFiles)),
     rpcService(TreeService, treeService(deps), asText),
     accounts && rpcService(AccountService, accountService({ ...accounts, clock: deps.clock }), asText),
     deps.access && rpcService(AccessService, accessService(deps.access), asText),

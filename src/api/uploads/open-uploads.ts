@@ -139,6 +139,20 @@ export class OpenUploads implements UploadHolder {
     const isRefused = replaced ? replaced.state !== 'idle' : this.#entries.size >= openUploadsCountMax;
     if (isRefused || this.#isClosed) return undefined;
     replaced?.upload.cancel();
+    const entry = this.#add(name, write);
+    return feed(entry.upload).finally(() => this.#setIdle(name, entry));
+  }
+
+  /** Begins an upload that `append` feeds, unless it is open already. Throws `overloaded` if too many are. */
+  openForParts(name: string, write: ConstructorParameters<typeof OpenUpload>[0]): void {
+    if (this.#isClosed) throw unknownUpload();
+    if (this.#entries.has(name)) return;
+    if (this.#entries.size >= openUploadsCountMax)
+      throw new CairnError('overloaded', 'too many uploads are open; try again');
+    this.#setIdle(name, this.#add(name, write));
+  }
+
+  #add(name: string, write: ConstructorParameters<typeof OpenUpload>[0]): Entry {
     const entry: Entry = { upload: new OpenUpload(write, this.clock), state: 'in first call', cancelExpiry() {} };
     this.#entries.set(name, entry);
     const forget = () => {
@@ -146,7 +160,7 @@ export class OpenUploads implements UploadHolder {
       if (this.#entries.get(name) === entry) this.#entries.delete(name);
     };
     entry.upload.stored.then(forget, forget);
-    return feed(entry.upload).finally(() => this.#setIdle(name, entry));
+    return entry;
   }
 
   #setIdle(name: string, entry: Entry): void {
@@ -288,7 +302,7 @@ export async function feedUpload(
   }
 }
 
-function notReceived(offset: number, receivedBytes: number): CairnError {
+export function notReceived(offset: number, receivedBytes: number): CairnError {
   return new CairnError(
     'out_of_range',
     `the write offset is ${offset}, but the server has only ${receivedBytes} bytes`,

@@ -8,7 +8,7 @@ import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../bas
 import { mib } from '../../base/units.js';
 import type { Principal } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';
-import { type FedUpload, feedUpload, resumeUpload, type Uploads } from './open-uploads.js';
+import { type FedUpload, feedUpload, notReceived, resumeUpload, type Uploads } from './open-uploads.js';
 
 /** From this progress, an interrupted upload is offered to a caller that starts again. That costs two round trips. */
 const offeredUploadBytesMin = 2 * mib;
@@ -61,9 +61,8 @@ export async function writeResumable(
   source: AsyncIterable<Uint8Array>,
   options: UploadIdentity & Resumption & Pick<WriteOptions, 'signal'>,
 ): Promise<WriteResult> {
-  const { digest, start, collectable, copiesMin } = options;
-  const write = (bytes: BlobSource, signal: AbortSignal | undefined) =>
-    store.write(bytes, { expect: digest, signal, collectable, copiesMin, quota: quotaOfCaller(options.principal) });
+  const { digest, start } = options;
+  const write = writerOf(store, options);
   if (uploads === undefined || digest.size < gatewayLimits.resumableBlobBytesMin) {
     if (start) throw new CairnError('out_of_range', 'this upload cannot be resumed: send the whole blob');
     return write(source, options.signal);
@@ -81,4 +80,39 @@ export async function writeResumable(
     throw new CairnError('conflict', 'an interrupted upload of this blob is open: get its offset, and resume it');
   }
   return uploads.own.begin(name, write, feed) ?? write(source, options.signal);
+}
+
+/**
+ * Appends one part, which must lie within the blob. Returns the offset of the next part, or the result once the blob is
+ * stored. Throws `out_of_range` if the server lacks the bytes before `start`.
+ */
+export async function writePart(
+  { store, uploads }: ResumableWriteDeps,
+  upload: UploadIdentity,
+  start: number,
+  part: Uint8Array,
+): Promise<number | WriteResult> {
+  const write = writerOf(store, upload);
+  if (part.length === upload.digest.size) return write(part, undefined);
+  if (uploads === undefined) throw new CairnError('unimplemented', 'calls from nodes must send the whole blob');
+  const { own, all } = uploads;
+  const name = nameOf(upload);
+  // The way through `all` copies the part twice, even if it leads back to this thread.
+  const isHere = start > 0 && ((await own.status(name))?.receivedBytes ?? 0) >= start;
+  let holder = isHere ? own : all;
+  const status = await holder.status(name);
+  if (status === undefined) {
+    if (start > 0) throw notReceived(start, 0);
+    if (part.length === 0) return 0;
+    holder = own;
+    own.openForParts(name, write);
+  }
+  const stored = await holder.append(name, start, part);
+  const end = Math.max(status?.receivedBytes ?? 0, start + part.length);
+  return stored ?? (end === upload.digest.size ? holder.finish(name) : end);
+}
+
+function writerOf(store: BlobStore, { principal, digest, collectable, copiesMin }: UploadIdentity) {
+  return (bytes: BlobSource, signal: AbortSignal | undefined) =>
+    store.write(bytes, { expect: digest, signal, collectable, copiesMin, quota: quotaOfCaller(principal) });
 }

@@ -19,8 +19,17 @@ export const compressionHeader = 'cairn-compression';
 export const probeHeader = 'cairn-link-probe';
 export type ResponseCompression = 'all' | 'stored';
 
-/** Protobuf tags of fields 1 to 3, as length-delimited (`bytes`) and as varint (`number`). */
-export const tags = { bytes1: 0x0a, bytes2: 0x12, bytes3: 0x1a, number1: 0x08, number2: 0x10, number3: 0x18 } as const;
+/** Protobuf tags of the first fields, as length-delimited (`bytes`) and as varint (`number`). */
+export const tags = {
+  bytes1: 0x0a,
+  bytes2: 0x12,
+  bytes3: 0x1a,
+  bytes5: 0x2a,
+  number1: 0x08,
+  number2: 0x10,
+  number3: 0x18,
+  number4: 0x20,
+} as const;
 
 /** Field 2 encoded as `true`. It follows the repeated field 1 in messages that have both. */
 export const flag2 = Uint8Array.of(tags.number2, 1);

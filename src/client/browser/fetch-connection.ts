@@ -1,7 +1,8 @@
-// The blob transport over `fetch`. Small requests are unary Connect calls. Blob content uses plain HTTP, which browsers
-// can stream without buffering.
+// The blob transport over `fetch`. Small requests and the parts of large uploads are unary Connect calls. Other content uses
+// plain HTTP, which browsers can stream without buffering.
 
 import { concatBytes } from '../../base/bytes.js';
+import { type Clock, systemClock } from '../../base/clock.js';
 import { type Digest, formatHash, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
@@ -17,11 +18,12 @@ import { foreignResponse } from '../transport/connection-failure.js';
 import { traitsOf } from '../transport/methods.js';
 import type { FetchCaller, FetchResponse } from './fetch-caller.js';
 import { openStream } from './fetch-stream.js';
+import { firstPartBytes, uploadParts } from './upload-parts.js';
 
 const messageType = 'application/proto';
 const sliceType = 'application/vnd.cairn.slice';
 
-export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCalls {
+export function fetchConnection(caller: FetchCaller, clock: Clock = systemClock): BlobConnection & StreamCalls {
   const call: Call = async (method, envelope, signal) => {
     const { status, headers, address, body } = await caller.call({
       method: 'POST',
@@ -54,11 +56,21 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
         return true;
       const isRereadable = source instanceof Uint8Array || source instanceof Blob;
       const body = isRereadable ? source : new Blob(await allOf(source));
+      let reportedBytes = 0;
+      const onOffset = (offset: number) => {
+        if (offset > reportedBytes) onSent?.(offset - reportedBytes);
+        reportedBytes = Math.max(reportedBytes, offset);
+      };
+      const isLarge = digest.size > firstPartBytes;
+      const existed = isLarge
+        ? await uploadParts({ call, clock }, digest, body, { signal, copiesMin, onOffset })
+        : undefined;
+      if (existed !== undefined) return existed;
       const path = pathOf(digest);
       const headers = copiesMin ? { 'cairn-copies': `${copiesMin}` } : {};
       const response = await caller.call({ method: 'PUT', path, headers, body, isIdempotent: true, signal });
       response.giveUp();
-      onSent?.(digest.size);
+      onOffset(digest.size);
       return response.status === 200;
     },
     async *read(digest, { start, end }, signal) {

@@ -45,6 +45,22 @@ export function encodeOffsetRequest(digest: Digest, { asParts, copiesMin }: Uplo
   return withCopiesMin(asParts ? withFlag2(request) : request, copiesMin);
 }
 
+/** `UploadPartRequest` for a standalone blob. */
+export function encodePart(
+  digest: Digest,
+  copiesMin: number | undefined,
+  offset: number,
+  data: Uint8Array,
+): Uint8Array {
+  const writer = new EnvelopeWriter(fieldLength(digestLength(digest)) + extraBytesMax + fieldLength(data.length));
+  writer.digest(digest);
+  if (copiesMin) writer.tag(tags.number3, copiesMin);
+  writer.tag(tags.number4, offset);
+  writer.tag(tags.bytes5, data.length);
+  writer.bytes(data);
+  return writer.finish();
+}
+
 /** The first `UploadRequest`, which identifies the blob and carries the write options. */
 export function encodeUpload(digest: Digest, { asParts, copiesMin = 0, isResumable, start }: UploadFields): Uint8Array {
   const envelope = encodeResource(digest, start === undefined ? undefined : { start, end: digest.size });
@@ -138,6 +154,16 @@ export function decodeData(message: Uint8Array): Uint8Array {
   const reader = new Reader(message);
   while (reader.next()) if (reader.field === 1) return reader.bytes();
   return new Uint8Array(0);
+}
+
+/** `UploadPartResponse`. */
+export function decodePart(message: Uint8Array): { offset: number; existed: boolean } {
+  const response = { offset: 0, existed: false };
+  for (const reader = new Reader(message); reader.next(); ) {
+    if (reader.field === 1) response.offset = reader.number;
+    else if (reader.field === 2) response.existed = reader.number !== 0;
+  }
+  return response;
 }
 
 /** `UploadResponse`. */

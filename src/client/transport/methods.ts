@@ -17,6 +17,7 @@ import type { ClusterService } from '../../gen/cairn/v1/cluster_service_pb.js';
 import type { CopyService } from '../../gen/cairn/v1/copy_service_pb.js';
 import type { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import type { EventService } from '../../gen/cairn/v1/event_service_pb.js';
+import type { FileService } from '../../gen/cairn/v1/file_service_pb.js';
 import type { MemberService } from '../../gen/cairn/v1/member_service_pb.js';
 import type { MetaService } from '../../gen/cairn/v1/meta_service_pb.js';
 import type { RetentionService } from '../../gen/cairn/v1/retention_service_pb.js';
@@ -63,6 +64,7 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
     FindMissing: { retry: true },
     BatchRead: { retry: true },
     BatchWrite: { retry: true },
+    UploadPart: { retry: true, idle: 'long' },
     GetUploadOffset: { retry: true },
     Stat: { retry: true },
     List: { retry: true },
@@ -75,6 +77,21 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
     ReadRanges: { retry: true, streams: true, idle: 'long', content: 'delta' },
     Assemble: { retry: false, streams: true, idle: 'long', content: 'delta' },
     Promote: { retry: true, streams: true, idle: 'long' },
+  }),
+  ...service<typeof FileService>('cairn.v1.FileService', {
+    GetFile: { retry: true },
+    ListFolder: { retry: true },
+    ListFileVersions: { retry: true },
+    ReadFile: { retry: true, streams: true, idle: 'long' },
+    WriteFile: { retry: false, idle: 'long' },
+    CopyFile: { retry: false, idle: 'long' },
+    RenameFile: { retry: false },
+    DeleteFile: { retry: false },
+    CreateFileUpload: { retry: false },
+    UploadFilePart: { retry: false, idle: 'long' },
+    GetFileUpload: { retry: true },
+    CompleteFileUpload: { retry: true, idle: 'long' },
+    AbortFileUpload: { retry: false },
   }),
   ...textService<typeof TreeService>('cairn.v1.TreeService', {
     ListTree: { retry: true },

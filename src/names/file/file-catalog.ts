@@ -187,6 +187,17 @@ export class FileCatalog {
     return { items, total, page, pageSize };
   }
 
+  /** See `FileService.versionsBefore`. */
+  async versionsBefore(fileId: string, before: number, pageSize: number): Promise<CursorPage & { total: number }> {
+    const { row } = await this.#readById(fileId);
+    const items: FileInfo[] = [];
+    for await (const version of this.#newestFirst(fileId, Math.min(row.latest.version, before - 1))) {
+      if (items.length === pageSize) return { items, more: true, total: row.versions };
+      items.push(fileInfo(row, version));
+    }
+    return { items, more: false, total: row.versions };
+  }
+
   /** Yields the versions numbered `from` and below. */
   async *#newestFirst(fileId: string, from: number): AsyncGenerator<VersionRow> {
     const step = fileLimits.filesPageCountMax;

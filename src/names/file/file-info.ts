@@ -68,6 +68,12 @@ export function fileNotFound(fileId: string): CairnError {
   });
 }
 
+export function nameNotFound(name: string): CairnError {
+  return new CairnError('not_found', `there is no file ${JSON.stringify(name)}`, {
+    subject: { kind: 'file', id: name },
+  });
+}
+
 export interface CursorRequest extends Pick<PageRequest, 'pageSize'> {
   readonly prefix?: string | undefined;
   /** The last name of the previous page, which need not exist any more. Empty for the first page. */

@@ -5,7 +5,7 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { errorCode } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/names/keep-rule.js';
 import type { Within } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
@@ -24,6 +24,7 @@ import {
   type FileCounts,
   type FileInfo,
   manifestOfFile,
+  nameNotFound,
   type PageOf,
   type PageRequest,
   type StoredFile,
@@ -211,13 +212,11 @@ export class FileService {
 
   /** Like `delete`, for the file that has this name at the time of the change. */
   async deleteByName(name: string, when?: Condition): Promise<void> {
-    const missing = () =>
-      new CairnError('not_found', `there is no file ${JSON.stringify(name)}`, { subject: { kind: 'file', id: name } });
     const remove = async (options?: ReadOptions) => {
       const found = await this.#catalog.findByName(name, options);
-      if (found === undefined) throw missing();
+      if (found === undefined) throw nameNotFound(name);
       await this.#catalog.delete(found.fileId, (current) => {
-        if (current?.name !== name) throw missing();
+        if (current?.name !== name) throw nameNotFound(name);
         when?.(current);
       });
     };
@@ -228,6 +227,11 @@ export class FileService {
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */
   versions(fileId: string, page: PageRequest = {}): Promise<PageOf<FileInfo>> {
     return this.#catalog.versions(fileId, page);
+  }
+
+  /** Like `versions`, but starts below a version, so that new versions do not shift the pages. */
+  versionsBefore(fileId: string, before: number, pageSize: number): Promise<CursorPage & { total: number }> {
+    return this.#catalog.versionsBefore(fileId, before, pageSize);
   }
 
   /**

@@ -1,5 +1,6 @@
 // One version of a file, open for reading.
 
+import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { type ByteRange, resolveRange } from '../../base/range.js';
 import { locateChunks } from '../../format/chunk/locate-chunks.js';
@@ -9,6 +10,9 @@ import { loadManifestNode } from '../../format/chunk/manifest-reader.js';
 import { readChunks } from '../../format/chunk/read-chunks.js';
 import type { FileInfo } from './file-info.js';
 import { type ReadFileDeps, readFile } from './read-file.js';
+
+/** A GC hold costs more than a short read from a disk, so only a slow read takes one. */
+const unheldReadMillisecondsMax = 20;
 
 export interface FileReadOptions extends Pick<ReadFileDeps, 'readPiece'> {
   /** Aborts the read with `canceled`. */
@@ -55,6 +59,25 @@ export function openFile({ info, manifest }: FoundVersion, { store, budget, cloc
       return holding(pieces, () => hold(manifest.root));
     },
   };
+}
+
+/** `OpenFile.read`, with a hold if it takes long. */
+export async function readHeldIfSlow(
+  file: OpenFile,
+  range: ByteRange,
+  scratch: Uint8Array,
+  clock: Clock,
+): Promise<Uint8Array> {
+  let release = () => {};
+  const cancelHold = clock.after(unheldReadMillisecondsMax, () => {
+    release = file.hold();
+  });
+  try {
+    return await file.read(range, scratch);
+  } finally {
+    cancelHold();
+    release();
+  }
 }
 
 /** Yields the pieces, keeping a GC hold from the first read until the iteration ends. */

@@ -69,7 +69,7 @@ function piecesOf(
 }
 
 /** Hashing a large array in one step would block the event loop. */
-async function* slicesOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+export async function* slicesOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += fileLimits.uploadSliceBytes) {
     if (at > 0) await nextTurn();
     yield bytes.subarray(at, at + fileLimits.uploadSliceBytes);

@@ -24,6 +24,7 @@ import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../api/rpc/call/token-holders.js';
 import type { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
+import { fileReadMethods, fileWriteMethods } from '../../api/rpc/fast-path/file-methods.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
@@ -150,17 +151,21 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const isAudited = deps.audit !== undefined;
   const access = { isAudited, catalog, nameQuotas, keyUsage, authorizer, links, store, files, treeNames };
   const copies = composeCopies(deps, deps.retention.savings);
+  const namedFiles = { files, sessions: deps.files.sessions, refuseWrites: deps.refuseWrites };
   const rpcDeps: RpcDeps & ServiceDeps = {
     ...rpcDepsOf(deps),
     ...blobs,
     ...calls,
     access,
+    namedFiles,
     copies: copies?.ofClients,
     shutdown: shutdown.signal,
   };
   const services = rpcServices(rpcDeps, [tierService(deps.tiers, rpcDeps), ...deps.gateways.services(rpcDeps)]);
   const methods = [
     ...ownMethods(rpcDeps),
+    ...fileReadMethods(namedFiles),
+    ...fileWriteMethods(namedFiles),
     fastReadValue(deps.tiers, rpcDeps),
     ...deps.gateways.fastPathMethods(rpcDeps),
   ];

@@ -74,6 +74,7 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     // Nodes of older releases ask for a path whenever they open a blob, and never use it.
     keepPath: async () => undefined,
     delta: undefined,
+    namedFiles: undefined,
     readersElsewhere: undefined,
     completeTrees: undefined,
   };

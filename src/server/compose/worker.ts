@@ -39,6 +39,7 @@ import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
 import { permissionOfMethod } from '../../api/rpc/call/method-rules.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
+import { fileReadMethods, fileWriteMethods } from '../../api/rpc/fast-path/file-methods.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
@@ -214,8 +215,16 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       ...routerRows(uploadLinkPuts({ links, authorizer, files, uploads: fileUploads, cluster: fileUploads })),
       ...linkRoutes({ ...httpDeps, files, links }),
     ];
+    const namedFiles = { files, sessions: fileUploads, refuseWrites: fileUploads.refuseWrites };
+    const methods = [
+      ...ownMethods(over),
+      ...fileReadMethods(namedFiles),
+      // A trace does not cross the channel to the main thread, which commits.
+      ...(tracer === undefined ? fileWriteMethods(namedFiles) : []),
+      ...gatewayMethods,
+    ];
     return {
-      fastPath: new FastPath({ ...over, watchRevocation: authorizer.watch }, [...ownMethods(over), ...gatewayMethods]),
+      fastPath: new FastPath({ ...over, watchRevocation: authorizer.watch }, methods),
       http: httpHandler({ ...httpDeps, metrics, apiRoutes }),
     };
   };

@@ -11,6 +11,7 @@ import type { Chunk } from '../../format/chunk/chunk.js';
 import type { ChunkBatch, ChunkSink } from '../../names/file/chunk-sink.js';
 import type { Tail } from '../../names/file/chunk-writer.js';
 import type { FileService } from '../../names/file/file-service.js';
+import { ifMatch, type MatchCondition } from '../../names/file/if-match.js';
 import { placeChunks } from '../../names/file/list-chunks.js';
 import type { UploadOptions, VersionSink } from '../../names/file/pending-version.js';
 import { type PartSink, type ReceivePartDeps, receivePart } from '../../names/file/session/receive-part.js';
@@ -38,7 +39,7 @@ export interface UploadService extends SessionLookups {
   refuseWrites(): void;
   /** Closes all sinks when the signal aborts, as it does when the worker exits. */
   closeAllOn(signal: AbortSignal): Promise<void>;
-  beginVersion(id: number, name: string, options: Sent<UploadOptions>): void;
+  beginVersion(id: number, name: string, options: Sent<UploadOptions>, etag: string | undefined): void;
   beginPart(id: number, uploadId: string, offset: number, options: Sent<AppendOptions>): Promise<UploadRow>;
   write(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<void>;
   spill(id: number, bytes: ArrayBuffer): Promise<void>;
@@ -89,7 +90,8 @@ export function uploadService({ files, sessions, maintenance }: SharedUploads): 
       hasExited = true;
       await Promise.all([...sinks.ids()].map(close));
     },
-    beginVersion: (id, name, options) => sinks.set(id, { sink: files.beginVersion(name, options) }),
+    beginVersion: (id, name, options, etag) =>
+      sinks.set(id, { sink: files.beginVersion(name, { when: ifMatch(etag), ...options }) }),
     async beginPart(id, uploadId, offset, options) {
       const sink = await sessions.beginPart(uploadId, offset, options);
       sinks.set(id, { sink });
@@ -141,7 +143,7 @@ export interface UploadProxy extends Pick<FileService, 'upload'>, SessionLookups
   refuseWrites(): Promise<void>;
 }
 
-/** A thread has one. It takes no preconditions, because they are functions: the worker forwards such requests. */
+/** A thread has one. Preconditions are functions, so it takes only `ifMatch`. The worker forwards requests with others. */
 export function uploadProxy(
   channel: Pick<Channel<unknown, { fileUploads: UploadService }>, 'proxy' | 'notifier'>,
   deps: ReceivePartDeps & Pick<UploadFileDeps, 'chunking'>,
@@ -162,7 +164,8 @@ export function uploadProxy(
   const beginVersion = (name: string, options: UploadOptions): VersionSink => {
     const id = nextId();
     let isClosed = false;
-    notifier.beginVersion(id, name, sent(options));
+    const etag = (options.when as MatchCondition | undefined)?.etag;
+    notifier.beginVersion(id, name, sent(etag === undefined ? options : { ...options, when: undefined }), etag);
     return {
       check: (bytes) => remote.check(id, bytes),
       async commit(last) {

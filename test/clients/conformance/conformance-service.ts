@@ -59,7 +59,8 @@ export function conformanceService(registry: Registry): Implementation {
       requestHeaders: [...context.requestHeader].map(([name, value]) => ({ name, value: [value] })),
       ...(timeoutMs !== undefined && { timeoutMs: BigInt(Math.round(timeoutMs)) }),
       requests: requests.map((request) => anyPack(registry.getMessage(request.$typeName)!, request)),
-      ...(context.requestMethod === 'GET' && {
+      // The handler passes a GET on as a POST with the same URL.
+      ...(new URL(context.url).searchParams.has('message') && {
         connectGetInfo: {
           queryParams: [...new URL(context.url).searchParams].map(([name, value]) => ({ name, value: [value] })),
         },

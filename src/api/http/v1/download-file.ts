@@ -5,20 +5,18 @@ import { constants, createGzip } from 'node:zlib';
 import contentDisposition from 'content-disposition';
 import type { Random } from '../../../base/random.js';
 import type { FileInfo } from '../../../names/file/file-info.js';
-import type { OpenFile } from '../../../names/file/open-file.js';
+import { type OpenFile, readHeldIfSlow } from '../../../names/file/open-file.js';
 import { readFrames } from '../../flow/compressed-pieces.js';
 import type { Part } from '../../flow/read-ahead.js';
+import { shortScratchBytes } from '../../flow/short-read.js';
 import { blobTag, lastModified } from '../conditions.js';
 import { type Content, contentResponse, respondToCondition } from '../content-response.js';
 import { encodedHeaders, responseCoding } from '../encoded-response.js';
 import type { Exchange } from '../exchange.js';
 import { type HttpResponse, piecesOf, type ResponseHeaders } from '../response.js';
-import { onlyShortRange, readShortRange, shortScratchBytes } from '../short-range.js';
+import { onlyShortRange } from '../short-range.js';
 import { throughZlib } from '../through-zlib.js';
 import { inlineManifest } from './inline-manifest.js';
-
-/** A GC hold costs more than a short read from a disk, so only a slow read takes one. */
-const unheldReadMillisecondsMax = 20;
 
 /** The response is an attachment, which a browser does not render, unless `more` replaces that header. */
 export async function downloadFile(
@@ -57,16 +55,8 @@ export async function downloadFile(
   const { parts, ...head } = contentResponse(exchange, random, content);
   const range = info.size > 0 ? onlyShortRange(parts) : undefined;
   if (range === undefined) return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
-  let release = () => {};
-  const cancelHold = exchange.clock.after(unheldReadMillisecondsMax, () => {
-    release = file.hold();
-  });
-  try {
-    return { ...head, body: await readShortRange(file, range, exchange.buffers.take(shortScratchBytes(info.size))) };
-  } finally {
-    cancelHold();
-    release();
-  }
+  const scratch = exchange.buffers.take(shortScratchBytes(info.size));
+  return { ...head, body: await readHeldIfSlow(file, range, scratch, exchange.clock) };
 }
 
 /** `more` adds or replaces headers. */

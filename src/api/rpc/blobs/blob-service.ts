@@ -1,5 +1,5 @@
 // cairn.v1.BlobService: blob operations with a single request message.
-// FindMissing, BatchRead, BatchWrite and ReadSlice also have fast paths: see ../fast-path/own-methods.ts.
+// FindMissing, BatchRead, BatchWrite, UploadPart and ReadSlice also have fast paths: see ../fast-path/own-methods.ts.
 
 import { resolve } from 'node:path';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
@@ -31,6 +31,7 @@ import type { BlobDeps } from './blob-deps.js';
 import { fromDigestMessage, toDigestMessage } from './digest-message.js';
 import { findMissing, refuseTooMany } from './missing-digests.js';
 import { readSlice } from './read-slice.js';
+import { uploadPart } from './upload-part.js';
 
 export interface BlobServiceDeps extends BlobDeps {
   /** Throws the error that deleting these blobs would cause; undefined if the store deletes any blob. */
@@ -48,6 +49,7 @@ export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobServi
     batchRead: (request, context) =>
       batchRead(forReading(deps, protectionOf(context)), request, batchCall(deps, context)),
     batchWrite: (request, context) => batchWrite(deps, request, batchCall(deps, context)),
+    uploadPart: (request, context) => uploadPart(deps, request, principalOf(context)),
     stat: (request, context) => statBlobs(deps, request, context),
     list: (request) => listBlobs(deps, request),
     async delete(request, context) {

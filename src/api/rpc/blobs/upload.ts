@@ -69,11 +69,12 @@ export async function writeUpload(
 ): Promise<Uploaded> {
   const until = keptUntil?.() ?? 0;
   // From here on a collectable blob is held, whether it exists or is about to be written.
-  await refuseWhenPresent(store, digest, {
+  const isStored = await isPresent(store, digest, {
     copiesMin,
     intent: collectable ? 'hold' : 'keep',
     precedesWrite: !resumption?.start,
   });
+  if (isStored && digest.size > 0) throw alreadyStored(digest.hash);
   try {
     const { copies = 0, existed } = await (resumption === undefined
       ? store.write(chunks, { expect: digest, signal, collectable, copiesMin, quota })
@@ -107,13 +108,14 @@ export function refuseOversized({ size }: Digest): void {
   }
 }
 
-async function refuseWhenPresent(store: BlobStore, { hash, size }: Digest, statOptions: StatOptions): Promise<void> {
+/** Throws `digest_mismatch` if the blob has another size. */
+export async function isPresent(store: BlobStore, { hash, size }: Digest, statOptions: StatOptions): Promise<boolean> {
   const [present] = await store.stat([hash], statOptions);
-  if (present === undefined) return;
+  if (present === undefined) return false;
   if (present.size !== size) {
     throw new CairnError('digest_mismatch', `${formatHash(hash)} has ${present.size} bytes, not ${size}`);
   }
-  if (size > 0) throw alreadyStored(hash);
+  return true;
 }
 
 function alreadyStored(hash: Digest['hash']): CairnError {

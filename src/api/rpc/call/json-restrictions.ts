@@ -14,19 +14,24 @@ export function withoutRestrictions(
   contentType: string,
   onRefusal: (error: unknown) => Error,
 ): AsyncIterable<Uint8Array> {
-  const kind = rulesOf(method)?.change;
-  if (kind === undefined || !/json/i.test(contentType)) return messages;
+  if (rulesOf(method)?.change === undefined || !/json/i.test(contentType)) return messages;
   const start = streamingProtocol(contentType) === undefined ? 0 : envelopeHeadBytes;
   return (async function* () {
     for await (const message of messages) {
       try {
-        checkMessage(kind, method.input, parsed(message.subarray(start)));
+        refuseJsonRestrictions(method, message.subarray(start));
       } catch (error) {
         throw onRefusal(error);
       }
       yield message;
     }
   })();
+}
+
+/** Throws `invalid_argument`. */
+export function refuseJsonRestrictions(method: DescMethod, json: Uint8Array): void {
+  const kind = rulesOf(method)?.change;
+  if (kind !== undefined) checkMessage(kind, method.input, parsed(json));
 }
 
 function checkMessage(kind: ChangeKind, { fields }: DescMethod['input'], json: unknown): void {

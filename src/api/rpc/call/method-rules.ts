@@ -23,6 +23,7 @@ import { ClusterService } from '../../../gen/cairn/v1/cluster_service_pb.js';
 import { CopyService } from '../../../gen/cairn/v1/copy_service_pb.js';
 import { DeltaService } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { EventService } from '../../../gen/cairn/v1/event_service_pb.js';
+import { FileService } from '../../../gen/cairn/v1/file_service_pb.js';
 import { MemberService } from '../../../gen/cairn/v1/member_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
@@ -63,6 +64,8 @@ export const dataMessage = {
   bytesMax: protocolLimits.requestMessageBytesMax,
   fieldsCountMax: protocolLimits.requestMessageFieldsCountMax,
 };
+/** For messages with one piece of content. */
+const partMessage = { ...ordinaryMessage, bytesMax: dataMessage.bytesMax };
 const { listMessage } = callLimits;
 // To Bazel, `resource_exhausted` means a full disk, and it retries. So an oversized message gets another code.
 const bazelList = { ...listMessage, code: Code.InvalidArgument };
@@ -83,6 +86,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     findMissing: { need: 'read:blob', message: listMessage, tier: 'leases' },
     batchRead: { need: 'read:blob', message: listMessage, tier: 'serves' },
     batchWrite: { need: 'write:blob', message: dataMessage, tier: 'serves' },
+    uploadPart: { need: 'write:blob', message: partMessage, tier: 'serves' },
     getUploadOffset: { need: 'write:blob', tier: 'serves' },
     stat: { need: 'read:blob', message: listMessage, tier: 'serves' },
     list: { need: 'read', tier: 'serves' },
@@ -102,6 +106,21 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     readRanges: { need: 'read:blob' },
     assemble: { need: 'write:name', message: dataMessage },
     promote: { need: 'write:blob', message: listMessage, tier: 'serves' },
+  }),
+  ...service(FileService, {
+    getFile: { need: 'read:name' },
+    listFolder: { need: 'read:name' },
+    listFileVersions: { need: 'read:name' },
+    readFile: { need: 'read:name' },
+    writeFile: { need: 'write:name', message: partMessage, change: 'putFile' },
+    copyFile: { need: 'write:name', change: 'overwrite' },
+    renameFile: { need: 'delete:name', change: 'any', audit: ['move', ['name', 'new_name']] },
+    deleteFile: { need: 'delete:name', change: 'deleteFile', audit: ['delete', ['name']] },
+    createFileUpload: { need: 'write:name', change: 'overwrite' },
+    uploadFilePart: { need: 'write:name', message: partMessage },
+    getFileUpload: { need: 'resume:name' },
+    completeFileUpload: { need: 'write:name', change: 'overwrite' },
+    abortFileUpload: { need: 'write:name', change: 'any', audit: ['delete', ['upload_id']] },
   }),
   ...service(TreeService, {
     listTree: { need: 'read:blob', tier: 'serves' },

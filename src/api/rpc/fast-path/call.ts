@@ -32,7 +32,7 @@ import { type ResponseMetadata, ResponseWriter } from './response-writer.js';
 
 interface CalledMethod {
   readonly name: string;
-  readonly json?: Pick<DescMethod, 'input' | 'output'>;
+  readonly json?: DescMethod;
 }
 
 export class FastPathCall implements CallSignal {
@@ -55,7 +55,7 @@ export class FastPathCall implements CallSignal {
   readonly messageCost: MessageCost;
   /** Set if the client has asked for zstd in the response. */
   readonly compression: ResponseCompression | undefined;
-  /** The message types, if the call uses JSON. */
+  /** The method's descriptor, if the call uses JSON. */
   readonly json: CalledMethod['json'];
   #controller: AbortController | undefined;
   #wake: (() => void) | undefined;

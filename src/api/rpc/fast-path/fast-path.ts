@@ -147,7 +147,7 @@ export class FastPath {
       if (timeoutError !== undefined) throw timeoutError;
       messages = new RequestMessages(call.envelopes, protocol, encoding, {
         cost: call.messageCost,
-        jsonSchema: call.json?.input,
+        jsonMethod: call.json,
       });
       const last = await serve(call, messages);
       call.succeed(call.compression === 'all' ? await compressEnvelopes(last) : last);

@@ -10,6 +10,7 @@ import {
   type MessageShape,
   toBinary,
 } from '@bufbuild/protobuf';
+import { assert } from '../../../base/errors.js';
 import { envelopeOf } from '../../../base/network/envelope.js';
 import type { Principal } from '../../auth/principal.js';
 import type { BatchCall } from '../blobs/batch-call.js';
@@ -32,8 +33,8 @@ export interface FastPathMethod {
   readonly isUnary: boolean;
   /** Whether the responses compress well. */
   readonly isText?: boolean;
-  /** The message types, if the method also serves JSON. It must read its request with `RequestMessages.only`. */
-  readonly json?: Pick<DescMethod, 'input' | 'output'>;
+  /** The descriptor, if the method also serves JSON. It must read its request with `RequestMessages.only`. */
+  readonly json?: DescMethod;
 }
 
 export function fastPathMethod({ parent, name, methodKind }: DescMethod, serve: Serve): FastPathMethod {
@@ -65,5 +66,22 @@ export function unaryMethod<Input extends DescMessage, Output extends DescMessag
     messages.release();
     if (isAudited) call.markForAudit(auditMarkOf(method, request));
     return [envelopeOf(toBinary(output, create(output, await implementation(request, call.batch, call.principal))))];
+  });
+}
+
+/**
+ * Like `unaryMethod`, but it also serves JSON, and does not copy the request. Its `bytes` fields are valid only until the
+ * implementation has settled.
+ */
+export function borrowingMethod<Input extends DescMessage, Output extends DescMessage>(
+  method: DescMethodUnary<Input, Output>,
+  implementation: (request: MessageShape<Input>, call: FastPathCall) => Promise<MessageInitShape<Output>>,
+): FastPathMethod {
+  assert(rulesOf(method)?.audit === undefined, 'an audited method must use unaryMethod');
+  const { input, output } = method;
+  const read = messageReader(input);
+  return contentMethod(method, async (call, messages) => {
+    const response = await implementation(await messages.only('unary', read), call);
+    return [envelopeOf(toBinary(output, create(output, response)))];
   });
 }

@@ -9,13 +9,14 @@ import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { forReading } from '../../auth/blob-protection.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
+import { uploadPart } from '../blobs/upload-part.js';
 import type { CopyCalls } from '../services/copy-service.js';
 import { metaCalls } from '../services/meta-service.js';
 import { serveBatchRead } from './batch-read.js';
 import { serveBatchWrite } from './batch-write.js';
 import { serveDownload, serveReadSlice } from './download.js';
 import type { FastPathMethod } from './method.js';
-import { contentMethod, fastPathMethod, unaryMethod } from './method.js';
+import { borrowingMethod, contentMethod, fastPathMethod, unaryMethod } from './method.js';
 import { serveFindMissing, serveNegotiate } from './negotiate.js';
 import { serveReadFrames } from './read-frames.js';
 import { serveUpload } from './upload.js';
@@ -40,6 +41,7 @@ export function ownMethods(deps: BlobDeps & MainThreadDeps): FastPathMethod[] {
     fastPathMethod(findMissing, (call, messages) => serveFindMissing(deps, call, messages)),
     contentMethod(batchRead, (call, messages) => serveBatchRead(forReading(deps, call.protection), call, messages)),
     contentMethod(batchWrite, (call, messages) => serveBatchWrite(deps, call, messages)),
+    borrowingMethod(BlobService.method.uploadPart, (request, call) => uploadPart(deps, request, call.principal)),
     contentMethod(readSlice, (call, messages) => serveReadSlice(forReading(deps, call.protection), call, messages)),
   ];
   const forms = deps.copies?.forms;

@@ -1,11 +1,12 @@
 // Reassembles and decompresses the messages of a fast-path request, within the limits of its method. A message is in
 // pooled memory: it and everything that is decoded from it are valid until the next message begins, or until `release`.
 
-import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
+import { type DescMessage, type DescMethod, fromBinary, type MessageShape } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { compressedFlag } from '@connectrpc/connect/protocol';
 import { callLimits } from '../../../base/limits/call.js';
 import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
+import { refuseJsonRestrictions } from '../call/json-restrictions.js';
 import type { MessageEncoding } from '../call/message-compression.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
 import type { RpcProtocol } from '../call/protocols.js';
@@ -23,15 +24,15 @@ type Step<T> = T | undefined | typeof waits | typeof nothing;
 
 interface RequestMessagesDeps {
   readonly cost: MessageCost;
-  /** The type of the message, if it arrives as JSON. */
-  readonly jsonSchema: DescMessage | undefined;
+  /** The method, if its message arrives as JSON. */
+  readonly jsonMethod: DescMethod | undefined;
 }
 
 export class RequestMessages {
   readonly envelopes: RequestEnvelopes;
   readonly #protocol: RpcProtocol;
   readonly #encoding: MessageEncoding | undefined;
-  readonly #jsonSchema: DescMessage | undefined;
+  readonly #jsonMethod: DescMethod | undefined;
   /** Charged with each message until the next one begins, or until `release`. */
   readonly #cost: MessageCost;
   /** Whether a message's head has been read, but not all its bytes. */
@@ -43,9 +44,9 @@ export class RequestMessages {
     envelopes: RequestEnvelopes,
     protocol: RpcProtocol,
     encoding: MessageEncoding | undefined,
-    { cost, jsonSchema }: RequestMessagesDeps,
+    { cost, jsonMethod }: RequestMessagesDeps,
   ) {
-    this.#jsonSchema = jsonSchema;
+    this.#jsonMethod = jsonMethod;
     this.#cost = cost;
     this.envelopes = envelopes;
     this.#protocol = protocol;
@@ -87,7 +88,7 @@ export class RequestMessages {
 
   /** Reads a request that must have exactly one message. */
   async only<T>(kind: 'unary' | 'server-streaming', readBinary: Read<T>): Promise<T> {
-    const read = this.#jsonSchema ? jsonReader(this.#jsonSchema, readBinary) : readBinary;
+    const read = this.#jsonMethod ? jsonReader(this.#jsonMethod, readBinary) : readBinary;
     if (!this.#protocol.hasEnvelopes) return read(await this.#wholeBody(), this.#cost);
     await this.#arrival();
     const first = this.next(read);
@@ -192,10 +193,11 @@ export class RequestMessages {
   }
 }
 
-function jsonReader<T>(schema: DescMessage, readBinary: Read<T>): Read<T> {
+function jsonReader<T>(method: DescMethod, readBinary: Read<T>): Read<T> {
   return (json, cost) => {
     cost.addFields(json, undefined);
-    return readBinary(binaryMessage(schema, json), cost);
+    refuseJsonRestrictions(method, json);
+    return readBinary(binaryMessage(method.input, json), cost);
   };
 }
 

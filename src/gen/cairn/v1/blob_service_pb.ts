@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/blob_service.proto.
  */
 export const file_cairn_v1_blob_service: GenFile = /*@__PURE__*/
-  fileDesc("ChtjYWlybi92MS9ibG9iX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIisKCkl0ZW1TdGF0dXMSDAoEY29kZRgBIAEoDRIPCgdtZXNzYWdlGAIgASgJImMKEkZpbmRNaXNzaW5nUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhAKCGFzX3BhcnRzGAIgASgIEhIKCmNvcGllc19taW4YAyABKA0iVQoTRmluZE1pc3NpbmdSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMiOwoQQmF0Y2hSZWFkUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0IqgBChFCYXRjaFJlYWRSZXNwb25zZRIvCgVpdGVtcxgBIAMoCzIgLmNhaXJuLnYxLkJhdGNoUmVhZFJlc3BvbnNlLkl0ZW0aYgoESXRlbRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSDAoEZGF0YRgCIAEoDBIkCgZzdGF0dXMYAyABKAsyFC5jYWlybi52MS5JdGVtU3RhdHVzIqgBChFCYXRjaFdyaXRlUmVxdWVzdBIvCgVpdGVtcxgBIAMoCzIgLmNhaXJuLnYxLkJhdGNoV3JpdGVSZXF1ZXN0Lkl0ZW0SEAoIYXNfcGFydHMYAiABKAgSEgoKY29waWVzX21pbhgDIAEoDRo8CgRJdGVtEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIMCgRkYXRhGAIgASgMItQBChJCYXRjaFdyaXRlUmVzcG9uc2USMAoFaXRlbXMYASADKAsyIS5jYWlybi52MS5CYXRjaFdyaXRlUmVzcG9uc2UuSXRlbRIVCg1rZXB0X3VudGlsX21zGAIgASgDEg4KBmNvcGllcxgDIAEoDRplCgRJdGVtEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIkCgZzdGF0dXMYAiABKAsyFC5jYWlybi52MS5JdGVtU3RhdHVzEg8KB2V4aXN0ZWQYAyABKAgixQEKC1N0YXRSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDBIXCg93aXRoX2xvY2FsX3BhdGgYAiABKAgSFQoNd2l0aG91dF9wYXJ0cxgDIAEoCBIQCghhc19wYXJ0cxgEIAEoCBIRCglyZWxpZWRfb24YBSABKAgSFgoOd2l0aG91dF9jaHVua3MYBiABKAgSDgoGYXNfdXNlGAcgASgIEhEKCWFzX3JlYWRlchgIIAEoCBIWCg5wcmVjZWRlc193cml0ZRgJIAEoCCLqAQoMU3RhdFJlc3BvbnNlEioKBWl0ZW1zGAEgAygLMhsuY2Fpcm4udjEuU3RhdFJlc3BvbnNlLkl0ZW0arQEKBEl0ZW0SDAoEaGFzaBgBIAEoDBIXCgpzaXplX2J5dGVzGAIgASgESACIAQESFwoKbG9jYWxfcGF0aBgDIAEoCUgBiAEBEh0KEGNoZWNrZWRfc2luY2VfbXMYBCABKANIAogBARITCgtpc191bmxlYXNlZBgFIAEoCEINCgtfc2l6ZV9ieXRlc0INCgtfbG9jYWxfcGF0aEITChFfY2hlY2tlZF9zaW5jZV9tcyJXCgtMaXN0UmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgVhZnRlchgDIAEoDBISCgpwYXJ0c19vbmx5GAQgASgIIrsBCgxMaXN0UmVzcG9uc2USJwoHZGlnZXN0cxgBIAMoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMSGAoLdG90YWxfYnl0ZXMYBCABKANIAIgBARIZCgxzdG9yZWRfYnl0ZXMYBSABKANIAYgBAUIOCgxfdG90YWxfYnl0ZXNCDwoNX3N0b3JlZF9ieXRlcyJTCg1EZWxldGVSZXF1ZXN0Eg4KBmhhc2hlcxgBIAMoDBINCgVmb3JjZRgCIAEoCBISCgpwYXJ0c19vbmx5GAMgASgIEg8KB2NhbGxlcnMYBCADKAkiIQoORGVsZXRlUmVzcG9uc2USDwoHZGVsZXRlZBgBIAMoCCIkChJDaGVja0RlbGV0ZVJlcXVlc3QSDgoGaGFzaGVzGAEgAygMIiYKE0NoZWNrRGVsZXRlUmVzcG9uc2USDwoHcHJlc2VudBgBIAMoCCJPChBSZWFkU2xpY2VSZXF1ZXN0EgwKBGhhc2gYASABKAwSDQoFc3RhcnQYAiABKAQSEwoGbGVuZ3RoGAMgASgESACIAQFCCQoHX2xlbmd0aCIhChFSZWFkU2xpY2VSZXNwb25zZRIMCgRkYXRhGAEgASgMImUKFkdldFVwbG9hZE9mZnNldFJlcXVlc3QSJgoGZGlnZXN0GAEgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0Eg8KB2FzX3BhcnQYAiABKAgSEgoKY29waWVzX21pbhgDIAEoDSIpChdHZXRVcGxvYWRPZmZzZXRSZXNwb25zZRIOCgZvZmZzZXQYASABKAQy/wQKC0Jsb2JTZXJ2aWNlEkoKC0ZpbmRNaXNzaW5nEhwuY2Fpcm4udjEuRmluZE1pc3NpbmdSZXF1ZXN0Gh0uY2Fpcm4udjEuRmluZE1pc3NpbmdSZXNwb25zZRJECglCYXRjaFJlYWQSGi5jYWlybi52MS5CYXRjaFJlYWRSZXF1ZXN0GhsuY2Fpcm4udjEuQmF0Y2hSZWFkUmVzcG9uc2USRwoKQmF0Y2hXcml0ZRIbLmNhaXJuLnYxLkJhdGNoV3JpdGVSZXF1ZXN0GhwuY2Fpcm4udjEuQmF0Y2hXcml0ZVJlc3BvbnNlEjUKBFN0YXQSFS5jYWlybi52MS5TdGF0UmVxdWVzdBoWLmNhaXJuLnYxLlN0YXRSZXNwb25zZRI1CgRMaXN0EhUuY2Fpcm4udjEuTGlzdFJlcXVlc3QaFi5jYWlybi52MS5MaXN0UmVzcG9uc2USOwoGRGVsZXRlEhcuY2Fpcm4udjEuRGVsZXRlUmVxdWVzdBoYLmNhaXJuLnYxLkRlbGV0ZVJlc3BvbnNlEkoKC0NoZWNrRGVsZXRlEhwuY2Fpcm4udjEuQ2hlY2tEZWxldGVSZXF1ZXN0Gh0uY2Fpcm4udjEuQ2hlY2tEZWxldGVSZXNwb25zZRJGCglSZWFkU2xpY2USGi5jYWlybi52MS5SZWFkU2xpY2VSZXF1ZXN0GhsuY2Fpcm4udjEuUmVhZFNsaWNlUmVzcG9uc2UwARJWCg9HZXRVcGxvYWRPZmZzZXQSIC5jYWlybi52MS5HZXRVcGxvYWRPZmZzZXRSZXF1ZXN0GiEuY2Fpcm4udjEuR2V0VXBsb2FkT2Zmc2V0UmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_zako_v1_digest_digest]);
+  fileDesc("ChtjYWlybi92MS9ibG9iX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIisKCkl0ZW1TdGF0dXMSDAoEY29kZRgBIAEoDRIPCgdtZXNzYWdlGAIgASgJImMKEkZpbmRNaXNzaW5nUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhAKCGFzX3BhcnRzGAIgASgIEhIKCmNvcGllc19taW4YAyABKA0iVQoTRmluZE1pc3NpbmdSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMiOwoQQmF0Y2hSZWFkUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0IqgBChFCYXRjaFJlYWRSZXNwb25zZRIvCgVpdGVtcxgBIAMoCzIgLmNhaXJuLnYxLkJhdGNoUmVhZFJlc3BvbnNlLkl0ZW0aYgoESXRlbRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSDAoEZGF0YRgCIAEoDBIkCgZzdGF0dXMYAyABKAsyFC5jYWlybi52MS5JdGVtU3RhdHVzIqgBChFCYXRjaFdyaXRlUmVxdWVzdBIvCgVpdGVtcxgBIAMoCzIgLmNhaXJuLnYxLkJhdGNoV3JpdGVSZXF1ZXN0Lkl0ZW0SEAoIYXNfcGFydHMYAiABKAgSEgoKY29waWVzX21pbhgDIAEoDRo8CgRJdGVtEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIMCgRkYXRhGAIgASgMItQBChJCYXRjaFdyaXRlUmVzcG9uc2USMAoFaXRlbXMYASADKAsyIS5jYWlybi52MS5CYXRjaFdyaXRlUmVzcG9uc2UuSXRlbRIVCg1rZXB0X3VudGlsX21zGAIgASgDEg4KBmNvcGllcxgDIAEoDRplCgRJdGVtEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIkCgZzdGF0dXMYAiABKAsyFC5jYWlybi52MS5JdGVtU3RhdHVzEg8KB2V4aXN0ZWQYAyABKAgiggEKEVVwbG9hZFBhcnRSZXF1ZXN0EiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBITCgtjb2xsZWN0YWJsZRgCIAEoCBISCgpjb3BpZXNfbWluGAMgASgNEg4KBm9mZnNldBgEIAEoBBIMCgRkYXRhGAUgASgMIlwKElVwbG9hZFBhcnRSZXNwb25zZRIOCgZvZmZzZXQYASABKAQSDwoHZXhpc3RlZBgCIAEoCBIVCg1rZXB0X3VudGlsX21zGAMgASgDEg4KBmNvcGllcxgEIAEoDSLFAQoLU3RhdFJlcXVlc3QSDgoGaGFzaGVzGAEgAygMEhcKD3dpdGhfbG9jYWxfcGF0aBgCIAEoCBIVCg13aXRob3V0X3BhcnRzGAMgASgIEhAKCGFzX3BhcnRzGAQgASgIEhEKCXJlbGllZF9vbhgFIAEoCBIWCg53aXRob3V0X2NodW5rcxgGIAEoCBIOCgZhc191c2UYByABKAgSEQoJYXNfcmVhZGVyGAggASgIEhYKDnByZWNlZGVzX3dyaXRlGAkgASgIIuoBCgxTdGF0UmVzcG9uc2USKgoFaXRlbXMYASADKAsyGy5jYWlybi52MS5TdGF0UmVzcG9uc2UuSXRlbRqtAQoESXRlbRIMCgRoYXNoGAEgASgMEhcKCnNpemVfYnl0ZXMYAiABKARIAIgBARIXCgpsb2NhbF9wYXRoGAMgASgJSAGIAQESHQoQY2hlY2tlZF9zaW5jZV9tcxgEIAEoA0gCiAEBEhMKC2lzX3VubGVhc2VkGAUgASgIQg0KC19zaXplX2J5dGVzQg0KC19sb2NhbF9wYXRoQhMKEV9jaGVja2VkX3NpbmNlX21zIlcKC0xpc3RSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg0KBWFmdGVyGAMgASgMEhIKCnBhcnRzX29ubHkYBCABKAgiuwEKDExpc3RSZXNwb25zZRInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAxIYCgt0b3RhbF9ieXRlcxgEIAEoA0gAiAEBEhkKDHN0b3JlZF9ieXRlcxgFIAEoA0gBiAEBQg4KDF90b3RhbF9ieXRlc0IPCg1fc3RvcmVkX2J5dGVzIlMKDURlbGV0ZVJlcXVlc3QSDgoGaGFzaGVzGAEgAygMEg0KBWZvcmNlGAIgASgIEhIKCnBhcnRzX29ubHkYAyABKAgSDwoHY2FsbGVycxgEIAMoCSIhCg5EZWxldGVSZXNwb25zZRIPCgdkZWxldGVkGAEgAygIIiQKEkNoZWNrRGVsZXRlUmVxdWVzdBIOCgZoYXNoZXMYASADKAwiJgoTQ2hlY2tEZWxldGVSZXNwb25zZRIPCgdwcmVzZW50GAEgAygIIk8KEFJlYWRTbGljZVJlcXVlc3QSDAoEaGFzaBgBIAEoDBINCgVzdGFydBgCIAEoBBITCgZsZW5ndGgYAyABKARIAIgBAUIJCgdfbGVuZ3RoIiEKEVJlYWRTbGljZVJlc3BvbnNlEgwKBGRhdGEYASABKAwiZQoWR2V0VXBsb2FkT2Zmc2V0UmVxdWVzdBImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSDwoHYXNfcGFydBgCIAEoCBISCgpjb3BpZXNfbWluGAMgASgNIikKF0dldFVwbG9hZE9mZnNldFJlc3BvbnNlEg4KBm9mZnNldBgBIAEoBDLNBQoLQmxvYlNlcnZpY2USSgoLRmluZE1pc3NpbmcSHC5jYWlybi52MS5GaW5kTWlzc2luZ1JlcXVlc3QaHS5jYWlybi52MS5GaW5kTWlzc2luZ1Jlc3BvbnNlEkQKCUJhdGNoUmVhZBIaLmNhaXJuLnYxLkJhdGNoUmVhZFJlcXVlc3QaGy5jYWlybi52MS5CYXRjaFJlYWRSZXNwb25zZRJHCgpCYXRjaFdyaXRlEhsuY2Fpcm4udjEuQmF0Y2hXcml0ZVJlcXVlc3QaHC5jYWlybi52MS5CYXRjaFdyaXRlUmVzcG9uc2USTAoKVXBsb2FkUGFydBIbLmNhaXJuLnYxLlVwbG9hZFBhcnRSZXF1ZXN0GhwuY2Fpcm4udjEuVXBsb2FkUGFydFJlc3BvbnNlIgOQAgISNQoEU3RhdBIVLmNhaXJuLnYxLlN0YXRSZXF1ZXN0GhYuY2Fpcm4udjEuU3RhdFJlc3BvbnNlEjUKBExpc3QSFS5jYWlybi52MS5MaXN0UmVxdWVzdBoWLmNhaXJuLnYxLkxpc3RSZXNwb25zZRI7CgZEZWxldGUSFy5jYWlybi52MS5EZWxldGVSZXF1ZXN0GhguY2Fpcm4udjEuRGVsZXRlUmVzcG9uc2USSgoLQ2hlY2tEZWxldGUSHC5jYWlybi52MS5DaGVja0RlbGV0ZVJlcXVlc3QaHS5jYWlybi52MS5DaGVja0RlbGV0ZVJlc3BvbnNlEkYKCVJlYWRTbGljZRIaLmNhaXJuLnYxLlJlYWRTbGljZVJlcXVlc3QaGy5jYWlybi52MS5SZWFkU2xpY2VSZXNwb25zZTABElYKD0dldFVwbG9hZE9mZnNldBIgLmNhaXJuLnYxLkdldFVwbG9hZE9mZnNldFJlcXVlc3QaIS5jYWlybi52MS5HZXRVcGxvYWRPZmZzZXRSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
 
 /**
  * The outcome of one item of a batch.
@@ -290,6 +290,91 @@ export const BatchWriteResponse_ItemSchema: GenMessage<BatchWriteResponse_Item> 
   messageDesc(file_cairn_v1_blob_service, 6, 0);
 
 /**
+ * The caller's credentials and the first three fields identify the upload.
+ *
+ * @generated from message cairn.v1.UploadPartRequest
+ */
+export type UploadPartRequest = Message<"cairn.v1.UploadPartRequest"> & {
+  /**
+   * Of the whole blob.
+   *
+   * @generated from field: zako.v1.digest.Digest digest = 1;
+   */
+  digest?: Digest | undefined;
+
+  /**
+   * As `as_parts` and `copies_min` in BatchWriteRequest.
+   *
+   * @generated from field: bool collectable = 2;
+   */
+  collectable: boolean;
+
+  /**
+   * @generated from field: uint32 copies_min = 3;
+   */
+  copiesMin: number;
+
+  /**
+   * OUT_OF_RANGE if the server lacks bytes before it. The server skips the bytes that it has.
+   *
+   * @generated from field: uint64 offset = 4;
+   */
+  offset: bigint;
+
+  /**
+   * At most 16 MiB, or 12 MiB in JSON. Parts may differ in size.
+   *
+   * @generated from field: bytes data = 5;
+   */
+  data: Uint8Array;
+};
+
+/**
+ * Describes the message cairn.v1.UploadPartRequest.
+ * Use `create(UploadPartRequestSchema)` to create a new message.
+ */
+export const UploadPartRequestSchema: GenMessage<UploadPartRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_blob_service, 7);
+
+/**
+ * @generated from message cairn.v1.UploadPartResponse
+ */
+export type UploadPartResponse = Message<"cairn.v1.UploadPartResponse"> & {
+  /**
+   * Where the next part starts. It equals the size only when the blob is stored, and then the other fields are set.
+   *
+   * @generated from field: uint64 offset = 1;
+   */
+  offset: bigint;
+
+  /**
+   * The blob existed before this call.
+   *
+   * @generated from field: bool existed = 2;
+   */
+  existed: boolean;
+
+  /**
+   * As in BatchWriteResponse. `copies` may be 0 for a blob that existed.
+   *
+   * @generated from field: int64 kept_until_ms = 3;
+   */
+  keptUntilMs: bigint;
+
+  /**
+   * @generated from field: uint32 copies = 4;
+   */
+  copies: number;
+};
+
+/**
+ * Describes the message cairn.v1.UploadPartResponse.
+ * Use `create(UploadPartResponseSchema)` to create a new message.
+ */
+export const UploadPartResponseSchema: GenMessage<UploadPartResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_blob_service, 8);
+
+/**
  * @generated from message cairn.v1.StatRequest
  */
 export type StatRequest = Message<"cairn.v1.StatRequest"> & {
@@ -365,7 +450,7 @@ export type StatRequest = Message<"cairn.v1.StatRequest"> & {
  * Use `create(StatRequestSchema)` to create a new message.
  */
 export const StatRequestSchema: GenMessage<StatRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 7);
+  messageDesc(file_cairn_v1_blob_service, 9);
 
 /**
  * @generated from message cairn.v1.StatResponse
@@ -384,7 +469,7 @@ export type StatResponse = Message<"cairn.v1.StatResponse"> & {
  * Use `create(StatResponseSchema)` to create a new message.
  */
 export const StatResponseSchema: GenMessage<StatResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 8);
+  messageDesc(file_cairn_v1_blob_service, 10);
 
 /**
  * @generated from message cairn.v1.StatResponse.Item
@@ -429,7 +514,7 @@ export type StatResponse_Item = Message<"cairn.v1.StatResponse.Item"> & {
  * Use `create(StatResponse_ItemSchema)` to create a new message.
  */
 export const StatResponse_ItemSchema: GenMessage<StatResponse_Item> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 8, 0);
+  messageDesc(file_cairn_v1_blob_service, 10, 0);
 
 /**
  * @generated from message cairn.v1.ListRequest
@@ -469,7 +554,7 @@ export type ListRequest = Message<"cairn.v1.ListRequest"> & {
  * Use `create(ListRequestSchema)` to create a new message.
  */
 export const ListRequestSchema: GenMessage<ListRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 9);
+  messageDesc(file_cairn_v1_blob_service, 11);
 
 /**
  * @generated from message cairn.v1.ListResponse
@@ -514,7 +599,7 @@ export type ListResponse = Message<"cairn.v1.ListResponse"> & {
  * Use `create(ListResponseSchema)` to create a new message.
  */
 export const ListResponseSchema: GenMessage<ListResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 10);
+  messageDesc(file_cairn_v1_blob_service, 12);
 
 /**
  * @generated from message cairn.v1.DeleteRequest
@@ -554,7 +639,7 @@ export type DeleteRequest = Message<"cairn.v1.DeleteRequest"> & {
  * Use `create(DeleteRequestSchema)` to create a new message.
  */
 export const DeleteRequestSchema: GenMessage<DeleteRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 11);
+  messageDesc(file_cairn_v1_blob_service, 13);
 
 /**
  * @generated from message cairn.v1.DeleteResponse
@@ -573,7 +658,7 @@ export type DeleteResponse = Message<"cairn.v1.DeleteResponse"> & {
  * Use `create(DeleteResponseSchema)` to create a new message.
  */
 export const DeleteResponseSchema: GenMessage<DeleteResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 12);
+  messageDesc(file_cairn_v1_blob_service, 14);
 
 /**
  * @generated from message cairn.v1.CheckDeleteRequest
@@ -592,7 +677,7 @@ export type CheckDeleteRequest = Message<"cairn.v1.CheckDeleteRequest"> & {
  * Use `create(CheckDeleteRequestSchema)` to create a new message.
  */
 export const CheckDeleteRequestSchema: GenMessage<CheckDeleteRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 13);
+  messageDesc(file_cairn_v1_blob_service, 15);
 
 /**
  * @generated from message cairn.v1.CheckDeleteResponse
@@ -611,7 +696,7 @@ export type CheckDeleteResponse = Message<"cairn.v1.CheckDeleteResponse"> & {
  * Use `create(CheckDeleteResponseSchema)` to create a new message.
  */
 export const CheckDeleteResponseSchema: GenMessage<CheckDeleteResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 14);
+  messageDesc(file_cairn_v1_blob_service, 16);
 
 /**
  * @generated from message cairn.v1.ReadSliceRequest
@@ -644,7 +729,7 @@ export type ReadSliceRequest = Message<"cairn.v1.ReadSliceRequest"> & {
  * Use `create(ReadSliceRequestSchema)` to create a new message.
  */
 export const ReadSliceRequestSchema: GenMessage<ReadSliceRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 15);
+  messageDesc(file_cairn_v1_blob_service, 17);
 
 /**
  * @generated from message cairn.v1.ReadSliceResponse
@@ -663,7 +748,7 @@ export type ReadSliceResponse = Message<"cairn.v1.ReadSliceResponse"> & {
  * Use `create(ReadSliceResponseSchema)` to create a new message.
  */
 export const ReadSliceResponseSchema: GenMessage<ReadSliceResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 16);
+  messageDesc(file_cairn_v1_blob_service, 18);
 
 /**
  * All fields must equal those of the upload.
@@ -692,7 +777,7 @@ export type GetUploadOffsetRequest = Message<"cairn.v1.GetUploadOffsetRequest"> 
  * Use `create(GetUploadOffsetRequestSchema)` to create a new message.
  */
 export const GetUploadOffsetRequestSchema: GenMessage<GetUploadOffsetRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 17);
+  messageDesc(file_cairn_v1_blob_service, 19);
 
 /**
  * @generated from message cairn.v1.GetUploadOffsetResponse
@@ -711,11 +796,11 @@ export type GetUploadOffsetResponse = Message<"cairn.v1.GetUploadOffsetResponse"
  * Use `create(GetUploadOffsetResponseSchema)` to create a new message.
  */
 export const GetUploadOffsetResponseSchema: GenMessage<GetUploadOffsetResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_blob_service, 18);
+  messageDesc(file_cairn_v1_blob_service, 20);
 
 /**
- * Blob operations without request streaming, so that browsers can do everything that the zako services offer. Batch
- * calls handle many small blobs in one round trip. No response exceeds 3 MiB.
+ * Blob operations without request streaming, which also work over gRPC-Web. Batch calls handle many small blobs in one
+ * round trip. No response exceeds 3 MiB.
  *
  * In field names, a "part" is a collectable blob, which is garbage-collected once nothing references it. Other blobs
  * are standalone. "Copies" are replicas.
@@ -752,6 +837,20 @@ export const BlobService: GenService<{
     methodKind: "unary";
     input: typeof BatchWriteRequestSchema;
     output: typeof BatchWriteResponseSchema;
+  },
+  /**
+   * Writes a part of a blob of any size. Start at 0, and continue at the offset of each response until that is the blob's
+   * size. To resume after a failure, send an empty part at 0. The last part fails with INVALID_ARGUMENT if the content
+   * does not match the digest.
+   *
+   * Only the server that received the parts has them, until it restarts or the caller pauses for two minutes.
+   *
+   * @generated from rpc cairn.v1.BlobService.UploadPart
+   */
+  uploadPart: {
+    methodKind: "unary";
+    input: typeof UploadPartRequestSchema;
+    output: typeof UploadPartResponseSchema;
   },
   /**
    * Returns the sizes of blobs, given their hashes.

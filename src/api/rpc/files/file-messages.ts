@@ -1,0 +1,50 @@
+// Converts between the messages of FileService and the types of names/file.
+
+import { formatHash, toHex } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import type { WriteFileRequest } from '../../../gen/cairn/v1/file_service_pb.js';
+import type { FileInfo } from '../../../names/file/file-info.js';
+import { ifMatch } from '../../../names/file/if-match.js';
+import type { UploadInfo } from '../../../names/file/upload-rows.js';
+import type { VersionOptions } from '../../../names/file/version-options.js';
+import type { Principal } from '../../auth/principal.js';
+import { writerOf } from '../../auth/writers.js';
+
+const sha256Bytes = 32;
+
+export function versionMessage(info: FileInfo) {
+  return {
+    fileId: info.fileId,
+    name: info.name,
+    version: BigInt(info.version),
+    size: BigInt(info.size),
+    contentType: info.contentType ?? '',
+    createdMs: BigInt(info.createdAt),
+    modifiedMs: BigInt(info.modifiedAt),
+    etag: formatHash(info.manifest),
+  };
+}
+
+export function uploadMessage({ uploadId, name, size, offset, expiresAt }: UploadInfo) {
+  return { uploadId, name, size: BigInt(size), offset: BigInt(offset), expiresAtMs: BigInt(expiresAt) };
+}
+
+type OptionFields = Pick<
+  WriteFileRequest,
+  'contentType' | 'failIfExists' | 'ifMatch' | 'idempotencyKey' | 'sha256' | 'copiesMin'
+>;
+
+export function versionOptions(request: OptionFields, principal: Principal): Required<VersionOptions> {
+  const { sha256 } = request;
+  if (sha256.length !== 0 && sha256.length !== sha256Bytes)
+    throw new CairnError('invalid_argument', `sha256 must be ${sha256Bytes} bytes, not ${sha256.length}`);
+  return {
+    contentType: request.contentType || undefined,
+    ifExists: request.failIfExists ? 'fail' : 'version',
+    when: ifMatch(request.ifMatch),
+    idempotencyKey: request.idempotencyKey || undefined,
+    expectedSha256: toHex(sha256) || undefined,
+    copiesMin: request.copiesMin || undefined,
+    writer: writerOf(principal),
+  };
+}

@@ -1,0 +1,149 @@
+// cairn.v1.FileService: named files, over the same code and the same checks as their HTTP routes.
+// GetFile, ReadFile, WriteFile and UploadFilePart normally run ../fast-path/file-methods.ts.
+
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { writerProperty } from '../../../base/names/writer.js';
+import type {
+  CopyFileRequest,
+  FileService as FileRpcs,
+  ListFileVersionsRequest,
+  ListFolderRequest,
+  ReadFileRequest,
+  RenameFileRequest,
+} from '../../../gen/cairn/v1/file_service_pb.js';
+import { nameNotFound } from '../../../names/file/file-info.js';
+import { checkFolder } from '../../../names/file/file-name.js';
+import type { FileService } from '../../../names/file/file-service.js';
+import { ifMatch } from '../../../names/file/if-match.js';
+import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import { authorizeUpload } from '../../auth/file-access.js';
+import { namespacesOf } from '../../auth/grants.js';
+import type { Principal } from '../../auth/principal.js';
+import { visibleWriter } from '../../auth/writers.js';
+import { principalOf } from '../call/call-state.js';
+import { pageCount, shortPageCount } from '../call/page-count.js';
+import { decodePageToken, encodePageToken } from '../call/page-token.js';
+import { uploadMessage, versionMessage, versionOptions } from './file-messages.js';
+import { admitName, findVersion, getFile, requestedRange, uploadFilePart, writeFile } from './file-transfers.js';
+
+export interface FileCallDeps {
+  readonly files: FileService;
+  readonly sessions: UploadSessions;
+  /** Throws during maintenance. */
+  refuseWrites(): void;
+}
+
+export function fileService(deps: FileCallDeps): ServiceImpl<typeof FileRpcs> {
+  const { files, sessions, refuseWrites } = deps;
+  return {
+    getFile: (request, context) => getFile(deps, request, principalOf(context)),
+    listFolder: (request, context) => listFolder(deps, request, principalOf(context)),
+    listFileVersions: (request, context) => listVersions(deps, request, principalOf(context)),
+    readFile: (request, context) => readFile(deps, request, context),
+    writeFile: (request, context) => writeFile(deps, request, principalOf(context)),
+    copyFile: (request, context) => copyFile(deps, request, context),
+    renameFile: (request, context) => renameFile(deps, request, principalOf(context)),
+    async deleteFile(request, context) {
+      admitName(principalOf(context), 'delete', request.name);
+      await files.deleteByName(request.name, ifMatch(request.ifMatch));
+      return {};
+    },
+    async createFileUpload(request, context) {
+      admitName(principalOf(context), 'write', request.name);
+      refuseWrites();
+      const { when: _, ...options } = versionOptions(request, principalOf(context));
+      return { upload: uploadMessage(await sessions.create(request.name, Number(request.size), options)) };
+    },
+    uploadFilePart: (request, context) => uploadFilePart(deps, request, principalOf(context)),
+    async getFileUpload({ uploadId }, context) {
+      await authorizeUpload(sessions, principalOf(context), 'resume:name', uploadId);
+      return { upload: uploadMessage(await sessions.info(uploadId)) };
+    },
+    async completeFileUpload(request, context) {
+      await authorizeUpload(sessions, principalOf(context), 'write:name', request.uploadId);
+      refuseWrites();
+      return { file: versionMessage(await sessions.complete(request.uploadId, { when: ifMatch(request.ifMatch) })) };
+    },
+    async abortFileUpload({ uploadId }, context) {
+      await authorizeUpload(sessions, principalOf(context), 'write:name', uploadId);
+      await sessions.abort(uploadId);
+      return {};
+    },
+  };
+}
+
+const tokenAt = (list: string, position: string) => encodePageToken(list, Buffer.from(position));
+const positionOf = (list: string, token: string) => token && Buffer.from(decodePageToken(list, token)).toString();
+
+async function listFolder(
+  { files }: FileCallDeps,
+  { folder, pageSize, pageToken }: ListFolderRequest,
+  principal: Principal,
+) {
+  checkFolder('folder', folder);
+  const list = `folder ${folder}`;
+  const { entries, more } = await files.folder({
+    prefix: folder,
+    after: positionOf(list, pageToken),
+    pageSize: pageCount(pageSize),
+    within: namespacesOf(principal, 'read'),
+  });
+  const last = entries.at(-1);
+  return {
+    files: entries.flatMap((entry) => ('file' in entry ? versionMessage(entry.file) : [])),
+    folders: entries.flatMap((entry) => ('folder' in entry ? entry.folder : [])),
+    nextPageToken: more && last ? tokenAt(list, 'file' in last ? last.file.name : last.folder) : '',
+  };
+}
+
+async function listVersions(deps: FileCallDeps, request: ListFileVersionsRequest, principal: Principal) {
+  const { fileId, name } = await findVersion(deps, request, principal);
+  const before = Number.parseInt(positionOf(fileId, request.pageToken), 10) || Number.POSITIVE_INFINITY;
+  const { items, more, total } = await deps.files.versionsBefore(fileId, before, shortPageCount(request.pageSize));
+  // The file may have got a name that the caller cannot read.
+  if (items.some((info) => info.name !== name)) throw nameNotFound(name);
+  return {
+    versions: items.map((info) => ({ ...versionMessage(info), ...writerProperty(visibleWriter(principal, info)) })),
+    nextPageToken: more ? tokenAt(fileId, `${items.at(-1)!.version}`) : '',
+    totalCount: BigInt(total),
+  };
+}
+
+async function* readFile(deps: FileCallDeps, request: ReadFileRequest, context: HandlerContext) {
+  const info = await findVersion(deps, request, principalOf(context));
+  const range = requestedRange(request, info);
+  const file = versionMessage(info);
+  if (range.start === range.end) {
+    yield { file };
+    return;
+  }
+  let isFirst = true;
+  for await (const data of deps.files.openVersion(info).bytes(range, { signal: context.signal })) {
+    yield isFirst ? { file, data } : { data };
+    isFirst = false;
+  }
+}
+
+async function copyFile(deps: FileCallDeps, request: CopyFileRequest, context: HandlerContext) {
+  const principal = principalOf(context);
+  admitName(principal, 'write', request.newName, 'new_name');
+  deps.refuseWrites();
+  const { manifest, contentType = '' } = await findVersion(deps, request, principal);
+  const options = { signal: context.signal, ...versionOptions({ contentType, ...request }, principal) };
+  const release = deps.files.hold(manifest);
+  return { file: versionMessage(await deps.files.addStored(request.newName, manifest, options).finally(release)) };
+}
+
+async function renameFile(deps: FileCallDeps, request: RenameFileRequest, principal: Principal) {
+  const { name, newName } = request;
+  admitName(principal, 'delete', name);
+  admitName(principal, 'write', newName, 'new_name');
+  deps.refuseWrites();
+  // This also requires `read`, which the caller may have under the new name.
+  const { fileId } = await findVersion(deps, request, principal);
+  const renamed = await deps.files.mover.rename(fileId, newName, (current) => {
+    if (current?.name !== name) throw nameNotFound(name);
+    ifMatch(request.ifMatch)?.(current);
+  });
+  return { file: versionMessage(renamed) };
+}

@@ -1,0 +1,74 @@
+// The calls of FileService that look up one file or carry content. They run in any thread, for the general handler and the fast path.
+
+import { CairnError } from '../../../base/errors.js';
+import type { ByteRange } from '../../../base/range.js';
+import type {
+  GetFileRequest,
+  ReadFileRequest,
+  UploadFilePartRequest,
+  WriteFileRequest,
+} from '../../../gen/cairn/v1/file_service_pb.js';
+import { type FileInfo, nameNotFound } from '../../../names/file/file-info.js';
+import { checkFileName } from '../../../names/file/file-name.js';
+import type { FileService } from '../../../names/file/file-service.js';
+import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
+import { slicesOf } from '../../../names/file/upload-file.js';
+import { authorizeUpload, openFileAs } from '../../auth/file-access.js';
+import type { DataOperation } from '../../auth/grants.js';
+import { authorizeName, type Principal } from '../../auth/principal.js';
+import { uploadMessage, versionMessage, versionOptions } from './file-messages.js';
+
+export interface FileTransferDeps {
+  readonly files: Pick<FileService, 'findByName' | 'open' | 'openVersion' | 'upload'>;
+  readonly sessions: Pick<UploadSessions, 'nameOf' | 'append'>;
+  /** Throws during maintenance. A worker has to ask the main thread. */
+  refuseWrites(): void | Promise<void>;
+}
+
+/** Throws unless the name is valid, and the caller may do this to it. */
+export function admitName(principal: Principal, operation: DataOperation, name: string, field = 'name'): void {
+  checkFileName(name, field);
+  authorizeName(principal, operation, name);
+}
+
+/** Finds a version that the caller may read. Throws `not_found`. */
+export async function findVersion(
+  { files }: FileTransferDeps,
+  { name, version }: { readonly name: string; readonly version?: bigint },
+  principal: Principal,
+): Promise<FileInfo> {
+  admitName(principal, 'read', name);
+  const latest = await files.findByName(name);
+  if (latest === undefined) throw nameNotFound(name);
+  if (!version || Number(version) === latest.version) return latest;
+  if (version > latest.version) throw new CairnError('not_found', `${JSON.stringify(name)} has no version ${version}`);
+  return (await openFileAs(files, principal, latest.fileId, { version: Number(version) })).info;
+}
+
+export async function getFile(deps: FileTransferDeps, request: GetFileRequest, principal: Principal) {
+  return { file: versionMessage(await findVersion(deps, request, principal)) };
+}
+
+/** Clips the range to the file. */
+export function requestedRange({ offset, length }: ReadFileRequest, { size }: FileInfo): ByteRange {
+  if (offset > size) throw new CairnError('out_of_range', `offset ${offset} is outside the file of ${size} bytes`);
+  return { start: Number(offset), end: length === undefined ? size : Math.min(size, Number(offset + length)) };
+}
+
+/** The whole content has arrived, so the file is stored even if the client disconnects. */
+export async function writeFile({ files }: FileTransferDeps, request: WriteFileRequest, principal: Principal) {
+  const { name, data } = request;
+  admitName(principal, 'write', name);
+  const options = { expectedSize: data.length, ...versionOptions(request, principal) };
+  return { file: versionMessage(await files.upload(name, data, options)) };
+}
+
+export async function uploadFilePart(
+  { sessions, refuseWrites }: FileTransferDeps,
+  { uploadId, offset, data }: UploadFilePartRequest,
+  principal: Principal,
+) {
+  await authorizeUpload(sessions, principal, 'write:name', uploadId);
+  await refuseWrites();
+  return { upload: uploadMessage(await sessions.append(uploadId, Number(offset), slicesOf(data))) };
+}

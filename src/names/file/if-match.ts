@@ -1,0 +1,22 @@
+// The precondition that a file has a certain content. Unlike any other `Condition`, another thread can rebuild it from its `etag`.
+
+import { formatHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { Condition } from './version-adder.js';
+
+export type MatchCondition = Condition & { readonly etag?: string };
+
+/** `etag` is the formatted hash of a manifest. Without it, there is no condition. */
+export function ifMatch(etag: string | undefined): MatchCondition | undefined {
+  if (etag === undefined) return undefined;
+  const check: Condition = (current) => {
+    const actual = current && formatHash(current.manifest);
+    if (actual === etag) return;
+    // The tag would let a caller that may only write read the content.
+    throw new CairnError(
+      'failed_precondition',
+      `if_match failed: the file ${actual ? 'has another etag' : 'does not exist'}`,
+    );
+  };
+  return Object.assign(check, { etag });
+}

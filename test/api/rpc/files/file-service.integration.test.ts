@@ -1,0 +1,215 @@
+import { createHash } from 'node:crypto';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { type Client, Code, createClient, type Interceptor } from '@connectrpc/connect';
+import { createConnectTransport, createGrpcWebTransport } from '@connectrpc/connect-node';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { FileService } from '../../../../src/gen/cairn/v1/file_service_pb.js';
+import { collect } from '../../../conformance/wire-blobs.js';
+import { seededRandom } from '../../../support/random.js';
+import { everything, startTeams, type Teams } from '../../../support/teams.js';
+
+const large = Buffer.from(seededRandom(1).bytes(1_300_000));
+const [one, two] = [Buffer.from('one'), Buffer.from('two')];
+const fails = (call: Promise<unknown>, code: Code) => expect(call).rejects.toMatchObject({ code });
+const pathOf = (method: string) => `/${FileService.typeName}/${method}`;
+
+describe.each([
+  { title: 'gRPC-Web in a worker', settings: { workers: 1 }, isJson: false },
+  { title: 'JSON on the fast path', settings: {}, isJson: true },
+  { title: 'the general handler', settings: { fastPath: false }, isJson: false },
+])('$title', ({ settings, isJson }) => {
+  let directory: string;
+  let teams: Teams;
+  let files: Client<typeof FileService>;
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'cairn-file-rpcs-'));
+    teams = await startTeams(join(directory, 'data'), { auditLog: join(directory, 'audit'), ...settings });
+    const asRoot: Interceptor = (next) => (call) => {
+      call.header.set('authorization', `Bearer ${teams.root.token}`);
+      return next(call);
+    };
+    const options = { baseUrl: teams.url, httpVersion: '1.1' as const, interceptors: [asRoot] };
+    files = createClient(
+      FileService,
+      isJson
+        ? createConnectTransport({ useBinaryFormat: false, useHttpGet: true, ...options })
+        : createGrpcWebTransport(options),
+    );
+  });
+  afterAll(async () => {
+    await teams.close();
+    await rm(directory, { recursive: true });
+  });
+
+  const read = async (request: Parameters<typeof files.readFile>[0]) =>
+    Buffer.concat((await collect(files.readFile(request))).map(({ data }) => data));
+  const write = async (name: string, data: Uint8Array = one, options = {}) =>
+    (await files.writeFile({ name, data, ...options })).file!;
+  const begin = async (name: string, data: Uint8Array, options = {}) =>
+    (await files.createFileUpload({ name, size: BigInt(data.length), ...options })).upload!.uploadId;
+
+  it('shares its files and versions with /files', async () => {
+    const name = 'shared/ü +.txt';
+    const first = await write(name, one, { contentType: 'text/plain' });
+    expect(first).toMatchObject({ name, version: 1n, size: 3n, contentType: 'text/plain' });
+    expect(await teams.root.status(`PUT /files/${encodeURI(name)}`, two, { 'if-match': `"${first.etag}"` })).toBe(200);
+    expect([await read({ name }), await read({ name, version: 1n })]).toEqual([two, one]);
+    expect((await files.getFile({ name, version: 1n })).file).toEqual(first);
+    await fails(files.getFile({ name, version: 2n ** 64n - 1n }), Code.NotFound);
+    await fails(read({ name: 'shared' }), Code.NotFound);
+    await fails(files.getFile({}), Code.InvalidArgument);
+  });
+
+  it('reads ranges, and describes the version in the first response', async () => {
+    const file = await write('ranges', large);
+    const { length: size } = large;
+    for (const [start, length] of [
+      [0, size],
+      [70_000, 9],
+      [5, 600_000],
+      [size - 2, 2 ** 60],
+      [size, 1],
+      [3, 0],
+    ] as const) {
+      const all = await collect(files.readFile({ name: 'ranges', offset: BigInt(start), length: BigInt(length) }));
+      expect(Buffer.concat(all.map(({ data }) => data)).equals(large.subarray(start, start + length))).toBe(true);
+      expect(all.map((each) => each.file)).toEqual([file, ...all.slice(1).map(() => undefined)]);
+    }
+    await fails(read({ name: 'ranges', offset: BigInt(size + 1) }), Code.OutOfRange);
+    await write('empty', new Uint8Array(0));
+    expect(await read({ name: 'empty' })).toHaveLength(0);
+  });
+
+  it('pages through a folder, and through versions while more are added', async () => {
+    for (const name of ['a', 'b/1', 'b/2', 'c', 'c', 'c']) await write(`list/${name}`);
+    const page = await files.listFolder({ folder: 'list/', pageSize: 2 });
+    expect(page).toMatchObject({ files: [{ name: 'list/a' }], folders: ['list/b/'] });
+    const rest = await files.listFolder({ folder: 'list/', pageToken: page.nextPageToken });
+    expect(rest).toMatchObject({ files: [{ name: 'list/c', version: 3n }], folders: [], nextPageToken: '' });
+    await fails(files.listFolder({ pageToken: page.nextPageToken }), Code.InvalidArgument);
+    await fails(files.listFolder({ folder: 'list' }), Code.InvalidArgument);
+    const newest = await files.listFileVersions({ name: 'list/c', pageSize: 2 });
+    expect(newest).toMatchObject({
+      versions: [{ version: 3n, writer: { account: 'root' } }, { version: 2n }],
+      totalCount: 3n,
+    });
+    await write('list/c');
+    const oldest = await files.listFileVersions({ name: 'list/c', pageSize: 1, pageToken: newest.nextPageToken });
+    expect(oldest).toMatchObject({ versions: [{ version: 1n }], nextPageToken: '' });
+  });
+
+  const writes: Record<string, typeof write> = {
+    WriteFile: write,
+    async CopyFile(newName, data, options) {
+      const { name } = await write('source', data);
+      return (await files.copyFile({ name, newName, ...options })).file!;
+    },
+    async CompleteFileUpload(name, data = one, options) {
+      const uploadId = await begin(name, data, options);
+      await files.uploadFilePart({ uploadId, data });
+      return (await files.completeFileUpload({ uploadId, ...options })).file!;
+    },
+  };
+
+  it.each(Object.entries(writes))('%s obeys every option, and the quota', async (name, store) => {
+    const sha256 = createHash('sha256').update(one).digest();
+    const options = { failIfExists: true, idempotencyKey: 'key', sha256 };
+    const first = await store(name, one, options);
+    await fails(store(name, two, { failIfExists: true }), Code.AlreadyExists);
+    await fails(store(name, two, { ifMatch: '' }), Code.FailedPrecondition);
+    await fails(store(`${name}.new`, two, { ifMatch: first.etag }), Code.FailedPrecondition);
+    await fails(store(name, two, { sha256 }), Code.InvalidArgument);
+    await fails(store(name, two, { copiesMin: 3 }), Code.FailedPrecondition);
+    expect(await store(name, two, { ifMatch: first.etag })).toMatchObject({ version: 2n });
+    await fails(store(name, one, { ifMatch: first.etag }), Code.FailedPrecondition);
+    expect(await store(name, one, options)).toEqual(first);
+    expect(await read({ name })).toEqual(two);
+    await (await teams.root.client.access()).setNamespace({ namespace: 'small', quotaBytes: 10_000 });
+    await fails(store('small/file', large.subarray(0, 20_000)), Code.ResourceExhausted);
+  });
+
+  it('lets only one of several conditional writes win', async () => {
+    const { name, etag } = await write('contested');
+    const outcomes = await Promise.allSettled(
+      [1, 2, 3].map((byte) => write(name, Uint8Array.of(byte), { ifMatch: etag })),
+    );
+    expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
+  });
+
+  it('resumes, completes and aborts uploads', async () => {
+    const uploadId = await begin('parts', large);
+    const first = { uploadId, data: large.subarray(0, 100_000) };
+    await files.uploadFilePart(first);
+    await fails(files.uploadFilePart(first), Code.Aborted);
+    await fails(files.completeFileUpload({ uploadId }), Code.InvalidArgument);
+    const { offset } = (await files.getFileUpload({ uploadId })).upload!;
+    await fails(files.uploadFilePart({ uploadId, offset, data: large }), Code.InvalidArgument);
+    await files.uploadFilePart({ uploadId, offset, data: large.subarray(Number(offset)) });
+    expect(await files.completeFileUpload({ uploadId })).toEqual(await files.completeFileUpload({ uploadId }));
+    expect((await read({ name: 'parts' })).equals(large)).toBe(true);
+    const aborted = { uploadId: await begin('parts', one) };
+    await files.abortFileUpload(aborted);
+    await fails(files.getFileUpload(aborted), Code.NotFound);
+    await fails(files.createFileUpload({ name: 'parts', size: 2n ** 63n }), Code.InvalidArgument);
+  });
+
+  it('renames and deletes on a condition, and audits every change', async () => {
+    await (await teams.root.client.access()).setNamespace({ namespace: 'log', logsWrites: true });
+    const { name, etag, fileId } = await write('log/old');
+    const taken = await write('taken', two);
+    await fails(files.renameFile({ name, newName: 'taken' }), Code.AlreadyExists);
+    await fails(files.renameFile({ name, newName: 'new', ifMatch: taken.etag }), Code.FailedPrecondition);
+    expect((await files.renameFile({ name, newName: 'new', ifMatch: etag })).file).toMatchObject({
+      name: 'new',
+      fileId,
+    });
+    await fails(read({ name }), Code.NotFound);
+    await fails(files.deleteFile({ name: 'new', ifMatch: taken.etag }), Code.FailedPrecondition);
+    await files.deleteFile({ name: 'new', ifMatch: etag });
+    await fails(files.deleteFile({ name: 'new' }), Code.NotFound);
+    for (const entry of [/"write".*"log\/old"/, /"move".*"new_name":"new"/, /"delete".*"name":"new"/])
+      await expect.poll(() => readFile(join(directory, 'audit'), 'utf8')).toMatch(entry);
+  });
+
+  it('checks the rights to both names of a copy and a rename', async () => {
+    await Promise.all([write('secret/a'), write('own/a')]);
+    const member = (await teams.scoped({ own: everything, secret: ['delete'] })).rpc(FileService);
+    for (const names of [
+      { name: 'secret/a', newName: 'own/b' },
+      { name: 'own/a', newName: 'secret/b' },
+    ]) {
+      await fails(member.copyFile(names), Code.PermissionDenied);
+      await fails(member.renameFile(names), Code.PermissionDenied);
+    }
+    expect(await member.listFolder({})).toMatchObject({ files: [], folders: ['own/'] });
+  });
+
+  it.each([
+    ['WriteFile', { offset: 3 }],
+    ['WriteFile', { expectedVersion: 7 }],
+    ['DeleteFile', { version: 1 }],
+    ['CreateFileUpload', { ifMatch: 'tag' }],
+  ])('%s refuses %j, which it would not obey', async (method, restriction) => {
+    const { name } = await write('restricted');
+    expect(await teams.root.status(`POST ${pathOf(method)}`, { name, ...restriction })).toBe(400);
+    expect(await read({ name })).toEqual(one);
+  });
+
+  it('serves only reads by GET, with the usual rights and limits', async () => {
+    const { name } = await write('by-get');
+    const get = (method: string, padding = 0, caller = teams.root) => {
+      const message = gzipSync(JSON.stringify({ name }).padEnd(padding)).toString('base64url');
+      return caller.http(`GET ${pathOf(method)}?encoding=json&base64=1&compression=gzip&message=${message}`);
+    };
+    expect(await get('DeleteFile')).toMatchObject({ status: 405 });
+    expect(await get('GetFile')).toMatchObject({ status: 200, headers: { 'cache-control': 'private, no-cache' } });
+    expect(await get('GetFile', 300_000)).toMatchObject({ status: 429 });
+    expect(await get('GetFile', 300_000, teams.as(undefined))).toMatchObject({ status: 401 });
+    expect(await teams.root.status(`GET ${pathOf('GetFile')}?encoding=grpc`)).toBe(415);
+    expect(await teams.root.status(`GET ${pathOf('GetFile')}?encoding=json&compression=%0A`)).toBe(501);
+  });
+});
