@@ -220,6 +220,28 @@ it('keeps the segment that is being compacted when a loss is found', async () =>
   await store.close();
 });
 
+it('loses no delete with a segment that is compacted before the regular flush of the index', async () => {
+  const disk = emptyDisk(1);
+  const store = await open(disk);
+  const blobs = small.slice(0, 2);
+  const hashes = blobs.map(({ digest }) => digest.hash);
+  for (const { bytes } of blobs) await store.write(bytes);
+  const [oldest] = below(disk, 'log');
+  // The compactor asks for the free space after the flush that begins its round.
+  const space = await disk.fs.space();
+  vi.spyOn(disk.fs, 'space').mockImplementationOnce(async () => {
+    await store.delete(hashes);
+    for (const { bytes } of [small[2]!, later]) await store.write(bytes);
+    return space;
+  });
+  await store.compact();
+  expect(below(disk, 'log')).not.toContain(oldest);
+  const restarted = await open(crashDisk(disk, 1));
+  await store.close();
+  expect([restarted.loss, ...(await restarted.stat(hashes))]).toEqual([undefined, undefined, undefined]);
+  await restarted.close();
+});
+
 it.each([4120, 4165])('recovers a large blob whose record a scrub finds damaged at byte %i', async (at) => {
   const disk = await filled();
   const path = below(disk, 'log')[0]!;
