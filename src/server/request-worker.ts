@@ -54,7 +54,7 @@ async function run(start: WorkerStart): Promise<void> {
   const listeners: ProtocolListener[] = [];
   let tls: OpenedTls | undefined;
   let replication: WorkerReplication | undefined;
-  const storeOver = await openWorkerStore(shared, { clock, random, tracer });
+  const storeOver = await openWorkerStore(shared, { clock, random, tracer }, connectionCounts.length);
   const channel: WorkerChannel = new Channel(workerData.port);
   const store = storeOver(channel);
   const disk = store instanceof SharedStore ? store : undefined;

@@ -12,6 +12,7 @@ import { storeLimits } from '../../base/limits/store.js';
 import type { Random } from '../../base/random.js';
 import type { Durability } from '../../base/store/blob-store.js';
 import { type AppendObserver, BatchEncoder, PendingAppend } from './append-batch.js';
+import type { FilePool } from './file-pool.js';
 import type { FileSystem } from './file-system.js';
 import { checkNewRecord, type LogPosition, type NewRecord, type RecordPlace } from './record.js';
 import { remakingDirectory } from './remaking-directory.js';
@@ -23,6 +24,7 @@ const groupCommitRecordsCountMax = 384;
 
 export interface AppenderDeps {
   readonly fs: FileSystem;
+  readonly pool: FilePool;
   readonly directory: string;
   readonly durability: Durability;
   readonly segmentBytesTarget: number;
@@ -319,8 +321,9 @@ export class Appender {
       await fs.remove(path).catch(() => {});
       throw error;
     }
-    const segment = new Segment(id, file, header, segmentHeaderAreaBytes, false);
+    const segment = new Segment(id, this.deps.pool.add(file, true), header, segmentHeaderAreaBytes, false);
     if (previous !== undefined) previous.sealed = true;
+    previous?.file.unpin();
     segments.set(id, segment);
     this.#current = segment;
     this.#rollsNext = false;

@@ -4,6 +4,7 @@
 import { join } from 'node:path';
 import { errorCode } from '../../base/errors.js';
 import { verifyBlocks } from './block-checksums.js';
+import { FilePool } from './file-pool.js';
 import type { FileSystem } from './file-system.js';
 import {
   isBefore,
@@ -42,9 +43,11 @@ export async function checkLog(check: LogCheck): Promise<void> {
   const { fs, directory } = check;
   const ids = (await fs.list(directory)).map(parseSegmentFileName).filter((id) => id !== undefined);
   const found: FoundSegment[] = [];
+  // The check reads one segment at a time.
+  const pool = new FilePool(fs, 1);
   try {
     for (const id of ids.sort((a, b) => a - b)) {
-      const segment = await openSegment(check, id);
+      const segment = await openSegment(check, pool, id);
       if (segment !== undefined) found.push(segment);
     }
     for (const segment of withEnds(found).values()) await checkSegment(check, segment);
@@ -53,7 +56,11 @@ export async function checkLog(check: LogCheck): Promise<void> {
   }
 }
 
-async function openSegment({ fs, directory, onFlaw }: LogCheck, id: number): Promise<FoundSegment | undefined> {
+async function openSegment(
+  { fs, directory, onFlaw }: LogCheck,
+  pool: FilePool,
+  id: number,
+): Promise<FoundSegment | undefined> {
   const file = await fs.open(join(directory, segmentFileName(id)), 'read');
   if (file === undefined) return undefined;
   try {
@@ -67,7 +74,7 @@ async function openSegment({ fs, directory, onFlaw }: LogCheck, id: number): Pro
       const isLoss = header === undefined;
       onFlaw({ path: file.path, segment: id, offset: 0, length: isLoss ? size : segmentHeaderAreaBytes, isLoss });
     }
-    return { id, file, header, size };
+    return { id, file: pool.add(file), header, size };
   } catch (error) {
     await file.close();
     throw error;

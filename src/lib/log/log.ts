@@ -8,10 +8,12 @@ import { assert, CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import { withBuffer } from '../../base/node/buffers.js';
+import { descriptorsFor } from '../../base/node/descriptor-limit.js';
 import type { Random } from '../../base/random.js';
 import type { Durability } from '../../base/store/blob-store.js';
 import type { AppendObserver } from './append-batch.js';
 import { Appender } from './appender.js';
+import { FilePool } from './file-pool.js';
 import type { FileSystem } from './file-system.js';
 import type { LogPosition, NewRecord, RecordPlace, ScannedRecord } from './record.js';
 import { RecordReader } from './record-reader.js';
@@ -29,6 +31,8 @@ export interface LogDeps {
   readonly durability: Durability;
   /** A segment that has reached this size takes no further record. */
   readonly segmentBytesTarget: number;
+  /** Idle segments beyond this number are closed. Default: a share of the process's limit. */
+  readonly openSegmentsCountMax?: number;
   /** If set, a failed record also fails all records queued after it, so the log has no gaps. */
   readonly isSequence?: boolean;
   /** Everything before this position was once durable, so damage there is not treated as a torn tail. */
@@ -75,9 +79,10 @@ export class Log {
   ): Promise<Log> {
     const { fs, directory, durableTo, onDamage = () => {}, onSyncFailure = () => {} } = deps;
     await fs.makeDirectory(directory);
-    const recovered = await recoverLog({ fs, directory, durableTo, onDamage }, from, visit);
+    const pool = new FilePool(fs, deps.openSegmentsCountMax ?? descriptorsFor('segments'));
+    const recovered = await recoverLog({ fs, pool, directory, durableTo, onDamage }, from, visit);
     const { segments } = recovered;
-    return new Log(deps, segments, new Appender({ ...deps, onSyncFailure, segments }, recovered));
+    return new Log(deps, segments, new Appender({ ...deps, onSyncFailure, segments, pool }, recovered));
   }
 
   /**
@@ -123,9 +128,11 @@ export class Log {
     return Array.from(this.#segments.values(), (segment) => segment.info);
   }
 
-  /** The descriptor of each segment, for `SegmentFiles` in another thread. Valid until the segment is removed. */
+  /** The descriptor of each open segment, for `SegmentFiles` in another thread. They stay open until their removal. */
   descriptors(): Map<number, number> {
-    return new Map(Array.from(this.#segments, ([id, { file }]) => [id, file.fd]));
+    const open = [...this.#segments.values()].filter(({ file }) => file.fd >= 0);
+    for (const { file } of open) file.pin();
+    return new Map(open.map(({ id, file }) => [id, file.fd]));
   }
 
   /**
@@ -182,6 +189,8 @@ export class Log {
     const segment = this.#segments.get(id);
     if (segment === undefined) throw notFound(id);
     assert(segment.sealed, 'only a sealed segment is removed');
+    // Open readers need the file's descriptor, which no path can give them afterwards.
+    await segment.file.keepOpen();
     // Only this segment's header records where the previous one ends, so truncate that one's file first.
     const previous = this.#segments.get(segment.header?.previousSegment ?? 0);
     if (previous !== undefined) await this.#appender.cut(previous);
@@ -217,7 +226,7 @@ export class Log {
     const last = segments.at(-1);
     if (last === undefined) return undefined;
     last.acquire();
-    const isLastAtPath = await Promise.resolve(last.file.isAtPath?.() ?? true).finally(() => last.release());
+    const isLastAtPath = await last.file.isAtPath().finally(() => last.release());
     const names = new Set(await this.#deps.fs.list(this.#deps.directory));
     const isInPlace = ({ id }: Segment) => names.has(segmentFileName(id)) && (id !== last.id || isLastAtPath);
     const isWanted = ({ id }: Segment) => this.#segments.has(id) && !this.#removing.has(id);

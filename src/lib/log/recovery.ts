@@ -6,7 +6,8 @@
 import { join } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
-import type { FileSystem, OpenFile } from './file-system.js';
+import type { FilePool, PooledFile } from './file-pool.js';
+import type { FileSystem } from './file-system.js';
 import type { LogPosition, ScannedRecord } from './record.js';
 import { type DamagedStretch, scanSealed, scanTail } from './scanner.js';
 import { parseSegmentFileName, Segment, segmentFileName } from './segment.js';
@@ -17,6 +18,7 @@ const segmentOpensCountMax = 64;
 
 export interface RecoveryDeps {
   readonly fs: FileSystem;
+  readonly pool: FilePool;
   readonly directory: string;
   /** Everything before this position was once durable, so damage there is not treated as a torn tail. */
   readonly durableTo: LogPosition | undefined;
@@ -34,7 +36,7 @@ export interface RecoveredLog {
 
 export interface FoundSegment {
   readonly id: number;
-  readonly file: OpenFile;
+  readonly file: PooledFile;
   readonly header: SegmentHeader | undefined;
   readonly size: number;
 }
@@ -106,7 +108,7 @@ async function openSegment(deps: RecoveryDeps, id: number): Promise<FoundSegment
     const decoded = decodeSegmentHeader(area.subarray(0, got));
     const header = decoded?.segment === id ? decoded : undefined;
     const size = await file.size();
-    if (header !== undefined || size > segmentHeaderAreaBytes) return { id, file, header, size };
+    if (header !== undefined || size > segmentHeaderAreaBytes) return { id, file: deps.pool.add(file), header, size };
   } catch (error) {
     await file.close();
     throw error;
@@ -117,11 +119,11 @@ async function openSegment(deps: RecoveryDeps, id: number): Promise<FoundSegment
 }
 
 /** Reopens the last segment for writing. Half-created segments must be gone, since one may have been last. */
-async function makeLastWritable({ fs }: RecoveryDeps, found: FoundSegment[]): Promise<void> {
+async function makeLastWritable({ fs, pool }: RecoveryDeps, found: FoundSegment[]): Promise<void> {
   const last = found.at(-1);
   const file = last && (await fs.open(last.file.path, 'write'));
   if (file === undefined) return;
-  found[found.length - 1] = { ...last!, file };
+  found[found.length - 1] = { ...last!, file: pool.add(file, true) };
   await last!.file.close();
 }
 

@@ -3,26 +3,25 @@
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import type { FileSystem } from './file-system.js';
+import { descriptorsFor } from '../../base/node/descriptor-limit.js';
+import type { FileSystem, OpenFile } from './file-system.js';
 import type { LogPosition } from './record.js';
 import { RecordReader } from './record-reader.js';
 import { Segment, segmentFileName } from './segment.js';
 import { decodeSegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
 
-/** Segments that each worker thread keeps open for reading. */
-export const sharedSegmentsCountMax = 256;
-
 export class SegmentFiles {
   /** Least recently used first. */
-  readonly #segments = new Map<number, Promise<Segment>>();
+  readonly #segments = new Map<number, Promise<Segment<OpenFile>>>();
   /** Those of `#segments` that have been opened. */
-  readonly #opened = new Map<number, Segment>();
+  readonly #opened = new Map<number, Segment<OpenFile>>();
 
   #descriptors: ReadonlyMap<number, number> | undefined;
 
   constructor(
     private readonly fs: FileSystem,
     private readonly directory: string,
+    private readonly countMax = descriptorsFor('workerSegments'),
   ) {}
 
   /** From now on, opens segments through the writer's `Log.descriptors`, because their paths name no files or other ones. */
@@ -42,14 +41,14 @@ export class SegmentFiles {
     return segment && RecordReader.openNow(segment, at.offset, lengthHint, scratch);
   }
 
-  async #pin(id: number): Promise<Segment> {
+  async #pin(id: number): Promise<Segment<OpenFile>> {
     const segment = await this.#take(id);
     // Safe if `forget` ran during the opening: its callback runs after ours and releases then.
     segment.acquire();
     return segment;
   }
 
-  #take(id: number): Promise<Segment> {
+  #take(id: number): Promise<Segment<OpenFile>> {
     let opening = this.#segments.get(id);
     this.#segments.delete(id);
     if (opening === undefined) {
@@ -66,13 +65,13 @@ export class SegmentFiles {
     }
     this.#segments.set(id, opening);
     for (const oldest of this.#segments.keys()) {
-      if (this.#segments.size <= sharedSegmentsCountMax) break;
+      if (this.#segments.size <= this.countMax) break;
       this.forget(oldest);
     }
     return opening;
   }
 
-  async #open(id: number): Promise<Segment> {
+  async #open(id: number): Promise<Segment<OpenFile>> {
     const fd = this.#descriptors?.get(id);
     const file = await this.fs.open(
       fd === undefined ? join(this.directory, segmentFileName(id)) : `/dev/fd/${fd}`,

@@ -2,6 +2,7 @@
 // so readers can keep reading a removed segment.
 
 import { assert } from '../../base/errors.js';
+import type { PooledFile } from './file-pool.js';
 import type { OpenFile } from './file-system.js';
 import { checksumOfSalt } from './record.js';
 import { type SegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
@@ -27,14 +28,14 @@ export function parseSegmentFileName(name: string): number | undefined {
   return Number.isSafeInteger(id) && id > 0 ? id : undefined;
 }
 
-export class Segment {
+export class Segment<File extends OpenFile = PooledFile> {
   /** Undefined when both copies of the header are damaged: then nothing in the segment can be read. */
   readonly saltChecksum: number | undefined;
   #references = 1;
 
   constructor(
     readonly id: number,
-    readonly file: OpenFile,
+    readonly file: File,
     readonly header: SegmentHeader | undefined,
     /** Records end here. Any later bytes of the file are not part of the segment. */
     public end: number,

@@ -16,6 +16,7 @@ import type { WorkerChannel } from '../threads/worker-services.js';
 export async function openWorkerStore(
   shared: SharedDeps | SharedBucket,
   { clock, random, tracer }: Pick<Runtime, 'clock' | 'random'> & { readonly tracer?: Tracer | undefined },
+  workersCount = 1,
 ): Promise<(channel: WorkerChannel) => WorkerStore> {
   const depsOver = (channel: WorkerChannel) => ({
     fs,
@@ -30,6 +31,7 @@ export async function openWorkerStore(
       return new SharedStore({
         ...deps,
         shared,
+        workersCount,
         mainThread: { ...deps.mainThread, ...diskProxy(channel.proxy('disk')) },
       });
     };

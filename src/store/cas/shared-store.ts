@@ -5,6 +5,7 @@
 import { nextTurn } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { filesAreDisplaced } from '../../base/monitoring/file-watch.js';
+import { descriptorsFor } from '../../base/node/descriptor-limit.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -34,6 +35,8 @@ import { WorkerStore, type WorkerStoreDeps } from './worker-store.js';
 export interface SharedStoreDeps extends WorkerStoreDeps {
   readonly shared: SharedDeps;
   readonly mainThread: MainThreadStore;
+  /** The number of such stores in this process, which share its descriptors. Default: 1. */
+  readonly workersCount?: number | undefined;
 }
 
 export class SharedStore extends WorkerStore<SharedStoreDeps> {
@@ -51,8 +54,8 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
     super(deps, { takesKeyRecords: true });
     const { shared, mainThread, fs, clock, beforeSend = nextTurn } = deps;
     this.#view = new TableView(shared.table);
-    this.#segments = new SegmentFiles(fs, shared.logDirectory);
-    this.#openFiles = new OpenLargeFiles(clock);
+    this.#segments = new SegmentFiles(fs, shared.logDirectory, descriptorsFor('workerSegments', deps.workersCount));
+    this.#openFiles = new OpenLargeFiles(clock, descriptorsFor('workerLargeFiles', deps.workersCount));
     this.#uses = new BlobUses(shared.uses);
     this.#isFull = shared.isFull;
     this.#locator = {

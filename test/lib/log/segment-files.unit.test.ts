@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { OpenFile } from '../../../src/lib/log/file-system.js';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
-import { SegmentFiles, sharedSegmentsCountMax } from '../../../src/lib/log/segment-files.js';
+import { SegmentFiles } from '../../../src/lib/log/segment-files.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
 import { append, directory, idOf, numbered, openLog } from './harness.js';
 
@@ -34,10 +34,10 @@ async function written(fs: FaultFileSystem, count: number): Promise<RecordPlace[
 describe('SegmentFiles', () => {
   it('opens each segment once for any number of concurrent readers', async () => {
     const fs = new SlowToOpen();
-    const count = 2 * sharedSegmentsCountMax;
+    const count = 512;
     const places = await written(fs, count);
     fs.opened = 0;
-    const files = new SegmentFiles(fs, directory);
+    const files = new SegmentFiles(fs, directory, count / 2);
     const records = await Promise.all(places.map((place) => files.openRecord(place, place.length)));
     expect(records.map(idOf)).toEqual(places.map((_, id) => id));
     expect(fs.opened).toBe(count);

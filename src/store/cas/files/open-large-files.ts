@@ -7,6 +7,7 @@ import { ByteBudget } from '../../../base/async/byte-budget.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { storeLimits } from '../../../base/limits/store.js';
+import { descriptorsFor } from '../../../base/node/descriptor-limit.js';
 import type { BlobHandle } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
 import type { BlobRow } from '../rows/blob-table.js';
@@ -48,7 +49,14 @@ export class OpenLargeFiles {
   #smallMisses = 0;
   #closed = false;
 
-  constructor(private readonly clock: Clock) {}
+  readonly #countMax: number;
+
+  constructor(
+    private readonly clock: Clock,
+    descriptorsCount = descriptorsFor('largeFiles'),
+  ) {
+    this.#countMax = Math.min(openLargeFilesCountMax, descriptorsCount);
+  }
 
   /** A handle of the file that this row refers to, if it is open. `damaged` is called if a read of the handle finds damage. */
   find(hash: BlobHash, row: BlobRow, damaged: DamageReporter): BlobHandle | undefined {
@@ -129,10 +137,10 @@ export class OpenLargeFiles {
   /** Evicts idle files to fit a blob of this size. Returns the bytes taken from the budget, or 0 on failure. */
   #takeSpace(size: number): number {
     // Random reads of many chunks would replace an entry each time, which costs more than opening a small file.
-    const isChurn = size <= storeLimits.promptFileBytesMax && this.#cached.size >= openLargeFilesCountMax;
+    const isChurn = size <= storeLimits.promptFileBytesMax && this.#cached.size >= this.#countMax;
     if (isChurn && ++this.#smallMisses % smallFileMissesPerAdmission !== 0) return 0;
     const bytes = cachedChecksumBytes(size);
-    while (this.#cached.size >= openLargeFilesCountMax || !this.#budget.take(bytes)) {
+    while (this.#cached.size >= this.#countMax || !this.#budget.take(bytes)) {
       const idle = firstIdle(this.#cached.values());
       if (idle === undefined) return 0;
       this.#evict(idle);
