@@ -60,6 +60,8 @@ export interface BlobUsage {
   readonly blobs: number;
   readonly bytes: number | undefined;
   readonly storedBytes?: number;
+  /** What deleted blobs still take, until the server needs the space or `cairn gc` runs. Absent below 1 MiB. */
+  readonly deadBytes?: number;
 }
 
 export class BlobInventory {
@@ -119,7 +121,7 @@ export class BlobInventory {
 
   async usage({ signal }: CallOptions): Promise<BlobUsage> {
     const blobs = await this.service();
-    const { totalCount, totalBytes, storedBytes } = await called(
+    const { totalCount, totalBytes, storedBytes, deadBytes } = await called(
       blobs.list({ pageSize: 1 }, signal && { signal }),
       signal,
     );
@@ -127,6 +129,7 @@ export class BlobInventory {
       blobs: Number(totalCount),
       bytes: totalBytes === undefined ? undefined : Number(totalBytes),
       ...(storedBytes !== undefined && { storedBytes: Number(storedBytes) }),
+      ...(deadBytes !== undefined && { deadBytes: Number(deadBytes) }),
     };
   }
 

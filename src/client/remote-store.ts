@@ -139,8 +139,8 @@ export class RemoteStore implements BlobStore {
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    const { blobs, bytes, storedBytes } = await this.#client.usage();
-    if (bytes !== undefined) return storeUsage(blobs, bytes, storedBytes);
+    const { blobs, bytes, storedBytes, deadBytes } = await this.#client.usage();
+    if (bytes !== undefined) return storeUsage(blobs, bytes, storedBytes, deadBytes);
     let sum = 0;
     for await (const { size } of this.#client.list()) sum += size;
     return { blobs, bytes: sum };

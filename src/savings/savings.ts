@@ -147,8 +147,12 @@ export class Savings implements NodeSavings {
       // Sharing may have brought back chunks that other blobs lacked.
       if (step === 'compress') await this.tracker.recheckDamaged(pause);
       const converts = step === 'share' || step === 'compress';
-      const pass = converts ? await this.#saver.run(step, { idleSecondsMin: 0, forgetPaths, pause }) : undefined;
-      return { ...this.deps.backend.store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: pass?.obstacle };
+      const pass = converts
+        ? await this.#saver.run(step, { idleSecondsMin: 0, isThorough: true, forgetPaths, pause })
+        : undefined;
+      const { store } = this.deps.backend;
+      if (step === 'compress' && store.logCompression) await unlessCanceled(store.reclaim(true), signal);
+      return { ...store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: pass?.obstacle };
     };
     return this.#saver.task.hurry(() => this.tracker.hurry(run));
   }

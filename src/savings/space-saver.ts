@@ -5,6 +5,7 @@
 //
 // A cache on a disk compresses during the write, and never stops changing. Its passes examine only a backlog of new files.
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../base/async/semaphore.js';
 import { TaskGroup } from '../base/async/task-group.js';
 import type { Clock } from '../base/clock.js';
@@ -15,7 +16,7 @@ import { storeLimits } from '../base/limits/store.js';
 import type { Task } from '../base/tasks/task.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
 import { isCompressibleSize } from '../store/cas/encoding/compress-blob.js';
-import type { Pause } from '../store/cas/encoding/encodable-store.js';
+import type { ColdBlobs, LogSurvey, Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
 import { Backlog } from './backlog.js';
 import type { ChunkSharing } from './chunk-sharing.js';
@@ -54,6 +55,8 @@ export interface PassOptions {
   readonly only?: readonly BlobHash[] | undefined;
   /** Leaves the replaced records to ordinary compaction. */
   readonly skipsReclaim?: true;
+  /** Accepts nearly any gain, as `cairn gc` does. */
+  readonly isThorough?: true;
   readonly forgetPaths?: boolean | undefined;
   /** Given for the background passes of a cache. */
   readonly backoff?: SketchBackoff | undefined;
@@ -69,6 +72,8 @@ export interface Pass extends Pick<StepResult, 'keptPathBytes' | 'obstacle'> {
 interface ConvertOptions extends PassOptions {
   /** Given while blobs may still be deferred to the end of the pass. */
   readonly sketches?: Sketches | undefined;
+  /** Given for the compression of a store with a log. */
+  readonly survey?: LogSurvey | undefined;
 }
 
 type Tally = { -readonly [Name in keyof Pass]: Pass[Name] };
@@ -85,6 +90,7 @@ export class SpaceSaver {
   readonly #backlogs: Readonly<Record<Conversion, Backlog>> | undefined;
   #sketches: Sketches | undefined;
   readonly #backoff = new SketchBackoff();
+  #mayCompress = false;
   #stopWatching: (() => void) | undefined;
 
   constructor(private readonly deps: SpaceSaverDeps) {
@@ -109,6 +115,26 @@ export class SpaceSaver {
     this.#ticks.start();
     this.task.start();
     if (this.#backlogs) this.#stopWatching = this.deps.backend.store.watchNewFiles?.((hash) => this.#onStored(hash));
+    else this.deps.backend.store.logCompression?.joinCompaction(() => this.#coldForCompaction());
+  }
+
+  /** Compaction must not depend on the metadata, so it relies on what the last pass has found. */
+  #coldForCompaction(): ColdBlobs | undefined {
+    const idleSecondsMin = this.deps.coldAfterSeconds;
+    return this.#mayCompress ? this.#coldBlobs({ idleSecondsMin, pause: () => nextTurn() }) : undefined;
+  }
+
+  #coldBlobs({ idleSecondsMin, pause }: PassOptions): ColdBlobs {
+    const isCold = (hash: BlobHash) => {
+      const blob = this.deps.backend.store.findStored(hash);
+      return blob !== undefined && this.#isCold(blob, idleSecondsMin);
+    };
+    return { isCold, pause };
+  }
+
+  /** A chunk is as cold as the blob that it was cut from. */
+  #isCold({ hash, isChunk }: StoredBlob, idleSecondsMin: number): boolean {
+    return isChunk || this.deps.backend.store.uses.idleSeconds(hash) >= idleSecondsMin;
   }
 
   #onStored(hash: BlobHash): void {
@@ -179,8 +205,11 @@ export class SpaceSaver {
       const { storedBytes } = backend.store.space;
       let after: BlobHash | undefined;
       let sketches: Sketches | undefined;
+      const log = conversion === 'compress' ? backend.store.logCompression : undefined;
+      const survey = log?.survey(this.#coldBlobs(options), options.isThorough === true);
       do {
         const obstacle = await obstacleTo(conversion);
+        if (log !== undefined) this.#mayCompress = obstacle === undefined;
         if (obstacle !== undefined) return { ...tally, obstacle, isUnfinished: true };
         const began = clock.monotonic();
         if (conversion === 'share') sketches ??= await this.#loadSketches(options);
@@ -188,15 +217,26 @@ export class SpaceSaver {
           ? { blobs: options.only.flatMap((hash) => backend.store.findStored(hash) ?? []), next: undefined }
           : await backend.store.listStored({ after });
         tally.listingMilliseconds += clock.monotonic() - began;
-        await this.#convertAll(conversion, blobs, { ...options, sketches }, tally);
+        await this.#convertAll(conversion, blobs, { ...options, sketches, survey }, tally);
         await options.pause();
         after = next;
       } while (after !== undefined);
       if (sketches !== undefined) await this.#shareRelated(sketches, options, tally);
+      if ((await survey?.finish((bytes) => this.#mayCopy(bytes, tally))) === false) tally.isUnfinished = true;
       const reclaims = !options.skipsReclaim && backend.store.space.storedBytes !== storedBytes;
       if (reclaims) await this.task.waitFor(backend.store.reclaim());
       return tally;
     });
+  }
+
+  async #mayCopy(bytes: number, tally: Tally): Promise<boolean> {
+    const { obstacleTo, space } = this.deps;
+    const fits = bytes <= (await space()).workingBytes;
+    const obstacle = fits
+      ? await obstacleTo('compress')
+      : 'there is too little free space to compress a segment of the log';
+    tally.obstacle = obstacle ?? tally.obstacle;
+    return obstacle === undefined;
   }
 
   async #loadSketches({ only, pause }: PassOptions): Promise<Sketches> {
@@ -226,8 +266,7 @@ export class SpaceSaver {
     try {
       for (const blob of blobs.filter((blob) => this.#isCandidate(conversion, blob))) {
         if (blob.isPathKnown && !options.forgetPaths) tally.keptPathBytes += blob.size;
-        // A chunk is as cold as the blob that it was cut from.
-        else if (!blob.isChunk && backend.store.uses.idleSeconds(blob.hash) < options.idleSecondsMin) {
+        else if (!this.#isCold(blob, options.idleSecondsMin)) {
           tally.isUnfinished = true;
         } else {
           const group = blob.size > (batch?.blobBytesMax ?? storeLimits.packedBlobBytesMax) ? large : small;
@@ -242,13 +281,14 @@ export class SpaceSaver {
   async #convert(
     conversion: Conversion,
     blob: StoredBlob,
-    { pause, sketches, backoff }: ConvertOptions,
+    { pause, sketches, survey, backoff }: ConvertOptions,
     tally: Tally,
   ): Promise<void> {
     const { backend, sharing, space } = this.deps;
     const { hash, size } = blob;
     const skip = (obstacle: string) => Object.assign(tally, { obstacle, isUnfinished: true });
     try {
+      if (survey !== undefined && backend.store.logCompression?.has(hash)) return await survey.add(hash);
       if (await sketches?.defers(blob, pause, backoff)) return;
       if (size > storeLimits.packedBlobBytesMax && size > (await space()).workingBytes) {
         skip('there is too little free space to convert the largest blobs');

@@ -73,7 +73,7 @@ async function run(start: WorkerStart): Promise<void> {
   );
   const connections = () => listeners.reduce((sum, listener) => sum + listener.connections(), 0);
   const leases = numbers.leases && new Leases(numbers.leases, channel.proxy('leases').unrecord);
-  const diskEviction = disk && leases && channel.proxy('diskEviction');
+  const reclaimer = disk && channel.proxy('reclaimer');
   const own = replica === undefined ? store : new LocalReplicaProxy(replica, channel, numbers, leases);
   const composition = composeWorker({
     config,
@@ -83,7 +83,7 @@ async function run(start: WorkerStart): Promise<void> {
     outboards,
     numbers,
     leases,
-    diskEviction,
+    reclaimer,
     shares,
     channel,
     logger,
@@ -148,7 +148,7 @@ async function run(start: WorkerStart): Promise<void> {
     try {
       replication = await openWorkerReplication({
         localReplica: own,
-        diskEviction,
+        reclaimer,
         kv: kvProxy(channel.proxy('kv')),
         token: channel.proxy('cluster').nodeToken,
         onBehind: channel.notifier('cluster').onBehind,

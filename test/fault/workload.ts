@@ -5,7 +5,7 @@ import { expect } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobSource, WriteOptions } from '../../src/base/store/blob-store.js';
-import { noPause, storeAsChunks } from '../support/converted-blobs.js';
+import { compressSegments, noPause, storeAsChunks } from '../support/converted-blobs.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
 import { blobs, patternBytes, readWhole, type TestBlob } from './blobs.js';
 import { presences } from './inspect.js';
@@ -52,7 +52,10 @@ async function convert(life: Life): Promise<void> {
   const blob = blobs[index]!;
   const { hash, size } = blob.digest;
   const formOf = () => store.encodings.findStored(hash)?.encoding ?? 'plain';
-  const compress = () => store.encodings.compress(hash, noPause);
+  const compress = () =>
+    store.encodings.logCompression.has(hash) && random.chance(0.5)
+      ? compressSegments(store, [blob])
+      : store.encodings.compress(hash, noPause);
   const chunk = () => storeAsChunks(store, blob, 2 * patternBytes);
   const keepPath = () => store.paths.keep(hash).then(ledger.beginPath(index));
   const forgetPath = () => store.paths.forget(hash).finally(ledger.beginPathRemoval(index));

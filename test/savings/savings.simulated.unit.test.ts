@@ -2,6 +2,7 @@
 // that have the same chunks, GC and eviction, and the machine crashes. Besides the invariants of `sharing-clients.ts`,
 // no blob is ever marked as damaged, and nothing remains once everything is deleted.
 
+import { killedWork } from '../support/killed-work.js';
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/base/clock.js';
 import { errorCode } from '../../src/base/errors.js';
@@ -52,6 +53,10 @@ class SavingLife {
       await this.#check(server);
       await this.#deleteAll(server);
       await server.close();
+    } catch (error) {
+      // The server is left in the middle of its work.
+      killedWork.exists = true;
+      throw error;
     } finally {
       this.#clock.stop();
     }
@@ -168,8 +173,8 @@ itRandom(
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number; symptom: RegExp }>([
-    { bug: 'readers are not counted', seed: 25, symptom: /is damaged/ },
-    { bug: 'chunks are not held', seed: 2, symptom: /is missing|was deleted/ },
+    { bug: 'readers are not counted', seed: 26, symptom: /is damaged/ },
+    { bug: 'chunks are not held', seed: 4, symptom: /is missing|was deleted/ },
     { bug: 'claims are never released', seed: 2, symptom: /remain/ },
   ])('$bug', async ({ bug, seed, symptom }) => {
     expect(String(await findPlantedBug(seed, (random) => new SavingLife(random, bug).run()))).toMatch(symptom);

@@ -67,3 +67,15 @@ export async function storeAsChunks(store: LocalStore, { digest, bytes }: NamedB
   const manifest = await writeChunks(store, cut(bytes, chunkBytes));
   return store.encodings.storeChunked(digest, manifest, { writer: store.encodings.writer });
 }
+
+/** Rewrites the segments of these blobs, as the conversion of cold blobs does. Returns whether it has finished. */
+export async function compressSegments(
+  store: LocalStore,
+  cold: readonly NamedBlob[],
+  isThorough = true,
+): Promise<boolean> {
+  const isCold = (hash: BlobHash) => cold.some(({ digest }) => Buffer.compare(digest.hash, hash) === 0);
+  const survey = store.encodings.logCompression.survey({ isCold, pause: noPause }, isThorough);
+  for (const { digest } of cold) await survey.add(digest.hash);
+  return survey.finish(async () => true);
+}

@@ -149,6 +149,11 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
       return storedBytes;
     });
     gauge(
+      'cairn_store_dead_bytes',
+      'Bytes that deleted blobs still take, until compaction frees them.',
+      async () => (await once.usage()).deadBytes ?? 0,
+    );
+    gauge(
       'cairn_read_only',
       '1 while the server rejects writes, for example because its disk is full; otherwise 0.',
       () => Number(once.isReadOnly()),

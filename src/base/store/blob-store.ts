@@ -13,6 +13,7 @@ import type { BlobHash, Digest } from '../digest.js';
 import type { CairnError } from '../errors.js';
 import type { NamespaceQuota } from '../names/namespace.js';
 import type { ByteRange } from '../range.js';
+import { mib } from '../units.js';
 import type { ExpectedBlob } from './expected-blob.js';
 import type { KeyRecord } from './key-record-store.js';
 
@@ -219,10 +220,19 @@ export interface StoreUsage {
   readonly bytes: number;
   /** What the blobs take after compression and chunk sharing. Absent if that equals `bytes`. */
   readonly storedBytes?: number;
+  /** What deleted blobs still take in a log, until compaction frees it. Absent if that is next to nothing. */
+  readonly deadBytes?: number;
 }
 
-export function storeUsage(blobs: number, bytes: number, storedBytes = bytes): StoreUsage {
-  return { blobs, bytes, ...(storedBytes !== bytes && { storedBytes }) };
+const reportedDeadBytesMin = mib;
+
+export function storeUsage(blobs: number, bytes: number, storedBytes = bytes, deadBytes = 0): StoreUsage {
+  return {
+    blobs,
+    bytes,
+    ...(storedBytes !== bytes && { storedBytes }),
+    ...(deadBytes >= reportedDeadBytesMin && { deadBytes }),
+  };
 }
 
 /** The subset for reading and writing blobs by hash, whichever hash function names them. */

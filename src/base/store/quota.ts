@@ -28,10 +28,10 @@ export interface Quota {
   onSpaceFreed(): void;
 }
 
-/** How a cache frees its disk for an upload. */
-export interface DiskEviction {
-  /** The largest upload for which eviction can free the disk. */
+/** Frees the disk for an upload: a cache evicts blobs, and a store compacts its log. */
+export interface DiskReclaimer {
+  /** The largest upload for which it can free the disk. */
   capacityBytes(): Promise<number>;
-  /** Evicts until the disk has this much free space, or gives up. */
+  /** Works until the disk has this much free space, or gives up. */
   makeFree(bytes: number): Promise<void>;
 }

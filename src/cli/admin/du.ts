@@ -40,7 +40,15 @@ async function du(context: CommandContext): Promise<void> {
   show(context, { kind: 'total', name: '', bytes: next.value + (cache?.totalBytes ?? 0), aloneBytes });
   // A caller with grants sees only its namespaces.
   if (!(await (await client.accounts()).self(signal)).operations.includes('read')) return;
-  const { bytes = 0, storedBytes = cache?.limitBytes && bytes } = await client.usage({ signal });
+  const { bytes = 0, storedBytes = cache?.limitBytes && bytes, deadBytes } = await client.usage({ signal });
+  if (deadBytes !== undefined) {
+    show(context, {
+      kind: 'dead',
+      name: 'deleted data, which `cairn gc` frees',
+      bytes: deadBytes,
+      aloneBytes: deadBytes,
+    });
+  }
   if (storedBytes === undefined) return;
   const text = `${formatBytes(bytes)}\t${formatBytes(storedBytes)}\tstore\tall blobs, and the space that they take`;
   output.line(json ? JSON.stringify({ kind: 'store', bytes, storedBytes }) : text);

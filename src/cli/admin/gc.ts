@@ -17,7 +17,7 @@ export function addGcCommand(program: Command): void {
     summary: 'free space now: collect garbage, compress blobs and share their chunks',
     details: [
       'Deletes the collectable blobs that nothing references any more, such as the chunks of deleted files and the blobs of removed named trees. Standalone blobs stay.',
-      'Then compresses all blobs and stores large ones as shared chunks, however recently they were used. The server also does both in the background, more slowly, and except in a cache only for cold blobs.',
+      'Then compresses all blobs and stores large ones as shared chunks, however recently they were used, and frees the dead space of the log. The server also does all this in the background, more slowly, and except in a cache only for cold blobs.',
     ],
     examples: ['cairn gc'],
   })

@@ -50,6 +50,8 @@ interface Stored {
   readonly bytes: number;
   /** After compression and chunk sharing. */
   readonly stored_bytes: number;
+  /** What deleted blobs still take. Absent if that is nothing. */
+  readonly dead_bytes?: number | undefined;
   readonly damaged: number;
   readonly unreadable: number;
   /** Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket. */
@@ -194,6 +196,7 @@ function parseStored(metrics: string): Stored {
     blobs: numberOf('cairn_store_blobs'),
     bytes: numberOf('cairn_store_bytes'),
     stored_bytes: Number(textOf('cairn_store_stored_bytes') ?? numberOf('cairn_store_bytes')),
+    dead_bytes: Number(textOf('cairn_store_dead_bytes')) || undefined,
     damaged: numberOf('cairn_store_damaged_blobs'),
     unreadable: numberOf('cairn_store_unreadable_blobs'),
     ...(connected !== undefined && {

@@ -76,6 +76,7 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
       const free = `${formatBytes(known.freeBytes)} free${known.nodes > 1 ? ' for replicas on all nodes' : ''}`;
       // The capacity of a bucket is unknown.
       parts.push(stored.bucket === undefined ? free : 'in an object store');
+      if (stored.dead_bytes) parts.push(`${formatBytes(stored.dead_bytes)} of dead space, which \`cairn gc\` frees`);
     }
     lines.push(`stored  ${parts.join(', ')}`);
     if (stored.upstream !== undefined) {

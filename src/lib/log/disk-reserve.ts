@@ -37,6 +37,14 @@ export interface DiskReserveDeps {
   readonly onFull: (isFull: boolean) => void;
 }
 
+export interface FreeSpace {
+  /** Without and with the reserve. */
+  readonly freeBytes: number;
+  readonly allBytes: number;
+  /** The disk is full, or has less free than the usual reserve. */
+  readonly isScarce: boolean;
+}
+
 export function diskIsFull(): CairnError {
   return new CairnError('no_space', 'the disk is full: writes are refused until space is freed');
 }
@@ -94,8 +102,7 @@ export class DiskReserve {
     }
   }
 
-  /** Free bytes without and with the reserve. Scarce: the disk is full, or has less free than the usual reserve. */
-  async freeSpace(): Promise<{ readonly freeBytes: number; readonly allBytes: number; readonly isScarce: boolean }> {
+  async freeSpace(): Promise<FreeSpace> {
     const { usualBytes, freeBytes } = await this.#space();
     return { freeBytes, allBytes: freeBytes + this.#heldBytes, isScarce: this.#isFull || freeBytes < usualBytes };
   }

@@ -128,6 +128,10 @@ export class Log {
     return Array.from(this.#segments.values(), (segment) => segment.info);
   }
 
+  segment(id: number): SegmentInfo | undefined {
+    return this.#segments.get(id)?.info;
+  }
+
   /** The descriptor of each open segment, for `SegmentFiles` in another thread. They stay open until their removal. */
   descriptors(): Map<number, number> {
     const open = [...this.#segments.values()].filter(({ file }) => file.fd >= 0);

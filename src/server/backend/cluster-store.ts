@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { KvStore } from '../../meta/kv.js';
 import { NodeStores } from '../../store/replicated/peers/node-stores.js';
 import { ReplicaLag } from '../../store/replicated/peers/replica-lag.js';
@@ -25,7 +25,7 @@ export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly clock: Clock;
   readonly random: Random;
   /** Undefined unless the server is a cache on its own disk. */
-  readonly diskEviction?: DiskEviction | undefined;
+  readonly reclaimer?: DiskReclaimer | undefined;
   /** See `ReplicaLag`. */
   onBehind(nodeId: string): void;
   localReplica(map: FollowedMap, staleMarks: StaleMarks): Local;
@@ -40,7 +40,7 @@ export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Loc
   const map = new FollowedMap({ self, rows, nodes });
   const staleMarks = new StaleMarks({ kv, map, clock });
   const local = deps.localReplica(map, staleMarks);
-  const admitting = admittingReplica(local, config, deps.diskEviction);
+  const admitting = admittingReplica(local, config, deps.reclaimer);
   const stores = new NodeStores<BlobStore>({
     of: (nodeId) => (nodeId === self ? admitting : peers.storeOf(nodeId)),
     lag: new ReplicaLag(clock, deps.onBehind),

@@ -2,7 +2,7 @@
 
 import { gcLimits } from '../../base/limits/gc.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { BucketLeases, soleServerUse } from '../../store/gc/bucket-leases.js';
 import { diskEviction } from '../../store/gc/disk-eviction.js';
@@ -22,7 +22,7 @@ const readerLeasesDivisor = 4;
 export interface Cache {
   readonly evictor: Evictor;
   /** Undefined for a bucket, whose evictions free no disk. */
-  readonly diskEviction: DiskEviction | undefined;
+  readonly reclaimer: DiskReclaimer | undefined;
   readonly leases: Leases;
   /** These two make the `Leases` of a worker. */
   readonly shared: SharedLeases;
@@ -91,7 +91,7 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   const onSharedBucket: BucketLeases | undefined = isAlone ? undefined : new BucketLeases(shared, restore);
   return {
     evictor,
-    diskEviction: bucket === undefined ? diskEviction(evictor, () => diskSpaceOf(data)) : undefined,
+    reclaimer: bucket === undefined ? diskEviction(evictor, () => diskSpaceOf(data)) : undefined,
     leases,
     shared,
     unrecord,

@@ -69,7 +69,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
       nodeView,
       findHeld,
       leases: cache?.leases,
-      diskEviction: cache?.diskEviction,
+      reclaimer: cache?.reclaimer ?? store.gate,
       pendingDeletesCount: numbers.pendingDeletes,
       onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),
     });

@@ -7,7 +7,7 @@ import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { untilTrue } from '../../base/async/until-true.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { AgentClient } from '../../client/services/agent-client.js';
 import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
 import type { ClusterMember } from '../../cluster/cluster-member.js';
@@ -56,7 +56,7 @@ export interface ReplicationDeps extends MainRuntime {
   /** The leases that this node has granted. Undefined unless it is a cache. */
   readonly leases: Leases | undefined;
   /** Undefined unless the server is a cache on its own disk. */
-  readonly diskEviction?: DiskEviction | undefined;
+  readonly reclaimer?: DiskReclaimer | undefined;
   readonly pendingDeletesCount: Int32Array;
   readonly nodeView: ThisNode;
   /** The members of the Raft group. Undefined if the metadata is in etcd. */

@@ -1,7 +1,7 @@
 // Replication in a worker thread, which reads and writes the replicas without the main thread.
 
 import type { BlobStore } from '../../base/store/blob-store.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
@@ -14,7 +14,7 @@ export interface WorkerReplicationDeps
   readonly localReplica: BlobStore;
   readonly kv: Omit<KvStore, 'close'>;
   /** Undefined unless the server is a cache on its own disk. */
-  readonly diskEviction?: DiskEviction | undefined;
+  readonly reclaimer?: DiskReclaimer | undefined;
   onBehind(nodeId: string): void;
 }
 

@@ -5,7 +5,7 @@ import type { EntryLimit } from '../../base/names/cache-entry.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { BlobStore, NamedBlob, WriteManyOptions } from '../../base/store/blob-store.js';
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import { formatBytes } from '../../base/text/quantities.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { capacityOf } from '../../store/gc/evictor.js';
@@ -17,12 +17,13 @@ type SpaceConfig = Pick<ServerConfig, 'data' | 'cache'>;
 export function writeSpace(
   { data, cache }: SpaceConfig,
   hasSoftLimit: boolean,
-  eviction: DiskEviction | undefined,
+  reclaimer: DiskReclaimer | undefined,
 ): WriteSpace {
   return {
     capacityBytes: cache === undefined || hasSoftLimit ? undefined : capacityOf(cache.bytesMax),
     diskSpace: () => diskSpaceOf(data),
-    eviction,
+    reclaimer,
+    compacts: cache === undefined,
   };
 }
 
@@ -30,9 +31,9 @@ export function writeSpace(
 export function admittingReplica(
   replica: BlobStore,
   config: SpaceConfig,
-  eviction: DiskEviction | undefined,
+  reclaimer: DiskReclaimer | undefined,
 ): BlobStore {
-  const space = writeSpace(config, false, eviction);
+  const space = writeSpace(config, false, reclaimer);
   return new AdmittingStore(config.cache === undefined ? new ChunkPackingStore(replica) : replica, () => space);
 }
 

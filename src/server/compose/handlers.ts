@@ -39,7 +39,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { callLimits } from '../../base/limits/call.js';
 import type { History } from '../../base/monitoring/history.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
@@ -79,7 +79,7 @@ export interface HandlersDeps extends Foundation {
   readonly keyQuotas: KeyQuotas;
   readonly tiers: TierServiceDeps;
   /** Undefined unless the server is a cache on its own disk. */
-  readonly diskEviction?: DiskEviction | undefined;
+  readonly reclaimer?: DiskReclaimer | undefined;
 }
 
 export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
@@ -178,7 +178,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const nodeCalls = composeNodeCalls({
     config,
     clients: { ...rpcDeps, copies: copies?.ofNodes },
-    store: admittingReplica(backend.nodeStore, config, deps.diskEviction),
+    store: admittingReplica(backend.nodeStore, config, deps.reclaimer),
     http,
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),

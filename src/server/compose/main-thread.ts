@@ -279,7 +279,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     files,
     gateways,
     keyQuotas,
-    diskEviction: cache?.diskEviction,
+    reclaimer: cache?.reclaimer ?? backend.disk?.gate,
     readHistory: await composeHistory(base, metrics),
     tiers: await composeTierCalls(base, gateways, accounts.authorizer),
   });
@@ -324,7 +324,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       audit,
       gateways: gateways.shared,
       unrecord: cache?.unrecord,
-      diskEviction: cache?.diskEviction,
+      reclaimer: cache?.reclaimer ?? backend.disk?.gate,
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },
     },
     followIssuers(read) {

@@ -92,7 +92,11 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const { store, guard: retaining } = storeStack({
     ...deps,
     backend: blobs,
-    space: writeSpace(config, backend.hasOnlyCopies || config.bucket !== undefined, cache?.diskEviction),
+    space: writeSpace(
+      config,
+      backend.hasOnlyCopies || config.bucket !== undefined,
+      cache?.reclaimer ?? backend.disk?.gate,
+    ),
     blobBytesMax: config.cache?.blobBytesMax,
     leases: cache?.leases,
     isRemote: backend.hasOnlyCopies,
@@ -205,6 +209,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     });
     released.add((referrer) => collector.release(referrer));
     collector.start();
+    if (backend.disk?.gate) backend.disk.gate.collectGarbage = () => collector.collectReleased();
     monitor.add(collectionCheck(collector));
     if (gc.areSomeDeleted !== undefined) monitor.add(brokenNamesCheck(byMetadata));
     closers.add(() => collector.close());

@@ -51,7 +51,7 @@ import { callLimits } from '../../base/limits/call.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
@@ -89,7 +89,7 @@ export interface ComposeWorkerDeps extends Runtime {
   /** Undefined unless the server is a cache. */
   readonly leases: Leases | undefined;
   /** Undefined unless the server is a cache on its own disk. */
-  readonly diskEviction?: DiskEviction | undefined;
+  readonly reclaimer?: DiskReclaimer | undefined;
   readonly shares: BudgetShares;
   readonly channel: WorkerChannel;
   readonly tracer: CallTracer | undefined;
@@ -174,7 +174,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
     storeStack({
       backend,
-      space: writeSpace(config, config.hasBucket, deps.diskEviction),
+      space: writeSpace(config, config.hasBucket, deps.reclaimer),
       blobBytesMax: config.cache?.blobBytesMax,
       numbers,
       leases: deps.leases,
@@ -265,7 +265,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     ownMethods({
       ...fastPathDeps,
       outboards,
-      store: admittingReplica(deps.own, config, deps.diskEviction),
+      store: admittingReplica(deps.own, config, deps.reclaimer),
       keptUntil: undefined,
       isReplicaDraining: () => serving.status === 'draining',
     }),

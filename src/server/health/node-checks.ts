@@ -98,8 +98,11 @@ export function diskSpaceCheck(
         scarceDiskBytes,
         ((usage?.storedBytes ?? usage?.bytes ?? 0) + freeBytes) / scarceDiskDivisor,
       );
-      if (freeBytes >= wanted || serving.reason === 'no_space') return [];
-      const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left`;
+      // Compaction frees the dead space when a write needs it.
+      const { deadBytes = 0 } = usage ?? {};
+      if (freeBytes + deadBytes >= wanted || serving.reason === 'no_space') return [];
+      const dead = deadBytes > 0 ? `, and ${formatBytes(deadBytes)} of dead space` : '';
+      const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left${dead}`;
       // The store keeps accepting small blobs until the disk has no space for them either.
       const state = freeBytes < exhaustedDiskBytes ? 'failing' : 'degraded';
       return [{ code: 'little_space', state, message, advice: freeSpace }];

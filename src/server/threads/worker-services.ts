@@ -15,7 +15,7 @@ import type { AllUploads, UploadHolder } from '../../api/uploads/open-uploads.js
 import { reclaimShare } from '../../base/async/byte-budget.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore, WriteResult } from '../../base/store/blob-store.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { KeyWrite } from '../../names/cache-key/cache-key.js';
@@ -62,7 +62,7 @@ interface MainThreadServices {
   /** Exists only in a cache. */
   readonly leases: { unrecord: Unrecord };
   /** Exists only in a cache on its own disk. */
-  readonly diskEviction: DiskEviction;
+  readonly reclaimer: DiskReclaimer;
   /** This and the next two services exist only in a cluster. */
   readonly replica: ReplicaService;
   readonly kv: KvService;
@@ -106,7 +106,7 @@ export interface Sharing {
   /** Undefined unless the server is a cache. */
   readonly unrecord: Unrecord | undefined;
   /** Undefined unless the server is a cache on its own disk. */
-  readonly diskEviction?: DiskEviction | undefined;
+  readonly reclaimer?: DiskReclaimer | undefined;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly sessions: SharedUploads['sessions'];
   readonly files: SharedFiles & SharedUploads['files'];
@@ -174,7 +174,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('uploads', uploads);
     exited.signal.addEventListener('abort', uploads.add(channel.proxy('uploads')));
     if (sharing.unrecord !== undefined) channel.expose('leases', { unrecord: sharing.unrecord });
-    if (sharing.diskEviction !== undefined) channel.expose('diskEviction', sharing.diskEviction);
+    if (sharing.reclaimer !== undefined) channel.expose('reclaimer', sharing.reclaimer);
     if (sharing.cluster === undefined) return;
     const { replication, kv, nodeToken } = sharing.cluster;
     channel.expose('replica', replicaService(replication.local, exited.signal));

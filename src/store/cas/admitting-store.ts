@@ -1,6 +1,6 @@
 // The admission step of writes. It compares the declared size of a stream with the writer's quota, the cache and the free
 // disk before the first byte is read, and stops a stream of unknown size at those bounds. It reserves nothing, because a
-// client could declare a size and then stall. For the same reason, a cache whose disk is too full evicts only as the bytes
+// client could declare a size and then stall. For the same reason, a server whose disk is too full frees it only as the bytes
 // arrive. Bytes that are already in memory pass, up to the operator's limit for one blob: their commit takes the space.
 
 import { CairnError } from '../../base/errors.js';
@@ -16,11 +16,14 @@ import type {
   WriteResult,
 } from '../../base/store/blob-store.js';
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import { formatBytes } from '../../base/text/quantities.js';
+import { gib } from '../../base/units.js';
 
 /** An upload measures the disk as it grows, unless the free space is this multiple of its size. */
 const ampleDiskFactor = 16;
+/** Compaction needs room of its own, so with less free space than this, each step of an upload consults it. */
+const compactionRoomBytesMax = gib;
 
 /** What one server can receive. */
 export interface WriteSpace {
@@ -28,8 +31,9 @@ export interface WriteSpace {
   readonly capacityBytes: number | undefined;
   /** Measures the disk on which the server spools uploads. */
   diskSpace(): Promise<DiskSpace>;
-  /** Undefined unless the server is a cache. */
-  readonly eviction?: DiskEviction | undefined;
+  /** Whether `reclaimer` compacts a store, and does not evict from a cache. */
+  readonly compacts?: boolean;
+  readonly reclaimer?: DiskReclaimer | undefined;
 }
 
 export class AdmittingStore extends ForwardingStore {
@@ -71,9 +75,9 @@ export class AdmittingStore extends ForwardingStore {
     const refuse = (bytes: number) => boundsRefusal(bytes, space, quota, bytesMax);
     if (size === undefined) return super.write(bounded(source, refuse, space), options);
     const freeBytes = known ? 0 : await freeBytesOf(space);
-    const refusal = known ?? (size <= freeBytes || (await mayEvictFor(size, space)) ? undefined : diskIsTooFull());
+    const refusal = known ?? (size <= freeBytes || (await canReclaim(size, space)) ? undefined : diskIsTooFull());
     if (refusal === undefined) {
-      const isTight = space?.eviction !== undefined && freeBytes < ampleDiskFactor * size;
+      const isTight = space?.reclaimer !== undefined && freeBytes < ampleDiskFactor * size + roomOf(space);
       return super.write(isTight ? bounded(source, refuse, space, size) : source, options);
     }
     // A blob that is already stored needs no space.
@@ -128,8 +132,12 @@ async function freeBytesOf(space: WriteSpace | undefined): Promise<number> {
   return disk?.totalBytes ? disk.freeBytes - storeLimits.admissionStepBytes : Number.POSITIVE_INFINITY;
 }
 
-async function mayEvictFor(size: number, space: WriteSpace | undefined): Promise<boolean> {
-  return space?.eviction !== undefined && size <= (await space.eviction.capacityBytes());
+async function canReclaim(size: number, space: WriteSpace | undefined): Promise<boolean> {
+  return space?.reclaimer !== undefined && size <= (await space.reclaimer.capacityBytes());
+}
+
+function roomOf(space: WriteSpace | undefined): number {
+  return space?.compacts ? compactionRoomBytesMax : 0;
 }
 
 function diskIsTooFull(): CairnError {
@@ -138,9 +146,10 @@ function diskIsTooFull(): CairnError {
 
 /** Whether the disk takes the next `bytes` of a stream. `unadmittedBytes` is its size so far, unless it has declared one. */
 async function fitsDisk(bytes: number, space: WriteSpace | undefined, unadmittedBytes: number | undefined) {
-  if (bytes <= (await freeBytesOf(space))) return true;
-  if (unadmittedBytes !== undefined && !(await mayEvictFor(unadmittedBytes, space))) return false;
-  await space?.eviction?.makeFree(bytes + storeLimits.admissionStepBytes);
+  if (bytes + roomOf(space) <= (await freeBytesOf(space))) return true;
+  // A cache must not evict for a stream that can no longer fit.
+  if (unadmittedBytes !== undefined && !space?.compacts && !(await canReclaim(unadmittedBytes, space))) return false;
+  await space?.reclaimer?.makeFree(bytes + storeLimits.admissionStepBytes);
   return bytes <= (await freeBytesOf(space));
 }
 

@@ -13,8 +13,12 @@ export interface MeasuredSegment extends SegmentInfo {
 const deadFractionMin = {
   usual: 0.5,
   thorough: savingsLimits.thoroughCompactionDeadFraction,
+  /** Includes what compressing the cold records saves. */
+  conversion: 1 / 16,
   /** A cache would otherwise refuse writes. */
   exhausted: 0.05,
+  /** A write or `cairn gc` waits for the space. */
+  all: 1 / 256,
   'full-disk': 0,
 } as const;
 
@@ -30,8 +34,18 @@ const deadFraction = ({ gainBytes, bytes }: MeasuredSegment) => gainBytes / byte
 
 /** Returns the segments to compact, best first. */
 export function planCompaction(segments: readonly MeasuredSegment[], need: SpaceNeed): MeasuredSegment[] {
+  return bestAbove(segments, deadFractionMin[need]);
+}
+
+/** The plan for segments in which deletions have paused. It keeps the dead space below twice the free space. */
+export function planSettled(segments: readonly MeasuredSegment[], freeBytesPerLogByte: number): MeasuredSegment[] {
+  const { exhausted, thorough } = deadFractionMin;
+  return bestAbove(segments, Math.max(exhausted, Math.min(thorough, 2 * freeBytesPerLogByte)));
+}
+
+function bestAbove(segments: readonly MeasuredSegment[], fraction: number): MeasuredSegment[] {
   return segments
-    .filter((segment) => deadFraction(segment) > deadFractionMin[need])
+    .filter((segment) => deadFraction(segment) > fraction)
     .sort((a, b) => deadFraction(b) - deadFraction(a));
 }
 

@@ -9,7 +9,8 @@ import { storeLimits } from '../../base/limits/store.js';
 import type { BlobHandle } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { OpenFile } from '../../lib/log/file-system.js';
-import { compressBlob, isCompressibleSize } from './encoding/compress-blob.js';
+import type { Compactor, Effort } from './compactor.js';
+import { compressBlob } from './encoding/compress-blob.js';
 import type { ChunkedWrite, EncodableStore, EncodingListener, Pause, StoredSpace } from './encoding/encodable-store.js';
 import {
   listStored,
@@ -19,6 +20,7 @@ import {
   storedBlobOf,
 } from './encoding/stored-blobs.js';
 import { type BlobLocator, isSameRow, openBlob, recordAt } from './files/open-blob.js';
+import { isCompressible, markIncompressible, PackedCompression } from './packed-compression.js';
 import { chunkedBlobRecord, compressedPackedRecord } from './rows/blob-records.js';
 import { type BlobRow, isHidden, isPathKnown } from './rows/table-slot.js';
 import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
@@ -27,16 +29,19 @@ export interface LocalEncodingsDeps extends BlobCommitsDeps {
   readonly id: string;
   readonly commits: BlobCommits;
   readonly locator: BlobLocator;
-  readonly keepUp: (isThorough: boolean) => Promise<void>;
+  readonly keepUp: (effort: Effort) => Promise<void>;
+  readonly compactor: Compactor;
   /** Runs a change that `close` must wait for. Throws `unavailable` if the store is closed. */
   run<T>(change: () => Promise<T>): Promise<T>;
 }
 
 export class LocalEncodings implements EncodableStore {
+  readonly logCompression: PackedCompression;
   readonly #unchunked = new Listeners<[BlobHash]>();
   readonly #damaged = new Listeners();
 
   constructor(private readonly deps: LocalEncodingsDeps) {
+    this.logCompression = new PackedCompression(deps);
     deps.catalog.onUnchunked = (hash) => this.#unchunked.emit(hash);
     deps.catalog.onDamaged = () => this.#damaged.emit();
   }
@@ -94,8 +99,7 @@ export class LocalEncodings implements EncodableStore {
       const isPacked = handle.localPath === undefined && handle.digest.size <= storeLimits.packedChunkBytesMax;
       const compressing = isPacked ? this.#compressPacked(handle, pause) : this.#compressFile(handle, pause);
       const shrinks = await compressing.finally(() => handle.close());
-      const row = catalog.find(hash);
-      if (!shrinks && isCompressible(row)) catalog.place(hash, { ...row, encoding: 'incompressible' });
+      if (!shrinks) markIncompressible(this.deps, hash);
     });
   }
 
@@ -208,12 +212,7 @@ export class LocalEncodings implements EncodableStore {
     }
   }
 
-  reclaim(): Promise<void> {
-    return this.deps.keepUp(true);
+  reclaim(freesAll = false): Promise<void> {
+    return this.deps.keepUp(freesAll ? 'all' : 'thorough');
   }
-}
-
-function isCompressible(row: BlobRow | undefined): row is BlobRow {
-  if (row === undefined || row.damaged || row.keyRecord || row.encoding !== undefined) return false;
-  return isCompressibleSize(row.size) && !isPathKnown(row);
 }

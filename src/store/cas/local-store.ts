@@ -30,6 +30,7 @@ import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
 import { BlobPaths } from './blob-paths.js';
+import type { Compactor, Effort } from './compactor.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
 import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
@@ -45,6 +46,7 @@ import type { CatalogListOptions } from './rows/catalog-listing.js';
 import { tablePage } from './rows/table-pages.js';
 import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
+import type { SpaceGate } from './space-gate.js';
 import type { StoreReport } from './store-report.js';
 import { type BlobCondition, type OnRead, verifyBlob } from './verify-blob.js';
 import { BlobCommits, type BlobCommitsDeps } from './writes/blob-commits.js';
@@ -65,9 +67,10 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   /** Whether files have left their paths: see `FileWatch`. */
   readonly isDisplaced: () => boolean;
   /** Runs a round of background maintenance now. */
-  readonly keepUp: (isThorough?: boolean) => Promise<void>;
-  /** See `Compactor`. */
-  readonly reclaimableBytes: () => number;
+  readonly keepUp: (effort?: Effort) => Promise<void>;
+  readonly compactor: Compactor;
+  /** Undefined in a cache, whose writes wait for its quota. */
+  readonly gate: SpaceGate | undefined;
   /** Stops background work and releases the store's resources, after the last write. */
   readonly shutDown: () => Promise<void>;
 }
@@ -125,7 +128,7 @@ export class LocalStore implements BlobStore {
       durability: deps.durability,
       compresses: deps.compresses,
       takesKeyRecords: true,
-      commit: (blobs, options) => this.#commits.commit(blobs, options),
+      commit: (blobs, options) => this.#commit(blobs, options),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => this.#commits.result(digest, true),
     };
@@ -155,7 +158,11 @@ export class LocalStore implements BlobStore {
 
   /** Serializes commits of a blob with its compaction. */
   get commits(): CommitQueue {
-    return this.#commits.queue;
+    return this.deps.queue;
+  }
+
+  get gate(): SpaceGate | undefined {
+    return this.deps.gate;
   }
 
   /** For a replica, whose chunked blobs may have their chunks on other nodes. */
@@ -228,10 +235,17 @@ export class LocalStore implements BlobStore {
     return this.#checkFreeSpace(() => writeBlob(this.#committer, this.deps.files.temporary, source, options));
   }
 
-  /** Before the write, checks whether a full disk has free space again. */
+  #commit(...[blobs, options]: Parameters<BlobCommits['commit']>): Promise<BlobResult[]> {
+    // A file is on the disk already, so it only hastens the next measurement.
+    const bytes = blobs.reduce((sum, { digest }) => sum + Math.min(digest.size, storeLimits.admissionStepBytes), 0);
+    const commit = () => this.#commits.commit(blobs, options);
+    return this.deps.gate?.admit(bytes)?.then(commit) ?? commit();
+  }
+
+  /** Before the write, checks whether a full disk has free space again, or can get some. */
   #checkFreeSpace<T>(write: () => Promise<T>): Promise<T> {
-    const { reserve } = this.deps;
-    return reserve.isFull ? reserve.refill().then(write) : write();
+    const { reserve, gate } = this.deps;
+    return reserve.isFull ? (gate?.makeFree(0) ?? reserve.refill()).then(write) : write();
   }
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
@@ -281,7 +295,7 @@ export class LocalStore implements BlobStore {
     this.#refuseWhenClosed();
     const { loss, log, keepUp, report } = this.deps;
     await this.#tracked(loss.accept());
-    await keepUp(true);
+    await keepUp('thorough');
     if (this.#closing !== undefined) return;
     const recording = this.#tracked(loss.recordLeft(log.segments().map(({ id }) => id)));
     await recording.catch((err: unknown) => report('warn', 'recording the remaining log segments failed', { err }));
@@ -331,7 +345,7 @@ export class LocalStore implements BlobStore {
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
     const { blobs, logicalBytes, storedBytes } = this.deps.catalog.usage;
-    return storeUsage(blobs, logicalBytes, storedBytes);
+    return storeUsage(blobs, logicalBytes, storedBytes, this.deps.compactor.deadBytes);
   }
 
   /** The number of blobs that are known to be damaged, and were neither stored again nor deleted since. */
@@ -376,7 +390,7 @@ export class LocalStore implements BlobStore {
   }
 
   reclaimableBytes(): number {
-    return this.deps.reclaimableBytes();
+    return this.deps.compactor.reclaimableBytes;
   }
 
   diskHeadroomBytes(): Promise<number> {
@@ -430,7 +444,7 @@ export class LocalStore implements BlobStore {
       keyRecords: this.keyRecords,
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (blobs, options) =>
-        counted(this.#tracked(this.#checkFreeSpace(async () => this.#commits.commit(await blobs(), options)))),
+        counted(this.#tracked(this.#checkFreeSpace(async () => this.#commit(await blobs(), options)))),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       confirmFiles: async (hashes) => void (await this.#confirmFiles(hashes)),
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),

@@ -28,10 +28,12 @@ import { lacksSampledFile } from './missing-files.js';
 import { type Recovered, recover } from './recovery.js';
 import type { IndexHome } from './rows/index-db.js';
 import { saveTable } from './rows/table-file.js';
+import { SpaceGate } from './space-gate.js';
 import { type NewerRecords, openStoreFile } from './store-file.js';
 import type { StoreReport } from './store-report.js';
 import { SyncFailure } from './sync-failure.js';
 import { Upkeep } from './upkeep.js';
+import { CommitQueue } from './writes/commit-queue.js';
 
 /** On a full disk, a segment less than half dead is still compacted if that frees this many bytes. */
 const compactionGainBytesMin = 64 * kib;
@@ -194,6 +196,19 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
       await release();
     }
   };
+  const queue = new CommitQueue();
+  // Scale the threshold down for small segments, which could never reach it.
+  const gainBytesMin = Math.min(compactionGainBytesMin, options.segmentBytesTarget / 16);
+  const compactor = new Compactor({
+    log,
+    catalog,
+    commits: queue,
+    reserve,
+    quota,
+    gainBytesMin,
+    loss,
+    damagedSegments,
+  });
   const store = new LocalStore({
     fs,
     directory,
@@ -214,26 +229,16 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     report,
     allow,
     isDisplaced: () => options.watch?.isDisplaced === true,
-    reclaimableBytes: (): number => compactor.reclaimableBytes,
-    keepUp: (isThorough) => upkeep.runNow(isThorough),
+    queue,
+    compactor,
+    gate: quota === undefined ? new SpaceGate({ compactor, reserve, clock, report }) : undefined,
+    keepUp: (effort) => upkeep.runNow(effort),
     id,
     uses: new BlobUses(),
     recentKeyRecords: new RecentKeyRecords(
       shareRecentKeyRecords(recentKeyRecordsMemoryFraction * options.indexMemoryBytes, catalog.usage.keyRecords),
     ),
     shutDown,
-  });
-  // Scale the threshold down for small segments, which could never reach it.
-  const gainBytesMin = Math.min(compactionGainBytesMin, options.segmentBytesTarget / 16);
-  const compactor = new Compactor({
-    log,
-    catalog,
-    commits: store.commits,
-    reserve,
-    quota,
-    gainBytesMin,
-    loss,
-    damagedSegments,
   });
   const upkeep = new Upkeep({
     catalog,

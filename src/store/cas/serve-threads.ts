@@ -1,5 +1,6 @@
 // Implements `MainThreadStore`, the calls that worker threads make to the store.
 
+import type { SpaceGate } from './space-gate.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { type BlobResult, onlyResult } from '../../base/store/blob-result.js';
@@ -18,6 +19,7 @@ export interface ServeThreadsDeps {
   readonly fs: FileSystem;
   readonly catalog: Catalog;
   readonly reserve: DiskReserve;
+  readonly gate: SpaceGate | undefined;
   readonly store: Pick<BlobStore, 'delete' | 'list' | 'usage'>;
   readonly keyRecords: LocalKeyRecords;
   refuseWhenClosed(): void;
@@ -50,7 +52,7 @@ export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
     delete: (hashes, options) => store.delete(hashes, options),
     list: (options) => store.list(options),
     usage: () => store.usage(),
-    checkFreeSpace: () => reserve.refill(),
+    checkFreeSpace: () => deps.gate?.makeFree(0) ?? reserve.refill(),
     writeKeyRecords: (batch) => keyRecords.write(batch),
     keyRecordWritten: (key, signal) => keyRecords.written(key, signal),
   };

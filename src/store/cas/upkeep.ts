@@ -5,7 +5,7 @@
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
-import type { Compactor } from './compactor.js';
+import type { Compactor, Effort } from './compactor.js';
 import type { Catalog } from './rows/catalog.js';
 import type { TableSource } from './rows/table-file.js';
 import type { StoreReport } from './store-report.js';
@@ -23,7 +23,7 @@ export interface UpkeepDeps {
 
 export class Upkeep {
   readonly #task: Task;
-  #isThoroughDue = false;
+  #dueEffort: Effort | undefined;
 
   constructor(private readonly deps: UpkeepDeps) {
     const { tasks, catalog, intervalMilliseconds } = deps;
@@ -37,16 +37,16 @@ export class Upkeep {
     catalog.onLag = () => void this.#task.join();
   }
 
-  /** Resolves when a round that begins after the call is over. A thorough round compacts all segments that are worth it. */
-  runNow(isThorough = false): Promise<void> {
-    this.#isThoroughDue ||= isThorough;
+  /** Resolves when a round that begins after the call is over. With an effort, it compacts all segments that are worth it. */
+  runNow(effort?: Effort): Promise<void> {
+    if (effort !== undefined && this.#dueEffort !== 'all') this.#dueEffort = effort;
     return this.#task.runNow();
   }
 
   async #runRound(): Promise<void> {
     const { catalog, compactor, reserve, save, report } = this.deps;
-    const isThorough = this.#isThoroughDue;
-    this.#isThoroughDue = false;
+    const effort = this.#dueEffort;
+    this.#dueEffort = undefined;
     // Long steps poll this.
     const isStopped = () => {
       this.#task.progress();
@@ -62,15 +62,16 @@ export class Upkeep {
       let segment: number | undefined;
       let hasCopied = false;
       do {
-        segment = await compactor.compactOne(isThorough);
+        segment = await compactor.compactOne(effort);
         hasCopied ||= segment !== undefined;
         this.#task.progress();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
+        if (segment !== undefined && effort) await catalog.keepUp(isStopped);
         // The disk may have enough space by now, and then only the usual segments are worth their copies.
         if (reserve.isFull) await reserve.refill(compactor.copiedBytes);
         // Keep compacting while space is scarce, since writes may be refused until there is more.
-      } while (segment !== undefined && (isThorough || compactor.hasEmptySegment || (await compactor.isSpaceScarce())));
-      if (isThorough && hasCopied) await compactor.sealCopies();
+      } while (segment !== undefined && (effort || compactor.hasEmptySegment || (await compactor.isSpaceScarce())));
+      if (effort && hasCopied) await compactor.sealCopies();
     } catch (error) {
       failed(error);
     }
@@ -80,7 +81,6 @@ export class Upkeep {
 
   /** Resolves when the current round has ended. No other starts. */
   async stop(): Promise<void> {
-    this.deps.compactor.stop();
-    await this.#task.close();
+    await Promise.all([this.deps.compactor.stop(), this.#task.close()]);
   }
 }

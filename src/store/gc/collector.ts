@@ -69,6 +69,7 @@ export class Collector {
   #released: Referrer[] = [];
   /** Set when incremental runs cannot cover the garbage, for example because `#released` overflowed. */
   #isFullScanDue = false;
+  #isCollectingReleased = false;
   readonly #lock = new Semaphore(1);
   readonly #failures: CollectionFailures;
   readonly #task: Task;
@@ -112,6 +113,13 @@ export class Collector {
     if (this.#released.length < releasedRootsCountMax) this.#released.push(referrer);
     else this.#isFullScanDue = true;
     this.#scheduleRun();
+  }
+
+  /** For a write that lacks space: hastens the collection of the roots released so far, and waits for it. Never rejects. */
+  async collectReleased(): Promise<void> {
+    if (this.#task.isRetrying || this.deps.trust.state !== 'trusted') return;
+    if (this.#released.length > 0) await this.#task.hurry(() => this.#task.runNow());
+    else if (this.#isCollectingReleased) await this.#task.hurry(() => this.#lock.settled());
   }
 
   #scheduleRun(): void {
@@ -193,6 +201,7 @@ export class Collector {
     const pause = this.#pauser('soon', signal);
     const released = this.#released;
     this.#released = [];
+    this.#isCollectingReleased = true;
     let collected = nothing;
     try {
       for (let candidates = new Map<string, BlobHash>(), next = 0; next < released.length; candidates = new Map()) {
@@ -212,6 +221,8 @@ export class Collector {
     } catch (error) {
       this.#released = [...released, ...this.#released].slice(0, releasedRootsCountMax);
       throw error;
+    } finally {
+      this.#isCollectingReleased = false;
     }
   }
 

@@ -4,13 +4,13 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
-import type { DiskEviction } from '../../base/store/quota.js';
+import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { Evictor } from './evictor.js';
 
 export function diskEviction(
   evictor: Pick<Evictor, 'diskCapacityBytes' | 'shrinkBy'>,
   diskSpace: () => Promise<DiskSpace>,
-): DiskEviction {
+): DiskReclaimer {
   const turns = new Semaphore(1);
   return {
     // The health checks report why eviction fails.

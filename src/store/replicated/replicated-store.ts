@@ -141,6 +141,7 @@ export class ReplicatedStore implements BlobStore {
       estimate(({ blobs }) => blobs),
       estimate(({ bytes }) => bytes),
       estimate(({ bytes, storedBytes = bytes }) => storedBytes),
+      estimate(({ deadBytes = 0 }) => deadBytes),
     );
   }
 

@@ -41,6 +41,7 @@ export function StorageTiles({ history: { usage, namedBytes, backend, limitBytes
         savedBytes > 0 ? texts.savedBy(format.percent(savedBytes / bytes)) : texts.notSaved,
         namedBytes !== undefined,
       )}
+      {usage?.deadBytes !== undefined && tile(texts.deadBytes, usage.deadBytes, texts.deadMeaning)}
       {children}
     </Tiles>
   );

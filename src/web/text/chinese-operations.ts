@@ -130,6 +130,8 @@ export const chineseOperations: typeof englishOperations = {
     inNames: (count) => `文件和目录树，共 ${number(count)} 个数据块`,
     blobBytes: '压缩前',
     storedBytes: '实际占用',
+    deadBytes: '待回收空间',
+    deadMeaning: '已删除的数据，在上传需要空间时释放',
     storedIn: { local: '位于此服务器', replicated: '整个集群单份副本的估算值', bucket: '位于存储桶', tier: '本地副本' },
     limit: (size) => `，上限 ${size}`,
     saved: '至少已节省',

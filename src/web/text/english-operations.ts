@@ -122,6 +122,8 @@ export const englishOperations = {
     inNames: (count: number) => `of files and trees, in ${many(count, 'blob', 'blobs')}`,
     blobBytes: 'Before compression',
     storedBytes: 'Stored size',
+    deadBytes: 'Dead space',
+    deadMeaning: 'Deleted data, freed when uploads need the space',
     storedIn: {
       local: 'on this server',
       replicated: 'per replica, estimated for the cluster',

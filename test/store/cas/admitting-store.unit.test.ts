@@ -60,7 +60,7 @@ it('a cache evicts for an upload only as its bytes arrive', async () => {
   let freeBytes = 6 * mib;
   let receivedBytes = 0;
   const evictions: { receivedBytes: number; freedBytes: number }[] = [];
-  const eviction = {
+  const reclaimer = {
     capacityBytes: async () => 50 * mib,
     async makeFree(bytes: number) {
       evictions.push({ receivedBytes, freedBytes: bytes - freeBytes });
@@ -68,7 +68,7 @@ it('a cache evicts for an upload only as its bytes arrive', async () => {
     },
   };
   const diskSpace = async () => ({ totalBytes: 100 * mib, freeBytes });
-  const store = new AdmittingStore(new MemoryStore(), () => ({ capacityBytes: undefined, diskSpace, eviction }));
+  const store = new AdmittingStore(new MemoryStore(), () => ({ capacityBytes: undefined, diskSpace, reclaimer }));
   async function* interrupted() {
     for (; receivedBytes < 10 * mib; receivedBytes += mib, freeBytes -= mib) yield new Uint8Array(mib);
     throw new Error('the client has left');

@@ -13,7 +13,7 @@ it('starts no round after it is stopped, however far the index lags', async () =
     keepUp: async () => void rounds++,
     shouldSave: false,
   };
-  const compactor: Pick<Compactor, 'compactOne' | 'stop'> = { compactOne: async () => undefined, stop: () => {} };
+  const compactor: Pick<Compactor, 'compactOne' | 'stop'> = { compactOne: async () => undefined, stop: async () => {} };
   const clock = new ManualClock();
   const upkeep = new Upkeep({
     catalog: catalog as Catalog,

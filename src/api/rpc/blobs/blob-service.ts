@@ -141,5 +141,6 @@ async function listBlobs({ store }: BlobServiceDeps, { pageSize, pageToken, afte
     totalCount: BigInt(usage.blobs),
     totalBytes: BigInt(usage.bytes),
     ...(usage.storedBytes !== undefined && { storedBytes: BigInt(usage.storedBytes) }),
+    ...(usage.deadBytes !== undefined && { deadBytes: BigInt(usage.deadBytes) }),
   };
 }

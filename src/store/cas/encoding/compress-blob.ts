@@ -112,9 +112,16 @@ export function uploadShrinks(storedSize: number, size: number): boolean {
   return storedSize <= (1 - uploadCompressionGainFractionMin) * size;
 }
 
-/** Compresses a few evenly spaced samples, so that incompressible blobs cost little. */
 export async function samplesShrink(source: Source): Promise<boolean> {
+  return (await estimateSaving(source)) > 0;
+}
+
+/** Compresses a few evenly spaced samples, so that incompressible blobs cost little. Returns 0 if the gain is too small. */
+export async function estimateSaving(source: Source): Promise<number> {
   const { size } = source.digest;
+  if (size <= blockBytes) {
+    return Math.max(0, size - frameOf(await source.read({ start: 0, end: size }), storedCompressionLevel).length);
+  }
   const { compressionSampleBytes, compressionSampleSpacingBytes } = savingsLimits;
   const count = Math.min(1 + Math.ceil(size / compressionSampleSpacingBytes), compressionSamplesCountMax);
   let compressedBytes = 0;
@@ -123,5 +130,6 @@ export async function samplesShrink(source: Source): Promise<boolean> {
     const sample = await source.read({ start, end: start + compressionSampleBytes });
     compressedBytes += compress(sample, savingsLimits.transientCompressionLevel).length;
   }
-  return compressedBytes <= (1 - savingsLimits.compressionSampleGainFractionMin) * count * compressionSampleBytes;
+  const gain = 1 - compressedBytes / (count * compressionSampleBytes);
+  return gain < savingsLimits.compressionSampleGainFractionMin ? 0 : Math.ceil(gain * size);
 }

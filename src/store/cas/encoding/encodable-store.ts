@@ -36,7 +36,31 @@ export interface ChunkedWrite {
   readonly collectable?: Collectable | undefined;
 }
 
+export interface ColdBlobs {
+  isCold(hash: BlobHash): boolean;
+  readonly pause: Pause;
+}
+
+/** Compresses the blobs that are records of a log, a segment at a time and in their order. */
+export interface LogCompression {
+  /** Whether the blob is such a record. */
+  has(hash: BlobHash): boolean;
+  /** A thorough survey accepts nearly any gain. Surveys must not overlap. */
+  survey(cold: ColdBlobs, isThorough: boolean): LogSurvey;
+  /** Makes compaction compress too, unless `findCold` returns undefined for a segment. */
+  joinCompaction(findCold: () => ColdBlobs | undefined): void;
+}
+
+export interface LogSurvey {
+  /** Takes each cold, plain blob of the log, in any order. */
+  add(hash: BlobHash): Promise<void>;
+  /** Rewrites each segment that gains enough, if `mayCopy` allows its live bytes. Returns false if work is left. */
+  finish(mayCopy: (bytes: number) => Promise<boolean>): Promise<boolean>;
+}
+
 export interface EncodableStore {
+  /** Absent if the store has no log of its own. */
+  readonly logCompression?: LogCompression;
   readonly space: StoredSpace;
   /** The number of chunked blobs, including damaged ones. Infinite while the store is still loading its index. */
   readonly chunkedCount: number;
@@ -64,8 +88,8 @@ export interface EncodableStore {
   needsChunks(hash: BlobHash, manifest: BlobHash, writer: string): Promise<boolean>;
   /** Marks a blob as damaged, provided that it is still stored as the chunks of this manifest. */
   markChunksLost(hash: BlobHash, manifest: BlobHash, cause: unknown): Promise<void>;
-  /** Frees the space of the records that conversions have replaced. */
-  reclaim(): Promise<void>;
+  /** Frees the space of the records that conversions have replaced, or with `freesAll` all dead space of a log. */
+  reclaim(freesAll?: boolean): Promise<void>;
   /** Calls back for each blob that a write stores as a file. Absent if other servers write to the store too. */
   watchNewFiles?(onStored: (hash: BlobHash) => void): () => void;
   /** Returns a function that unsubscribes. */

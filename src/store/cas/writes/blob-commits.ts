@@ -34,13 +34,14 @@ import { isPathKnown } from '../rows/table-slot.js';
 import { type NewerRecords, recordsFor } from '../store-file.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { BatchCommit, type BatchCommitDeps } from './batch-commit.js';
-import { CommitQueue } from './commit-queue.js';
+import type { CommitQueue } from './commit-queue.js';
 import { type PackedBlob, packedKindOf, packedRecordOf } from './packed-blob.js';
 import { dropSpooled, type Spooled, spooledSize } from './spool.js';
 import type { CommitOptions } from './write-blob.js';
 
 export interface BlobCommitsDeps extends OldFilesDeps {
   readonly catalog: Catalog;
+  readonly queue: CommitQueue;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   readonly quota: Quota | undefined;
@@ -73,7 +74,7 @@ export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
 type NewBlob = Spooled & Pick<NewFile, 'onQueued'>;
 
 export class BlobCommits {
-  readonly queue = new CommitQueue();
+  readonly queue: CommitQueue;
   /** Reports each blob that a write has stored as a file. */
   readonly newFiles = new Listeners<[BlobHash]>();
   readonly #waitingForSpace = new NameLocks();
@@ -85,9 +86,9 @@ export class BlobCommits {
     private readonly confirmFile: (hash: BlobHash) => Promise<unknown> | undefined,
     private readonly writeKeyRecord: (keyRecord: KeyRecord) => Promise<void>,
   ) {
+    this.queue = deps.queue;
     this.#batchDeps = {
       ...deps,
-      queue: this.queue,
       turns: new TurnBudget(storeLimits.writeSliceCountMax),
       appear: (blob, place, collectable) => this.#appear(blob.digest, place, packedKindOf(blob, collectable)),
       commitOne: (blob, collectable) => this.#commit({ ...blob, kind: 'packed' }, collectable),

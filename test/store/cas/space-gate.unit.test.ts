@@ -1,0 +1,59 @@
+import { expect, it, vi } from 'vitest';
+import { CairnError } from '../../../src/base/errors.js';
+import { mib } from '../../../src/base/units.js';
+import { SpaceGate, spaceWaitMillisecondsMax } from '../../../src/store/cas/space-gate.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+/** Sizes are in MiB. Writers leave 40 free, and each pass frees 10. */
+function gateOn(disk: { free: number; dead: number; garbage: number }) {
+  const [clock, report] = [new ManualClock(), vi.fn()];
+  const compactor = {
+    copiedBytes: 20 * mib,
+    get deadBytes() {
+      return disk.dead * mib;
+    },
+    async compactOne() {
+      if (disk.dead === 0) return undefined;
+      Object.assign(disk, { free: disk.free + 10, dead: disk.dead - 10 });
+      return 1;
+    },
+  };
+  const freeSpace = async () => ({ freeBytes: disk.free * mib, allBytes: 0, isScarce: false });
+  const gate = new SpaceGate({
+    compactor,
+    reserve: { isFull: false, refill: async () => {}, freeSpace },
+    clock,
+    report,
+  });
+  gate.collectGarbage = async () => {
+    await new Promise(setImmediate);
+    Object.assign(disk, { dead: disk.dead + disk.garbage, garbage: 0 });
+  };
+  return { gate, clock, compactor, report };
+}
+
+it.each([
+  { name: 'compacts nothing while there is room', disk: { free: 44, dead: 50, garbage: 0 }, free: 44 },
+  { name: 'compacts only what the write needs', disk: { free: 30, dead: 50, garbage: 0 }, free: 50 },
+  { name: 'waits for the garbage of a delete', disk: { free: 30, dead: 0, garbage: 50 }, free: 50 },
+  { name: 'admits the write when nothing is left to free', disk: { free: 5, dead: 10, garbage: 0 }, free: 15 },
+])('$name', async ({ disk, free }) => {
+  await gateOn(disk).gate.admit(4 * mib);
+  expect(disk.free).toBe(free);
+});
+
+it('counts dead space and garbage as capacity', async () => {
+  expect(await gateOn({ free: 14, dead: 20, garbage: 30 }).gate.capacityBytes()).toBe(60 * mib);
+});
+
+it('admits the write if compaction hangs or fails', async () => {
+  const { gate, clock, compactor, report } = gateOn({ free: 30, dead: 50, garbage: 0 });
+  compactor.compactOne = () => Promise.reject(new CairnError('storage', 'failed'));
+  await gate.admit(4 * mib);
+  expect(report).toHaveBeenCalledOnce();
+  compactor.compactOne = () => new Promise(() => {});
+  const waiting = gate.admit(4 * mib);
+  await expect.poll(() => clock.waiting).toBe(1);
+  clock.advance(spaceWaitMillisecondsMax);
+  await expect(waiting).resolves.toBeUndefined();
+});
