@@ -2,7 +2,6 @@
 // that have the same chunks, GC and eviction, and the machine crashes. Besides the invariants of `sharing-clients.ts`,
 // no blob is ever marked as damaged, and nothing remains once everything is deleted.
 
-import { killedWork } from '../support/killed-work.js';
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../src/base/clock.js';
 import { errorCode } from '../../src/base/errors.js';
@@ -12,6 +11,7 @@ import { bytesOf } from '../support/file-service.js';
 import { findPlantedBug } from '../support/find-planted-bug.js';
 import { ForgetfulRowDb } from '../support/forgetful-row-db.js';
 import { itRandom, roundsFor } from '../support/it-random.js';
+import { killedWork } from '../support/killed-work.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { memoryStorage } from '../support/retained.js';
 import { listClaims, openSavingServer, type SavingServer } from '../support/saving-server.js';

@@ -7,6 +7,7 @@ import type { BlobStore, NamedBlob } from '../../base/store/blob-store.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import type { ChunkSpill } from './chunk-spill.js';
+import type { UploadTurn } from './upload-turns.js';
 
 /** Consecutive chunks of a file, and their bytes. */
 export interface ChunkBatch {
@@ -34,12 +35,16 @@ export abstract class StoringSink implements ChunkSink {
   constructor(
     protected readonly store: BlobStore,
     protected readonly builder: ManifestBuilder,
+    private readonly turn: UploadTurn | undefined,
   ) {}
 
   protected abstract openSpill(): Promise<ChunkSpill>;
 
   async write(batch: ChunkBatch): Promise<void> {
-    await allDone(this.#startWrites(await this.#listAndFindMissing(batch)));
+    const offset = this.builder.bytes;
+    const missing = await this.#listAndFindMissing(batch);
+    if (missing.length > 0) await this.turn?.take(offset, batch.bytes.length);
+    await allDone(this.#startWrites(missing));
   }
 
   async spill(bytes: Uint8Array): Promise<void> {
@@ -55,6 +60,7 @@ export abstract class StoringSink implements ChunkSink {
 
   /** Stores the last chunks together with the manifest, and resolves when both are durable. */
   finish(last: ChunkBatch): Promise<Manifest> {
+    this.turn?.end();
     return this.writeWith(last, () => this.builder.finish());
   }
 

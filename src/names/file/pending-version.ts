@@ -14,6 +14,7 @@ import type { FileInfo, StoredFile } from './file-info.js';
 import { builderReferrer } from './file-roots.js';
 import { firstChunksOfNew } from './list-chunks.js';
 import { withMinReplicas } from './min-replicas-store.js';
+import type { UploadTurns } from './upload-turns.js';
 import type { NewVersion } from './version-adder.js';
 import type { NoOptions, VersionOptions } from './version-options.js';
 
@@ -40,6 +41,8 @@ export interface PendingVersionDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly rules: WriteRules;
+  /** Undefined unless the chunks of files go into a log. */
+  readonly turns?: UploadTurns | undefined;
   /** Throws during maintenance. */
   readonly refuseWrites: () => void;
 }
@@ -74,7 +77,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
     // `uploadFile` hashes the bytes.
     rest satisfies NoOptions<'expectedSha256'>;
     const store = withMinReplicas(deps.store, copiesMin);
-    super(store, new ManifestBuilder(store));
+    super(store, new ManifestBuilder(store), deps.turns?.of(Symbol(name)));
     const { deletedCount } = deps.retention;
     this.#added = { name, contentType, writer, ifExists, when, deletedCount, skipsIfEqualAfter, idempotencyKey };
     this.#referrer = builderReferrer(store, this.builder);

@@ -1,6 +1,5 @@
 // Implements `MainThreadStore`, the calls that worker threads make to the store.
 
-import type { SpaceGate } from './space-gate.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { type BlobResult, onlyResult } from '../../base/store/blob-result.js';
@@ -11,6 +10,7 @@ import type { LogPosition } from '../../lib/log/record.js';
 import type { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { MainThreadStore } from './main-thread-store.js';
 import type { Catalog } from './rows/catalog.js';
+import type { SpaceGate } from './space-gate.js';
 import type { FileForm } from './writes/file-encoder.js';
 import type { Spooled } from './writes/spool.js';
 import type { CommitOptions } from './writes/write-blob.js';

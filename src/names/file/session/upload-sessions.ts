@@ -11,6 +11,7 @@ import { decodeWriter, encodeWriter } from '../../../base/names/writer.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
+import { mib } from '../../../base/units.js';
 import { prefixRange } from '../../../meta/keys.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
 import { checkSha256 } from '../check-sha256.js';
@@ -54,8 +55,13 @@ import {
 export const uploadStartupGraceMilliseconds = 3600 * 1000;
 /** Interval of the scan for expired upload sessions. */
 const uploadSweepMilliseconds = 600_000;
+/** A session with fewer bytes survives a full disk, because deleting it would help no other writer. */
+const blockingUploadBytesMin = 16 * mib;
 
-export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {}
+export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {
+  /** Whether `no_space` from the store means that its disk is full of data that it must keep. */
+  readonly canFillDisk?: boolean;
+}
 
 export interface CompletedUpload extends StoredFile {
   readonly metadata: UploadMetadata | undefined;
@@ -239,13 +245,14 @@ export class UploadSessions {
       const neededBytes = await unreservedBytes(this.deps, held.row);
       if (neededBytes > 0) await this.deps.rules.checkQuota(held.row.name, neededBytes);
       const writer = await this.#openWriter({ ...held, row: { ...held.row, sender } });
+      const failed = (error: unknown) => this.#dropIfBlocking(writer, error);
       return {
         row: writer.row,
         readTail: (position) => writer.readTail(position),
-        write: (batch) => writer.write(batch),
-        spill: (bytes) => writer.spill(bytes),
-        endSpill: (sha256) => writer.endSpill(sha256),
-        save: async (last, tail) => this.#info(await writer.save(last, tail)),
+        write: (batch) => writer.write(batch).catch(failed),
+        spill: (bytes) => writer.spill(bytes).catch(failed),
+        endSpill: (sha256) => writer.endSpill(sha256).catch(failed),
+        save: async (last, tail) => this.#info(await writer.save(last, tail).catch(failed)),
         discard: async () => dropUpload(this.deps, await readUpload(this.deps.kv, uploadId)),
         close: () => writer.close().finally(release),
         ...lease,
@@ -254,6 +261,23 @@ export class UploadSessions {
       release();
       throw error;
     }
+  }
+
+  /** Rethrows the error of a part. A session that has filled the disk is deleted, or it would block all writers for a day. */
+  async #dropIfBlocking(writer: UploadWriter, error: unknown): Promise<never> {
+    const isDiskFull = error instanceof CairnError && error.code === 'no_space' && error.subject?.kind !== 'namespace';
+    if (!isDiskFull || !this.deps.canFillDisk || writer.chunkedBytes < blockingUploadBytesMin) throw error;
+    const { uploadId, name } = writer.row;
+    try {
+      await dropUpload(this.deps, await readUpload(this.deps.kv, uploadId));
+    } catch {
+      throw error;
+    }
+    writer.releaseChunks();
+    this.deps.rules.onFreed?.(name);
+    const message =
+      "the file does not fit on the server's disk, so its upload was deleted: free some space, and upload it again";
+    throw new CairnError('no_space', message, { cause: error });
   }
 
   /**

@@ -20,7 +20,8 @@ import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadK
 import { StagedTail, TailSpill } from './staged-tail.js';
 import { withWholeSize } from './upload-quota.js';
 
-export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'rules'> {
+export interface UploadWriterDeps
+  extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'rules' | 'turns'> {
   readonly staging: StagingArea;
   /** Whether other nodes, which share the store and the metadata but not the staging area, may resume an upload. */
   readonly isShared: () => boolean;
@@ -71,7 +72,7 @@ export class UploadWriter extends StoringSink {
     builder: ManifestBuilder,
   ) {
     const { store } = deps;
-    super(store, builder);
+    super(store, builder, deps.turns?.of(held.row.uploadId));
     this.#held = held;
     this.#storedCut = builder.bytes;
     const referrer = builderReferrer(store, builder);
@@ -132,6 +133,17 @@ export class UploadWriter extends StoringSink {
     this.#storedCut = builder.bytes;
     for (const name of this.#obsolete.splice(0)) await staging.remove(name);
     return row;
+  }
+
+  /** The bytes of the stored chunks, including those that the row does not reference yet. */
+  get chunkedBytes(): number {
+    return this.builder.bytes;
+  }
+
+  /** For a session that is being deleted: hands all those chunks to GC. */
+  releaseChunks(): void {
+    this.#release();
+    this.deps.retention.release(builderReferrer(this.store, this.builder));
   }
 
   override async close(): Promise<void> {

@@ -1,0 +1,68 @@
+// Large files on a disk that is nearly full: dead space returns when a write needs it, and needs no operator.
+
+import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { kib, mib } from '../../src/base/units.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { describeWith } from '../support/shared.js';
+import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
+import { testDirectory } from '../support/tiers.js';
+
+const blockBytes = 128 * kib;
+
+async function serveOnSmallDisk() {
+  const disk = await makeSmallDisk('160m');
+  const flags = ['--data', join(disk.directory, 'data'), '--workers', '1', '--chunking', 'fixed:128KiB'];
+  const server = await startCairnServer(flags, { ownProcess: true });
+  onTestFinished(() => server.stop().then(disk.remove));
+  return {
+    server,
+    cairn: (...args: string[]) => runCairn(args, { server: server.url }),
+    send: async (method: string, path: string, body?: Buffer) =>
+      (await fetch(server.url + path, { method, ...(body && { body }) })).ok,
+    read: async (path: string) => Buffer.from(await (await fetch(server.url + path)).arrayBuffer()),
+  };
+}
+
+/** Stores an image of 110 MiB, and then keeps only a version without every fifth block. */
+async function serveWithDeadSpace() {
+  const served = await serveOnSmallDisk();
+  const blocks = Array.from({ length: (110 * mib) / blockBytes }, () => randomBytes(blockBytes));
+  const image = Buffer.concat(blocks.filter((_, index) => index % 5 > 0));
+  for (const version of [Buffer.concat(blocks), image])
+    expect(await served.send('PUT', '/files/image', version)).toBe(true);
+  expect(await served.cairn('file', 'prune', 'image', '--keep-last', '1')).toMatchObject({ code: 0 });
+  return { ...served, image };
+}
+
+describeWith('a nearly full disk', 'root on Linux', smallDisks, () => {
+  it.each([
+    { method: 'PUT', path: '/files/new' },
+    { method: 'POST', path: '/blobs' },
+  ])('takes $method $path into the space of a version that was just pruned', async ({ method, path }) => {
+    const { server, send, read, image } = await serveWithDeadSpace();
+    expect(await send(method, path, randomBytes(32 * mib))).toBe(true);
+    expect(await read('/files/image')).toEqual(image);
+    expect(server.stderr()).not.toContain('the disk is full');
+  });
+
+  it('shows its dead space until `cairn gc` frees it', async () => {
+    const { cairn, read } = await serveWithDeadSpace();
+    const deadBytes = async () => Number(/^cairn_store_dead_bytes\S* (\d+)/m.exec(String(await read('/metrics')))![1]);
+    await expect.poll(deadBytes).toBeGreaterThan(20 * mib);
+    expect((await cairn('status')).stdout).toContain('MiB of dead space');
+    expect((await cairn('du')).stdout).toContain('MiB\tdead\t');
+    expect(await cairn('gc')).toMatchObject({ code: 0 });
+    expect(await deadBytes()).toBe(0);
+  });
+
+  it('gives back the space of an upload that does not fit', async () => {
+    const { cairn, send } = await serveOnSmallDisk();
+    const path = join(await testDirectory(), 'large');
+    await writeFile(path, randomBytes(170 * mib));
+    expect((await cairn('file', 'put', path)).stderr).toContain('its upload was deleted');
+    expect(await send('PUT', '/files/small', randomBytes(30 * mib))).toBe(true);
+  });
+});
