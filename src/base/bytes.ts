@@ -1,11 +1,15 @@
 // Byte helpers that also run in browsers.
 
+import { BlobReader } from './blob-reader.js';
 import { clientLimits } from './limits/client.js';
 
-/** Reads a browser `File` or `Blob` slice by slice. */
+/** Reads a browser `File` or `Blob` slice by slice. Throws `failed_precondition` if it has changed. */
 export async function* slicesOf(file: Blob): AsyncGenerator<Uint8Array> {
+  const reader = new BlobReader(file);
+  // An empty file may have grown.
+  if (file.size === 0) await reader.read(0, 0);
   for (let start = 0; start < file.size; start += clientLimits.uploadChunkBytes) {
-    yield new Uint8Array(await file.slice(start, start + clientLimits.uploadChunkBytes).arrayBuffer());
+    yield await reader.read(start, clientLimits.uploadChunkBytes);
   }
 }
 

@@ -115,7 +115,7 @@ export function addFileCommand(program: Command): void {
   add('cp', {
     summary: 'copy a file without transferring its content',
     details: [
-      'The copy has the content and type of one version. An existing name gets a new version, unless it has that content. Prints "id<tab>name".',
+      'The copy has the content and type of one version. An existing name gets a new version, unless it has both. Prints "id<tab>name".',
     ],
     examples: ['cairn file cp report.pdf archive/', 'cairn file cp report.pdf old.pdf --file-version 2'],
   })

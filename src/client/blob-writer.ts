@@ -2,6 +2,7 @@
 // a delta or as an upload.
 
 import { interruptible, throwIfCanceled } from '../base/async/interruptible.js';
+import { BlobReader } from '../base/blob-reader.js';
 import { slicesOf } from '../base/bytes.js';
 import { type Digest, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
@@ -89,7 +90,7 @@ export class BlobWriter {
     options: Omit<PutOptions, 'expect'>,
   ): Promise<PutResult> {
     if (source instanceof Blob && source.size <= clientLimits.batchedBlobBytesMax) {
-      return this.#hashAndPut(new Uint8Array(await source.arrayBuffer()), expect, options);
+      return this.#hashAndPut(await new BlobReader(source).read(0, source.size), expect, options);
     }
     if (expect?.size !== undefined) return this.#put(source, toDigest(expect.hash, expect.size), options);
     const { signal } = options;

@@ -1,16 +1,17 @@
 // What `upload` and `download` cost, and which faults they survive, through the command and each library.
 
 import { createCipheriv } from 'node:crypto';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
 import { FileClient } from '../../src/client/client.js';
+import { runCairn } from '../support/cairn-process.js';
 import { type CountedServer, startCountedServer } from '../support/counted-server.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
 import { MemoryStore } from '../support/memory-store.js';
-import { serve } from '../support/served.js';
+import { type Served, serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { startRecordingProxy } from './recording-proxy.js';
 import { installed } from './toolchains.js';
@@ -19,6 +20,9 @@ import { type Transfer, transferClients } from './transfer-clients.js';
 let directory: string;
 let server: CountedServer;
 let files: FileClient;
+/** For tests that leave garbage, because GC's sync would be counted in a later test. */
+let other: Served;
+let otherFiles: FileClient;
 let serial = 0;
 /** A name and a local path that no earlier test has used. */
 let name: string;
@@ -28,6 +32,8 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-transfers-'));
   server = await startCountedServer(directory);
   files = new FileClient({ addresses: [server.url] });
+  other = await serve(new MemoryStore());
+  otherFiles = new FileClient({ addresses: [other.url] });
 });
 
 beforeEach(() => {
@@ -37,6 +43,8 @@ beforeEach(() => {
 
 afterAll(async () => {
   files?.close();
+  otherFiles?.close();
+  await other?.server.close();
   await server?.stop();
   await rm(directory, { recursive: true });
 });
@@ -56,6 +64,9 @@ async function expectLatest(version: number, bytes: Buffer): Promise<void> {
 }
 
 const expectCopy = async (bytes: Buffer) => expect(bytes.equals(await readFile(copy))).toBe(true);
+const sessionsOnOther = async () =>
+  (await otherFiles.listUploadSessions({ pageSize: 100 })).filter(({ fileName }) => fileName === name);
+const isPart = (line: string) => line.startsWith('PUT /api/v1/uploads/');
 const isDirect = (line: string) => line.includes(' /files/');
 
 for (const { client, needs, prepare } of transferClients) {
@@ -126,6 +137,103 @@ for (const { client, needs, prepare } of transferClients) {
       await expectCopy(bytes);
     });
 
+    it.each([
+      [9 * mib, mib],
+      [mib, 300_000],
+    ])('sends %i bytes in bounded parts through a limit of %i', async (size, bodyBytesMax) => {
+      const { path, bytes } = await localFile(size);
+      const { url, requests } = await startRecordingProxy(server.url, () => ({ bodyBytesMax }));
+      await transfer(url, ['put', name, path]);
+      const lengths = requests.map(({ headers }) => Number(headers['content-length'] ?? 0));
+      expect(Math.max(...lengths)).toBeLessThanOrEqual(8 * mib);
+      expect(lengths.filter((length) => length > bodyBytesMax).length).toBeLessThanOrEqual(4);
+      await expectLatest(1, bytes);
+    });
+
+    it('sends smaller parts if a proxy resets large ones', async () => {
+      const { path, bytes } = await localFile(3 * mib);
+      const { url } = await startRecordingProxy(
+        server.url,
+        (_line, _, headers) => Number(headers['content-length']) > mib && { refusal: 'reset' },
+      );
+      await transfer(url, ['put', name, path]);
+      await expectLatest(1, bytes);
+    });
+
+    it('leaves no session if a proxy takes no part', async () => {
+      const { url } = await startRecordingProxy(other.url, () => ({ bodyBytesMax: kib }));
+      await expect(transfer(url, ['put', name, (await localFile(100 * kib)).path])).rejects.toThrow('413');
+      expect(await sessionsOnOther()).toEqual([]);
+    });
+
+    it.each(['response', 'half of the body'] as const)('completes and copies once if the %s is lost', async (loses) => {
+      const { path, bytes } = await localFile(mib + 1);
+      const faults = {
+        complete: [{ loses }],
+        stored: [{ loses, meanwhile: () => files.upload(`${name}2`, 'other') }],
+      };
+      const { url } = await startRecordingProxy(
+        server.url,
+        (line) => faults[line.split('/').at(-1) as keyof typeof faults]?.pop() ?? false,
+      );
+      await transfer(url, ['put', name, path], ['cp', name, `${name}2`]);
+      expect(faults).toEqual({ complete: [], stored: [] });
+      await expectLatest(1, bytes);
+      expect(await files.info(`${name}2`)).toMatchObject({ version: 2, file_size: 5 });
+    });
+
+    it('names the target of a redirect', async () => {
+      const { url } = await startRecordingProxy(server.url, () => ({ redirects: true }));
+      await expect(transfer(url, ['put', name, (await localFile(mib + 1)).path])).rejects.toThrow(
+        `redirects to ${server.url}`,
+      );
+    });
+
+    it("does not report another sender's completion as its own", async () => {
+      const { path } = await localFile(mib + 1);
+      const before = async () => {
+        const [session] = await sessionsOnOther();
+        await fetch(`${other.url}/api/v1/uploads/${session!.uploadId}?offset=${mib + 1}&sender=other`, {
+          method: 'PUT',
+        });
+        await session!.complete();
+      };
+      const faults = [{ before }];
+      const { url } = await startRecordingProxy(
+        other.url,
+        (line) => line.endsWith('/complete') && (faults.pop() ?? false),
+      );
+      const stored = transfer(url, ['put', name, path]);
+      // The other clients start again.
+      await (client === 'browser' ? expect(stored).rejects.toThrow('conflict') : stored);
+      expect(await otherFiles.info(name)).toMatchObject({ version: client === 'browser' ? 1 : 2 });
+    });
+
+    // A browser's `upload` continues no session, and the tests of `BlobReader` change its files.
+    if (client !== 'browser') {
+      it('begins with the bytes of a live upload, and leaves that to its sender', async () => {
+        const { path, bytes } = await localFile(2 * mib);
+        const live = await files.createUploadSession(name, bytes.length);
+        await live.uploadChunk(bytes.subarray(0, -5));
+        const { url, requests } = await startRecordingProxy(server.url);
+        await transfer(url, ['put', name, path]);
+        expect(requests.filter(({ line }) => isPart(line)).map(({ headers }) => headers['content-length'])).toEqual([
+          '5',
+        ]);
+        await expectLatest(1, bytes);
+        await files.resume(live, 'first');
+        await expectLatest(2, Buffer.concat([bytes.subarray(0, -5), Buffer.from('first')]));
+      });
+
+      it.each([2 * mib, mib])('stores nothing if the file is saved again meanwhile, with %i bytes', async (size) => {
+        const { path } = await localFile(2 * mib);
+        const faults = [{ meanwhile: () => writeFile(path, Buffer.alloc(size)) }];
+        const { url } = await startRecordingProxy(other.url, (line) => isPart(line) && (faults.pop() ?? false));
+        await expect(transfer(url, ['put', name, path])).rejects.toThrow(/changed|early|truncated/);
+        expect(await otherFiles.find(name)).toBeUndefined();
+      });
+    }
+
     // The command is the Node client, with a new one for each step.
     if (client === 'command') return;
 
@@ -174,15 +282,10 @@ for (const { client, needs, prepare } of transferClients) {
 
     it.each([100, 2 * mib])('stores nothing if an upload of %i bytes is damaged on its way', async (size) => {
       const { path } = await localFile(size);
-      // GC follows an aborted upload, and its sync would be counted in a later test.
-      const own = await serve(new MemoryStore());
-      const ownFiles = new FileClient({ addresses: [own.url] });
-      onTestFinished(() => own.server.close());
-      onTestFinished(() => ownFiles.close());
-      const { url } = await startRecordingProxy(own.url, (line) => ({ damages: line.startsWith('PUT') }));
+      const { url } = await startRecordingProxy(other.url, (line) => ({ damages: line.startsWith('PUT') }));
       await expect(transfer(url, ['put', name, path])).rejects.toThrow('digest_mismatch');
-      expect(await ownFiles.find(name)).toBeUndefined();
-      expect(await ownFiles.listUploadSessions()).toEqual([]);
+      expect(await otherFiles.find(name)).toBeUndefined();
+      expect(await sessionsOnOther()).toEqual([]);
     });
 
     it("does not repeat a delta whose response is lost over another writer's version", async () => {
@@ -218,3 +321,26 @@ for (const { client, needs, prepare } of transferClients) {
     });
   });
 }
+
+it.each([
+  ['file', 'put', '-r'],
+  ['cache', 'save', 'ci/key'],
+])("passes nginx's default limit with %s %s %s", async (...args) => {
+  const cache = await serve(undefined, { data: `${copy}-data` });
+  onTestFinished(() => cache.server.close());
+  await mkdir(copy);
+  for (let index = 0; index < 40; index++) await writeFile(join(copy, `${index}`), (await localFile(60 * kib)).bytes);
+  const { url } = await startRecordingProxy(cache.url, () => ({ bodyBytesMax: mib }));
+  expect(await runCairn([...args, copy, '--server', url])).toMatchObject({ code: 0 });
+});
+
+it.each(['status', 'ls'])('names the target of a redirect in cairn %s', async (command) => {
+  const { url } = await startRecordingProxy(server.url, () => ({ redirects: true }));
+  expect((await runCairn([command, '--server', url])).stderr).toContain(`redirects to ${server.url}`);
+});
+
+it('asks for replicas in a batch and a copy', async () => {
+  expect((await files.uploadBatch([{ name, content: 'a' }], { copiesMin: 3 }))[0]!.error).toBeDefined();
+  await files.upload(name, 'a');
+  await expect(files.copy(name, `${name}2`, { copiesMin: 3 })).rejects.toMatchObject({ code: 'failed_precondition' });
+});

@@ -1,4 +1,4 @@
-// The command and the four libraries, reduced to their `upload` and `download` of local files.
+// The command and the four libraries, reduced to their `upload` and `download` of local files, and `copy` to a new name.
 
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { FileClient } from '../../src/client/client.js';
 import { runCairn } from '../support/cairn-process.js';
 import { clientsDirectory, madeDirectory, pythonProgram, run } from './toolchains.js';
 
-type Step = readonly [action: 'put' | 'get', name: string, path: string];
+type Step = readonly [action: 'put' | 'get' | 'cp', name: string, pathOrNewName: string];
 
 /** A library runs all steps with one client. The message of its failure has the error code. */
 export type Transfer = (url: string, ...steps: Step[]) => Promise<unknown>;
@@ -22,7 +22,7 @@ interface TransferClient {
 
 const command: Transfer = async (url, ...steps) => {
   for (const [action, name, path] of steps) {
-    const args = action === 'put' ? [path, '--name', name] : [name, '-o', path];
+    const args = { put: [path, '--name', name], get: [name, '-o', path], cp: [name, path, '--fail-if-exists'] }[action];
     const { code, stderr } = await runCairn(['file', action, ...args, '--server', url]);
     if (code !== 0) throw new Error(stderr);
   }
@@ -37,7 +37,7 @@ function library<Client extends { close(): void }>(
     try {
       for (const [action, name, path] of steps) await actions[action](client, name, path);
     } catch (cause) {
-      throw new Error(errorCode(cause), { cause });
+      throw new Error(`${errorCode(cause)}: ${cause}`, { cause });
     } finally {
       client.close();
     }
@@ -56,6 +56,7 @@ export const transferClients: readonly TransferClient[] = [
     prepare: async () =>
       library(FileClient, {
         put: (files, name, path) => files.upload(name, pathToFileURL(path)),
+        cp: (files, name, newName) => files.copy(name, newName, { ifExists: 'fail' }),
         get: (files, name, path) => files.download(name, { to: pathToFileURL(path) }),
       }),
   },
@@ -65,6 +66,7 @@ export const transferClients: readonly TransferClient[] = [
     prepare: async () =>
       library(BrowserFileClient, {
         put: async (files, name, path) => files.upload(name, new Blob([await readFile(path)])),
+        cp: (files, name, newName) => files.copy(name, newName, { ifExists: 'fail' }),
         get: (files, name, path) => files.download(name, { to: (pieces) => writeFile(path, pieces) }),
       }),
   },

@@ -9,6 +9,7 @@ import { Code } from '@connectrpc/connect';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { decompressedUpload } from '../../src/api/gateway/remote-execution/compressed-blobs.js';
 import { emptyDigest } from '../../src/base/digest.js';
+import { fileLimits } from '../../src/base/limits/file.js';
 import {
   Capabilities,
   ContentAddressableStorage,
@@ -19,6 +20,7 @@ import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { runCairn } from '../support/cairn-process.js';
 import { beginUpload, floods, remoteDigest, storeFile, storeManifest } from '../support/floods.js';
+import { lowerLimits } from '../support/lower-limits.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import { created, messages, textOf } from '../support/named-operations.js';
 import { RaftProcesses } from '../support/raft-processes.js';
@@ -185,6 +187,7 @@ it('a named sync learns of the quota before it uploads, unless its tree is uncha
 });
 
 it('an unfinished upload counts in its quota once, is listed, and can be aborted', async () => {
+  lowerLimits(fileLimits, { uploadIdleMilliseconds: 3600_000 });
   const { web, access, cairn } = await start({ web: 4 * mib });
   const bytes = randomBytes(3 * mib);
   const id = await beginUpload(web, 'web/a', bytes, 4 * mib);
@@ -198,8 +201,9 @@ it('an unfinished upload counts in its quota once, is listed, and can be aborted
 });
 
 it('an upload that starts over replaces the unfinished one, only if that makes it fit', async () => {
+  lowerLimits(fileLimits, { uploadIdleMilliseconds: 100 });
   const { web, cairn } = await start({ web: 4 * mib });
-  const bytes = randomBytes(1000);
+  const bytes = randomBytes(2 * mib);
   const listed = async () => (await cairn('file', 'uploads')).stdout.match(/^\S+/gm);
   const first = await beginUpload(web, 'web/a', bytes, 3 * mib);
   await expect(beginUpload(web, 'web/a', bytes, 5 * mib)).rejects.toThrow('quota');

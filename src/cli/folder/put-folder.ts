@@ -42,7 +42,7 @@ export async function putFolder(
       pairs.filter((pair) => !unchanged.has(pair)),
       {
         sizeOf: ({ stats }) => stats.size,
-        // A batch can carry neither a number of replicas nor a name with a line break.
+        // A batch cannot carry a name with a line break, and older servers ignore its number of replicas.
         mayBatch: ({ name }) => options.copiesMin === undefined && !/[\r\n]/.test(name),
         batch: (files) => putBatch(transfer, files, options),
         single: (file) => putSingle(transfer, file, options),
@@ -90,20 +90,23 @@ function tryReading<T>(transfer: FolderTransfer, path: string, read: () => T): T
 }
 
 async function putBatch(transfer: FolderTransfer, files: readonly LocalFile[], options: PutOptions): Promise<void> {
-  const changed: LocalFile[] = [];
+  const singles: LocalFile[] = [];
   const read = files.flatMap((file) => {
     const content = tryReading(transfer, file.path, () => readSmallFile(file.path, file.stats.size));
     if (content === undefined) return [];
     const stats = changedStats(file);
     if (stats === undefined) return { ...file, content };
     // The walk may have been minutes ago, and the size that it saw would cut the file short.
-    if (stats.isFile()) changed.push({ ...file, stats });
+    if (stats.isFile()) singles.push({ ...file, stats });
     else transfer.skip(file.path, 'not a regular file');
     return [];
   });
-  const results = await transfer.client.uploadBatch(read, {
-    ifExists: options.ifExists,
-    signal: transfer.context.signal,
+  const call = { ifExists: options.ifExists, signal: transfer.context.signal };
+  const results = await transfer.client.uploadBatch(read, call).catch((error: unknown) => {
+    if (errorCode(error) !== 'too_large') throw error;
+    // A proxy limits the size of a request.
+    singles.push(...read.splice(0));
+    return [];
   });
   for (const { stored } of results) if (stored !== undefined) report(transfer, stored);
   for (const [index, { path, content }] of read.entries()) {
@@ -111,7 +114,7 @@ async function putBatch(transfer: FolderTransfer, files: readonly LocalFile[], o
     const { error } = results[index]!;
     if (error !== undefined) transfer.fail(path, error);
   }
-  for (const file of changed)
+  for (const file of singles)
     await putSingle(transfer, file, options).catch((error) => transfer.fail(file.path, error));
 }
 

@@ -98,7 +98,7 @@ export async function readServerState(
   try {
     const healthResponse = await http.call({ ...get('/healthz'), takesAnyStatus: true });
     const readiness = parseReadiness(await textOf(healthResponse.body));
-    if (readiness === undefined) throw notCairn(healthResponse.status, url);
+    if (readiness === undefined) throw notCairn(healthResponse.status, url, healthResponse.headers.location);
     if (readiness.status === 'starting') {
       const none = new CairnError('unavailable', 'the server is starting');
       const tasks = withTasks ? none : undefined;
@@ -176,11 +176,11 @@ function parseReadiness(body: string): Readiness | undefined {
   }
 }
 
-function notCairn(httpStatus: number, url: string): CairnError {
+function notCairn(httpStatus: number, url: string, location: string | undefined): CairnError {
   const address = addressOf(url);
   const message =
-    httpStatus >= 500
-      ? foreignResponse(httpStatus, address)
+    httpStatus >= 500 || location !== undefined
+      ? foreignResponse(httpStatus, address, location)
       : `${address.host} responded, but is not a Cairn HTTP endpoint: check the address, and that the port serves HTTP`;
   return new CairnError('unavailable', message);
 }

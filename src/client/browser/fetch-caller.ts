@@ -2,18 +2,19 @@
 // reports neither the cause of a failure nor upload progress.
 
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, withMessage } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
 import { kib, mib } from '../../base/units.js';
 import { type FileCalls, type HttpCall, mayRetry } from '../files/http-call.js';
-import { dataOf, textOf } from '../files/read-body.js';
+import { parseData, textOf, wholeResponse } from '../files/read-body.js';
 import { responseError } from '../files/response-error.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf, urlOf } from '../transport/address.js';
 import { Attempts } from '../transport/attempts.js';
 import { authorizationOf, type Credentials, type Timeouts } from '../transport/connect-options.js';
+import { redirection } from '../transport/connection-failure.js';
 import { type TokenSource, tokenSourceOf } from '../transport/token-source.js';
 
 /** Slowest upload that a browser client tolerates. It cannot see progress, so this sets the whole timeout. */
@@ -68,14 +69,19 @@ export class FetchCaller implements FileCalls {
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
   call(call: HttpCall<Body>): Promise<FetchResponse> {
-    return this.#attempts.call((address) => this.#attempt(address, call), {
+    return this.#exchange(call, (response) => response);
+  }
+
+  /** `read` is part of each attempt. */
+  #exchange<T>(call: HttpCall<Body>, read: (response: FetchResponse) => T | Promise<T>): Promise<T> {
+    return this.#attempts.call((address) => this.#attempt(address, call).then(read), {
       mayRetry: (failure) => mayRetry(call, failure),
       signal: call.signal,
     });
   }
 
   async data<T>(call: HttpCall<Body>): Promise<T> {
-    return dataOf<T>(await this.call(call), call.signal);
+    return parseData<T>(await this.#exchange(call, (response) => wholeResponse(response, call.signal)));
   }
 
   pause(...after: Parameters<FileCalls['pause']>): Promise<void> {
@@ -128,7 +134,9 @@ export class FetchCaller implements FileCalls {
     const { status, headers: responseHeaders, ok } = response;
     if (ok) return { status, headers: responseHeaders, address, body: pieces, giveUp: () => over.abort() };
     const text = await textOf(pieces).catch(() => '');
-    throw responseError(status, text, address, (name) => responseHeaders.get(name));
+    const error = responseError(status, text, address, (name) => responseHeaders.get(name));
+    // `fetch` follows a redirect, but may drop the credentials, or turn a POST into a GET.
+    throw response.redirected ? withMessage(error, `${redirection(address, response.url)} (${error.message})`) : error;
   }
 }
 

@@ -1,6 +1,7 @@
 // Content-defined chunking with the server's default parameters, so that browser uploads deduplicate with all others.
 
 import { createSHA256 } from 'hash-wasm';
+import { BlobReader } from '../../base/blob-reader.js';
 import { concatBytes } from '../../base/bytes.js';
 import { toDigest } from '../../base/digest.js';
 import { clientLimits } from '../../base/limits/client.js';
@@ -14,15 +15,16 @@ export interface FileChunk extends Chunk {
   readonly bytes: Uint8Array;
 }
 
-/** Reads a few megabytes ahead. Rethrows the browser's error if the file is unreadable or changed after selection. */
+/** Reads a few megabytes ahead. Throws `failed_precondition` if the file is unreadable or changed after selection. */
 export async function* fileChunks(content: Blob): AsyncGenerator<FileChunk> {
   if (!(content instanceof Blob)) throw wrongType('content', 'a Blob or a File', content);
   const cutter = createCutter(defaultChunking);
   const { max } = fastCdcSizes(defaultChunking.averageBytes);
-  let rest: Uint8Array = new Uint8Array(0);
-  for (let read = 0; read < content.size || rest.length > 0; ) {
+  const reader = new BlobReader(content);
+  let rest: Uint8Array = await reader.read(0, clientLimits.filePartBytes);
+  for (let read = rest.length; read < content.size || rest.length > 0; ) {
     if (rest.length < max && read < content.size) {
-      const next = new Uint8Array(await content.slice(read, read + clientLimits.filePartBytes).arrayBuffer());
+      const next = await reader.read(read, clientLimits.filePartBytes);
       read += next.length;
       rest = concatBytes([rest, next]);
     }

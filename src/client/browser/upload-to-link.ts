@@ -1,6 +1,7 @@
 // Uploads a file through a signed link, over `fetch` in browsers and in Node. The link's session survives broken connections,
-// and a later call continues it if its bytes are the beginning of the content.
+// and a later call begins with a copy of it if its bytes are the beginning of the content.
 
+import { BlobReader } from '../../base/blob-reader.js';
 import { systemClock } from '../../base/clock.js';
 import { hashHex, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
@@ -14,8 +15,7 @@ import type { UploadFileOptions } from '../files/basic-file-client.js';
 import { discardOnCancel } from '../files/discard-on-cancel.js';
 import type { FileEntry, SessionState } from '../files/file-shapes.js';
 import { getCall, jsonBody } from '../files/http-call.js';
-import { UploadSession } from '../files/upload-session.js';
-import { sourceError } from '../transport/error-codes.js';
+import { type SessionCopy, UploadSession } from '../files/upload-session.js';
 import { type BrowserOptions, FetchCaller } from './fetch-caller.js';
 
 /** With the default backoff, a session outlasts about half a minute without a network. */
@@ -51,7 +51,7 @@ async function uploadWhole(url: string, blob: Blob, options: LinkUploadOptions):
   const { contentType, onProgress, signal } = options;
   const calls = callerFor(url, options);
   const headers = { 'idempotency-key': uniqueName(systemRandom), ...(contentType && { 'content-type': contentType }) };
-  const body = await read(blob, 0, blob.size);
+  const body = await new BlobReader(blob).read(0, blob.size);
   const stored = await calls.data<FileEntry>({ method: 'PUT', path: '', headers, body, isIdempotent: true, signal });
   onProgress?.(blob.size);
   return stored;
@@ -59,11 +59,16 @@ async function uploadWhole(url: string, blob: Blob, options: LinkUploadOptions):
 
 function uploadInSession(url: string, blob: Blob, options: LinkUploadOptions): Promise<FileEntry> {
   const { onProgress, signal } = options;
+  const reader = new BlobReader(blob);
   return discardOnCancel(options, async (own) => {
-    const session = await own((outlasting) => openSession(url, blob, { ...options, signal: outlasting }));
+    const session = await own((outlasting) => openSession(url, blob.size, reader, { ...options, signal: outlasting }));
     if (session.uploadedSize > 0) onProgress?.(session.uploadedSize);
     while (session.uploadedSize < blob.size) {
-      await session.uploadChunk(await read(blob, session.uploadedSize, clientLimits.filePartBytes), signal, onProgress);
+      await session.uploadChunk(
+        await reader.read(session.uploadedSize, clientLimits.filePartBytes),
+        signal,
+        onProgress,
+      );
     }
     return session.complete(signal).catch(async (error: unknown) => {
       // The session can never complete, and would count against a quota until it expires.
@@ -73,41 +78,46 @@ function uploadInSession(url: string, blob: Blob, options: LinkUploadOptions): P
   });
 }
 
-async function openSession(url: string, blob: Blob, options: LinkUploadOptions): Promise<UploadSession> {
+async function openSession(
+  url: string,
+  size: number,
+  reader: BlobReader,
+  options: LinkUploadOptions,
+): Promise<UploadSession> {
   const { contentType, signal } = options;
   const calls = callerFor(url, { retryCount: sessionRetriesCount, ...options });
   const sender = uniqueName(systemRandom);
+  let copyOf: SessionCopy | undefined;
   try {
     // The first request gives up sooner, because a wrong address or origin is the likelier cause.
-    const found = await callerFor(url, options).data<SessionState>(getCall(path, signal));
+    const found = await callerFor(url, options).data<SessionState>(getCall(`${path}?upload_id=latest`, signal));
     const earlier = new UploadSession({ calls, sender, path }, found);
-    const isAlike =
-      earlier.fileSize === blob.size && (contentType === undefined || earlier.contentType === contentType);
-    if (isAlike && (await isBeginningOf(earlier, blob, signal))) return earlier;
+    const isAlike = earlier.fileSize === size && (contentType === undefined || earlier.contentType === contentType);
+    if (isAlike && (await isBeginningOf(earlier, reader, signal))) {
+      copyOf = earlier.asCopy;
+      // An older server has one session for the link.
+      if (copyOf === undefined) return earlier;
+    }
   } catch (error) {
     if (errorCode(error) !== 'not_found') throw error;
   }
-  const request = jsonBody({ file_size: blob.size, content_type: contentType, sender });
+  const request = jsonBody({ file_size: size, content_type: contentType, sender, concurrent: true, copy_of: copyOf });
   const state = await calls.data<SessionState>({ method: 'POST', path, isIdempotent: true, signal, ...request });
   return new UploadSession({ calls, sender, path }, state);
 }
 
-async function isBeginningOf(session: UploadSession, blob: Blob, signal: AbortSignal | undefined): Promise<boolean> {
+async function isBeginningOf(
+  session: UploadSession,
+  reader: BlobReader,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
   // Only secure contexts have it.
   if (crypto.subtle === undefined) return false;
   let at = 0;
   for await (const { size, checksum } of session.receivedChunks(signal)) {
-    const sha256 = new Uint8Array(await crypto.subtle.digest('SHA-256', await read(blob, at, size)));
+    const sha256 = new Uint8Array(await crypto.subtle.digest('SHA-256', await reader.read(at, size)));
     if (checksum !== `sha256:${hashHex(toHash(sha256))}`) return false;
     at += size;
   }
   return at === session.uploadedSize;
-}
-
-async function read(blob: Blob, start: number, length: number): Promise<Uint8Array<ArrayBuffer>> {
-  try {
-    return new Uint8Array(await blob.slice(start, start + length).arrayBuffer());
-  } catch (error) {
-    throw sourceError(error);
-  }
 }

@@ -5,12 +5,14 @@ import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { NamedBlob } from '../../base/store/blob-store.js';
-import { mib } from '../../base/units.js';
+import { kib } from '../../base/units.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { BlobClient } from '../blob-client.js';
 
-/** A batch is one query and at most one write. Short batches let the upload start early. */
-const batchBytes = mib;
+/** A batch is one query and at most one write. Short batches let the upload start early, and pass nginx's default limit of 1 MiB. */
+const batchBytesMax = 1000 * kib;
+/** More than the digest and the framing of a blob in a write. */
+const blobFramingBytes = 64;
 const batchesInFlightCountMax = 16;
 
 export class ChunkUploads {
@@ -30,12 +32,12 @@ export class ChunkUploads {
 
   /** Applies backpressure. The bytes must not change afterwards. */
   async add(bytes: Uint8Array): Promise<Digest> {
+    if (this.#batchBytes + bytes.length + this.#batch.length * blobFramingBytes > batchBytesMax) await this.#start();
     const digest = digestBlob(bytes);
     const key = hashKey(digest.hash);
     if (!this.#seen.has(key)) this.#batch.push({ digest, bytes });
     this.#seen.add(key);
     this.#batchBytes += bytes.length;
-    if (this.#batchBytes >= batchBytes) await this.#start();
     return digest;
   }
 

@@ -29,11 +29,20 @@ import type {
   SessionState,
   UploadedFile,
 } from './file-shapes.js';
-import { type FileCalls, filePath, getCall, isFileId, jsonBody, query } from './http-call.js';
+import {
+  copiesHeader,
+  type FileCalls,
+  filePath,
+  getCall,
+  type HttpCall,
+  isFileId,
+  jsonBody,
+  query,
+} from './http-call.js';
 import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
 import { explainUnknownRoute, longCall } from './long-call.js';
 import { PartBuffer } from './part-buffer.js';
-import type { UploadSession } from './upload-session.js';
+import type { SessionCopy, UploadSession } from './upload-session.js';
 
 export interface UploadFileOptions extends ReuseOptions, NewVersionOptions, CancelOptions {
   /** In Node: stored content that resembles this one, as a base for a delta in addition to the latest version. */
@@ -42,7 +51,13 @@ export interface UploadFileOptions extends ReuseOptions, NewVersionOptions, Canc
   readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
-export interface CopyFileOptions extends Pick<UploadFileOptions, 'contentType' | 'ifExists' | 'ifMatch' | 'signal'> {
+export interface SessionOptions extends UploadFileOptions {
+  readonly chunkSize?: number;
+  /** The `asCopy` of a session for the same file. Unless that has changed since, the new one begins with its bytes. */
+  readonly copyOf?: SessionCopy | undefined;
+}
+
+export interface CopyFileOptions extends NewVersionOptions {
   /** The version of the source; by default the latest. The other options concern the copy. */
   readonly version?: number | undefined;
 }
@@ -77,9 +92,9 @@ interface Cancelable {
   readonly signal?: AbortSignal | undefined;
 }
 
-function post(path: string, request: object, ifMatch?: MatchOptions['ifMatch']) {
+function post(path: string, request: object, more?: HttpCall['headers']) {
   const { body, headers } = jsonBody(request);
-  return { method: 'POST', path, body, headers: { ...headers, ...matchHeader(ifMatch) } } as const;
+  return { method: 'POST', path, body, headers: { ...headers, ...more } } as const;
 }
 
 export abstract class BasicFileClient<Session extends UploadSession = UploadSession> {
@@ -185,14 +200,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   async createUploadSession(
     name: string,
     size: number,
-    {
-      contentType,
-      ifExists,
-      copiesMin,
-      chunkSize,
-      signal,
-      ...others
-    }: UploadFileOptions & { readonly chunkSize?: number } = {},
+    { contentType, ifExists, copiesMin, chunkSize, copyOf, signal, ...others }: SessionOptions = {},
   ): Promise<Session> {
     refuseRestrictions('overwrite', others, { ifExists });
     const sender = uniqueName(this.#deps.random);
@@ -203,29 +211,21 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       content_type: contentType || undefined,
       if_exists: ifExists,
       sender,
+      copy_of: copyOf,
     };
     // A retry may leave an unused session behind, which expires.
-    const { body, headers } = jsonBody(request);
-    const wanted = copiesMin === undefined ? headers : { ...headers, 'cairn-copies': copiesMin };
-    const sent = { body, headers: wanted, signal };
-    const call = { method: 'POST', path: '/api/v1/uploads', isIdempotent: true, ...sent } as const;
+    const call = { ...post('/api/v1/uploads', request, copiesHeader(copiesMin)), isIdempotent: true, signal };
     return this.#deps.openSession(await this.#deps.calls.data<SessionState>(call), sender);
   }
 
   /**
    * Creates a file or a new version from chunks that are already stored, given their manifest digest. Adds no version
-   * if the latest one has the same content. Throws `failed_precondition` if any of the content is missing.
+   * if the latest one has the same content and type. Throws `failed_precondition` if any of the content is missing.
    */
   async addStored(
     name: string,
     root: HashInput,
-    {
-      contentType,
-      ifExists,
-      ifMatch,
-      signal,
-      ...others
-    }: Pick<UploadFileOptions, 'contentType' | 'ifExists' | 'ifMatch' | 'signal'> = {},
+    { contentType, ifExists, ifMatch, copiesMin, signal, ...others }: NewVersionOptions = {},
   ): Promise<FileDetails> {
     refuseRestrictions('overwrite', others, { ifExists, ifMatch });
     const manifest = formatHash(hashArgument(root, 'manifest'));
@@ -235,15 +235,20 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       content_type: contentType || undefined,
       if_exists: ifExists,
     };
-    const call = post('/api/v1/files/stored', request, ifMatch);
-    const stored = await this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: ifMatch === undefined, signal });
+    const headers = {
+      'idempotency-key': uniqueName(this.#deps.random),
+      ...matchHeader(ifMatch),
+      ...copiesHeader(copiesMin),
+    };
+    const call = post('/api/v1/files/stored', request, headers);
+    const stored = await this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: true, signal });
     this.#deps.onChange?.(stored.file_id);
     return stored;
   }
 
   /**
    * Gives `newName` the content and type of one version of a file, without transferring or storing it again. Adds no version if
-   * `newName` has that content already.
+   * `newName` has both already.
    */
   async copy(file: string, newName: string, { version, ...options }: CopyFileOptions = {}): Promise<FileDetails> {
     stringArgument(newName, 'newName');
@@ -379,7 +384,11 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     refuseRestrictions('any', others, { ifMatch });
     const fileId = await this.idOf(file, signal);
     this.#deps.onChange?.(fileId);
-    const call = post(`${filePath(fileId)}/rename`, { file_name: stringArgument(newName, 'newName') }, ifMatch);
+    const call = post(
+      `${filePath(fileId)}/rename`,
+      { file_name: stringArgument(newName, 'newName') },
+      matchHeader(ifMatch),
+    );
     return this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: false, signal }).catch(explainUnknownRoute);
   }
 

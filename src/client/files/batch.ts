@@ -7,7 +7,7 @@ import { MultipartReader, type Part } from '../../base/node/multipart-reader.js'
 import { type CheckDeps, foreignContent, manifestNamedBy, openFileCheck, wantsManifest } from './checked-download.js';
 import type { UploadedFile } from './file-shapes.js';
 import type { Form } from './form-body.js';
-import { jsonBody } from './http-call.js';
+import { copiesHeader, jsonBody } from './http-call.js';
 import type { HttpCaller } from './http-caller.js';
 import { piecesOf, textOf } from './read-body.js';
 import { type ErrorBody, errorOfItem } from './response-error.js';
@@ -39,6 +39,8 @@ export type BatchDownloaded =
 export interface BatchCall {
   /** `version` by default. */
   readonly ifExists?: 'version' | 'fail' | undefined;
+  /** The minimum number of replicas to wait for. Above the replication factor, each file fails. */
+  readonly copiesMin?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -52,12 +54,12 @@ export async function uploadForm(
   caller: HttpCaller,
   names: readonly string[],
   form: Form,
-  { ifExists = 'version', signal }: BatchCall,
+  { ifExists = 'version', copiesMin, signal }: BatchCall,
 ): Promise<BatchUploaded[]> {
   const { results } = await caller.data<{ results: readonly ItemResult[] }>({
     method: 'POST',
     path: `/api/v1/files/batch?if_exists=${ifExists}`,
-    headers: { 'content-type': form.contentType },
+    headers: { 'content-type': form.contentType, ...copiesHeader(copiesMin) },
     body: form.body,
     isIdempotent: false,
     signal,

@@ -5,7 +5,7 @@ import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 import type { UploadedFile } from './file-shapes.js';
-import { type FileCalls, query } from './http-call.js';
+import { copiesHeader, type FileCalls, query } from './http-call.js';
 import { type MatchOptions, matchHeader } from './if-match.js';
 import type { UploadSessionDeps } from './upload-session.js';
 
@@ -44,9 +44,12 @@ export async function directUpload(
   { contentType, ifExists, ifMatch, copiesMin, signal }: NewVersionOptions,
 ): Promise<UploadedFile | undefined> {
   if (contentType && !fitsHeader(contentType)) return undefined;
-  const headers: Record<string, string | number> = { 'idempotency-key': key, ...matchHeader(ifMatch) };
+  const headers: Record<string, string | number> = {
+    'idempotency-key': key,
+    ...matchHeader(ifMatch),
+    ...copiesHeader(copiesMin),
+  };
   if (contentType) headers['content-type'] = contentType;
-  if (copiesMin !== undefined) headers['cairn-copies'] = copiesMin;
   if (checksumOf !== undefined) headers['cairn-checksum'] = checksumOf(body);
   const sent = (await prepare?.({ body, headers })) ?? { body, headers };
   const put = async (isIdempotent: boolean) => {

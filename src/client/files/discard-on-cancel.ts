@@ -1,7 +1,10 @@
-// Aborts the session of an upload that its caller cancels. Otherwise the session would count against a quota until it expires.
+// Aborts the session of an upload that its caller cancels, or that cannot succeed. Otherwise its bytes would count against a quota
+// until it expires.
 
 import { throwIfCanceled, unlessCanceled } from '../../base/async/interruptible.js';
+import { ChangedBlobError } from '../../base/blob-reader.js';
 import { systemClock } from '../../base/clock.js';
+import { errorCode } from '../../base/errors.js';
 import { isClosedError } from '../pending-calls.js';
 import type { UploadSession } from './upload-session.js';
 
@@ -26,18 +29,20 @@ export async function discardOnCancel<T>(
   { signal, keepOnCancel }: CancelOptions,
   upload: (own: OwnSession) => Promise<T>,
 ): Promise<T> {
-  if (!signal || keepOnCancel) return upload((open) => open(signal));
   const overdue = new AbortController();
   let owned: Promise<UploadSession> | undefined;
   try {
     return await upload((open) => {
       throwIfCanceled(signal);
-      const opening = open(overdue.signal);
+      const opening = open(keepOnCancel ? signal : overdue.signal).then((session) => session.claim());
       owned = opening;
       return unlessCanceled(opening, signal);
     });
   } catch (error) {
-    if (!signal.aborted || isClosedError(signal.reason)) throw error;
+    const isDiscarded = signal?.aborted
+      ? !keepOnCancel && !isClosedError(signal.reason)
+      : error instanceof ChangedBlobError || errorCode(error) === 'too_large';
+    if (!isDiscarded) throw error;
     const stop = systemClock.after(discardMillisecondsMax, () => overdue.abort());
     // If that fails, the session expires.
     await owned?.then((session) => session.abort(overdue.signal)).catch(() => {});

@@ -80,6 +80,8 @@ export interface SessionState {
   readonly sender?: string | null;
   /** The minimum number of replicas, or null if the client did not set one. */
   readonly copies?: number | null;
+  /** The session with whose bytes this one began. Undefined from servers before 0.7.0, which cannot copy sessions. */
+  readonly copied_from?: string | null;
 }
 
 export interface ReceivedChunk {

@@ -12,7 +12,7 @@ import { fileChunks } from '../local/file-chunks.js';
 import { pathArgument } from '../local/path-argument.js';
 import { withSpooled } from '../local/spool.js';
 import type { PendingCalls } from '../pending-calls.js';
-import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
+import type { BasicFileClient, SessionOptions, UploadFileOptions } from './basic-file-client.js';
 import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
 import type { FileDeltas } from './file-deltas.js';
 import type { UploadedFile } from './file-shapes.js';
@@ -120,7 +120,7 @@ export class FileUploads {
       acceptsType: (type) => (type === undefined ? !isInMemory : type === (options.contentType ?? null)),
       read,
       list: () => listed.pop() ?? this.#listSessions(),
-      create: () => this.#createSession(name, size, options, own),
+      create: (copyOf) => this.#createSession(name, size, { ...options, copyOf }, own),
       send: async (session) => {
         await own(async () => session);
         if (!source.isCostly) session.verifyAgainst(read);
@@ -133,7 +133,7 @@ export class FileUploads {
     });
   }
 
-  #createSession(name: string, size: number, options: UploadFileOptions, own: OwnSession): Promise<ResumableSession> {
+  #createSession(name: string, size: number, options: SessionOptions, own: OwnSession): Promise<ResumableSession> {
     throwIfCanceled(options.signal);
     return own((signal) => this.deps.files.createUploadSession(name, size, { ...options, ifMatch: undefined, signal }));
   }

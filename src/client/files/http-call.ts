@@ -53,6 +53,10 @@ export function jsonBody(value: unknown): SentBody {
   return { body: new TextEncoder().encode(JSON.stringify(value)), headers: { 'content-type': 'application/json' } };
 }
 
+export function copiesHeader(copiesMin: number | undefined): HttpCall['headers'] {
+  return copiesMin === undefined ? {} : { 'cairn-copies': copiesMin };
+}
+
 /** Text of the form of an id is always an id, as in the Go and Python clients. */
 export function isFileId(file: string): boolean {
   return /^f_[0-9a-f]{12,}$/.test(stringArgument(file, 'fileId'));

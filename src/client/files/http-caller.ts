@@ -29,7 +29,7 @@ import { decompressedBody } from './adaptive-body.js';
 import { sendPart } from './compressed-body.js';
 import { type FileCalls, type HttpCall, isRepeatable, mayRetry, type StreamedBody } from './http-call.js';
 import { allowDirectReads, bodyOf, withOwnBuffers } from './long-body.js';
-import { dataOf, textOf } from './read-body.js';
+import { parseData, textOf, wholeResponse } from './read-body.js';
 import { responseError } from './response-error.js';
 import { SocketTraffic } from './socket-traffic.js';
 
@@ -87,12 +87,17 @@ export class HttpCaller implements FileCalls {
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
   call(call: Call): Promise<HttpResponse> {
+    return this.#exchange(call, (response) => response);
+  }
+
+  /** `read` is part of each attempt. */
+  #exchange<T>(call: Call, read: (response: HttpResponse) => T | Promise<T>): Promise<T> {
     const { signal, partBytes } = call;
     const attempt = (address: Address) =>
       partBytes === undefined
         ? this.#attempt(address, call)
         : sendPart(this.link, call, partBytes, (sent) => this.#attempt(address, sent));
-    return this.#attempts.call(attempt, {
+    return this.#attempts.call((address) => attempt(address).then(read), {
       mayRetry: (failure) => mayRetry(call, failure),
       signal,
     });
@@ -100,7 +105,7 @@ export class HttpCaller implements FileCalls {
 
   /** Returns the `data` field of a JSON response. */
   async data<T>(call: Call): Promise<T> {
-    return dataOf<T>(await this.call(call), call.signal);
+    return parseData<T>(await this.#exchange(call, (response) => wholeResponse(response, call.signal)));
   }
 
   pause(...after: Parameters<FileCalls['pause']>): Promise<void> {

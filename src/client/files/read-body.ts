@@ -27,8 +27,21 @@ interface JsonResponse {
 }
 
 /** Returns the `data` field of a JSON response. Throws `unavailable` if the response is not from Cairn. */
-export async function dataOf<T>({ status, address, body }: JsonResponse, signal?: AbortSignal): Promise<T> {
-  const text = await textOf(piecesOf(body, signal));
+export async function dataOf<T>(response: JsonResponse, signal?: AbortSignal): Promise<T> {
+  return parseData(await wholeResponse(response, signal));
+}
+
+type WholeResponse = Omit<JsonResponse, 'body'> & { readonly text: string };
+
+/** The part of `dataOf` that is worth a retry. */
+export async function wholeResponse(
+  { status, address, body }: JsonResponse,
+  signal: AbortSignal | undefined,
+): Promise<WholeResponse> {
+  return { status, address, text: await textOf(piecesOf(body, signal)) };
+}
+
+export function parseData<T>({ status, address, text }: WholeResponse): T {
   try {
     return (JSON.parse(text) as { data: T }).data;
   } catch (cause) {

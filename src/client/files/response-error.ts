@@ -78,7 +78,12 @@ export function responseError(
     return remoteError(codeOfName(String(header?.(errorCodeHeader) ?? body.code)), body.message, reason);
   }
   const code = codesByNumber[`${status} ${body?.code}`] ?? codes[status] ?? 'internal';
-  return remoteError(code, body?.message ?? foreignResponse(status, address), reason, subjectOf(body?.details));
+  return remoteError(
+    code,
+    body?.message ?? foreignResponse(status, address, header?.('location')),
+    reason,
+    subjectOf(body?.details),
+  );
 }
 
 /** Outside the file API, error codes are strings. */

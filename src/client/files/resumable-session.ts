@@ -45,24 +45,17 @@ export class ResumableSession extends UploadSession {
     read: ReadFrom,
     { onProgress, signal }: Pick<UploadFileOptions, 'onProgress' | 'signal'> = {},
   ): Promise<void> {
-    let [partBytes, partBytesMax] = [clientLimits.filePartBytes, filePartBytesMax];
+    let partBytes: number = clientLimits.filePartBytes;
     while (this.uploadedSize < this.fileSize) {
       const begun = this.#clock.monotonic();
       const length = this.nextPartBytes(
         Math.min(partBytes, this.fileSize - this.uploadedSize),
         onProgress !== undefined,
       );
-      try {
-        await this.#sendFrom(read, length, signal);
-      } catch (error) {
-        // A proxy may limit the body size, so fall back to the initial part size.
-        if (errorCode(error) !== 'too_large' || partBytes === clientLimits.filePartBytes) throw error;
-        partBytes = partBytesMax = clientLimits.filePartBytes;
-        continue;
-      }
+      await this.#sendFrom(read, length, signal);
       onProgress?.(this.uploadedSize);
       if (length === partBytes && this.#clock.monotonic() - begun < filePartMilliseconds)
-        partBytes = Math.min(2 * partBytes, partBytesMax);
+        partBytes = Math.min(2 * partBytes, filePartBytesMax);
     }
   }
 
@@ -70,11 +63,11 @@ export class ResumableSession extends UploadSession {
     const first = this.uploadedSize;
     return this.sendPart(
       length,
-      (start, call) =>
+      (start, end, call) =>
         this.#calls.data<SessionState>({
           ...call,
-          headers: { ...octets, 'content-length': length - start },
-          body: () => firstBytes(piecesArgument(read(first + start), 'the result of read()'), length - start),
+          headers: { ...octets, 'content-length': end - start },
+          body: () => firstBytes(piecesArgument(read(first + start), 'the result of read()'), end - start),
         }),
       signal,
     );

@@ -1,9 +1,10 @@
-// Uploads rereadable content, resuming the interrupted session that has the longest matching prefix. Sessions are
-// matched by chunk checksums, because name, size and time do not identify content.
+// Uploads rereadable content, beginning with a copy of the session that has the longest matching prefix, whose sender may still
+// be alive. Sessions are matched by chunk checksums, because name, size and time do not identify content.
 
 import { errorCode } from '../../base/errors.js';
 import type { UploadedFile } from './file-shapes.js';
 import type { ReadFrom, ResumableSession } from './resumable-session.js';
+import type { SessionCopy } from './upload-session.js';
 
 /** Attempts at a whole upload. */
 const fileUploadsCountMax = 3;
@@ -16,7 +17,7 @@ export interface ResumableUpload {
   readonly read: ReadFrom;
   acceptsType(contentType: ResumableSession['contentType']): boolean;
   list(): Promise<ResumableSession[]>;
-  create(): Promise<ResumableSession>;
+  create(copyOf: SessionCopy | undefined): Promise<ResumableSession>;
   /** Sends all bytes that the session does not have yet. */
   send(session: ResumableSession): Promise<UploadedFile>;
 }
@@ -25,7 +26,9 @@ export async function resumableUpload(upload: ResumableUpload): Promise<Uploaded
   for (let attempt = 1; ; attempt++) {
     const isLast = attempt === fileUploadsCountMax;
     try {
-      return await upload.send((isLast ? undefined : await findResumable(upload)) ?? (await upload.create()));
+      const found = isLast ? undefined : await findResumable(upload);
+      // With an older server, the only way to resume is to take the session.
+      return await upload.send(found && !found.asCopy ? found : await upload.create(found?.asCopy));
     } catch (error) {
       // Another process resumed or ended this session. The last attempt uses a new session, to avoid the race.
       if (isLast || !['conflict', 'not_found'].includes(errorCode(error))) throw error;

@@ -3,13 +3,13 @@
 // recognize its own writes and never appends after another sender's.
 
 import { type Clock, parseTime, systemClock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
-import { kib } from '../../base/units.js';
+import { kib, mib } from '../../base/units.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 import type { NumberedPage, ReceivedChunk, SessionState, UploadedFile } from './file-shapes.js';
-import { type FileCalls, getCall, type HttpCall, type SentBody } from './http-call.js';
+import { type FileCalls, getCall, type HttpCall, query, type SentBody } from './http-call.js';
 import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
 
 /** The request for a part, without its headers and body. */
@@ -22,9 +22,16 @@ const progressMilliseconds = 1000;
 /** The size of the first such part, and the least, below which latency would dominate. */
 const pacedPartBytesFirst = 128 * kib;
 const pacedPartBytesMin = 32 * kib;
+/** A part of this size that is refused as too large fails the upload. */
+const refusedPartBytesMin = 16 * kib;
+/** nginx's default limit for a body. */
+const proxiedPartBytes = mib;
+
+/** Names a session in a known state, for a new one that is to begin with its bytes. */
+export type SessionCopy = Pick<SessionState, 'upload_id' | 'uploaded_size' | 'sender'>;
 
 export interface UploadSessionDeps {
-  /** The session's path, if its ID does not give it. */
+  /** The path of a link's sessions, which takes the ID as a parameter. */
   readonly path?: string | undefined;
   readonly clock?: Pick<Clock, 'monotonic'>;
   readonly calls: FileCalls;
@@ -38,14 +45,17 @@ export interface UploadSessionDeps {
 export class UploadSession {
   readonly #deps: UploadSessionDeps;
   #state: SessionState;
-  readonly #path: string;
+  /** The sender for which alone the server is to complete or abort the session. */
+  #owner: string | undefined;
+  /** The largest part that has arrived, and the largest that a proxy may take. */
+  #acceptedBytes = 0;
+  #partBytesMax = Infinity;
   /** What the link carries in `progressMilliseconds`, going by the last part. */
   #pacedBytes = pacedPartBytesFirst;
 
   constructor(deps: UploadSessionDeps, state: SessionState) {
     this.#deps = deps;
     this.#state = state;
-    this.#path = deps.path ?? `/api/v1/uploads/${state.upload_id}`;
   }
 
   /** The last known state of the session. */
@@ -90,6 +100,18 @@ export class UploadSession {
     return this.#state.copies ?? undefined;
   }
 
+  /** What a new session needs to begin with the bytes of this one. Undefined if the server cannot copy sessions. */
+  get asCopy(): SessionCopy | undefined {
+    const { upload_id, uploaded_size, sender = null, copied_from } = this.#state;
+    return copied_from === undefined ? undefined : { upload_id, uploaded_size, sender };
+  }
+
+  /** If this object is the last sender, makes `complete` and `abort` throw `conflict` once another has written. */
+  claim(): this {
+    if (this.#state.sender === this.#deps.sender) this.#owner = this.#deps.sender;
+    return this;
+  }
+
   /** Appends bytes of any length. Throws `conflict` if another sender has written since the last known state. */
   async uploadChunk(chunk: BytesInput, signal?: AbortSignal, onProgress?: (bytes: number) => void): Promise<void> {
     const bytes = bytesArgument(chunk, 'bytes');
@@ -97,8 +119,8 @@ export class UploadSession {
     for (let at = 0; at < bytes.length; ) {
       const part = bytes.subarray(at, at + this.nextPartBytes(bytes.length - at, onProgress !== undefined));
       at += part.length;
-      const put = async (start: number, call: PutCall) => {
-        const sent = { body: part.subarray(start), headers: octets };
+      const put = async (start: number, end: number, call: PutCall) => {
+        const sent = { body: part.subarray(start, end), headers: octets };
         return calls.data<SessionState>({ ...call, ...(prepare === undefined ? sent : await prepare(sent)) });
       };
       await this.sendPart(part.length, put, signal);
@@ -107,19 +129,19 @@ export class UploadSession {
   }
 
   protected nextPartBytes(readyBytes: number, isPaced: boolean): number {
-    const allowedBytes = Math.min(readyBytes, this.#state.chunk_size ?? readyBytes);
+    const allowedBytes = Math.min(readyBytes, this.#state.chunk_size ?? readyBytes, this.#partBytesMax);
     // Parts of equal size, because a short rest would make the link look slow.
     const wantedBytes = isPaced ? Math.ceil(allowedBytes / Math.ceil(allowedBytes / this.#pacedBytes)) : allowedBytes;
     return this.#deps.nextPartBytes?.(allowedBytes, wantedBytes) ?? wantedBytes;
   }
 
   /**
-   * Uploads a part of `size` bytes. `put` sends the part from offset `start`, using the given call. After an
-   * interruption, the offset is fetched from the server and `put` is called again.
+   * Uploads a part of `size` bytes. `put` sends its bytes from `start` to `end`, using the given call. After an
+   * interruption, the offset is fetched from the server and `put` is called again. After a 413, it is called for fewer bytes.
    */
   protected async sendPart(
     size: number,
-    put: (start: number, call: PutCall) => Promise<SessionState>,
+    put: (start: number, end: number, call: PutCall) => Promise<SessionState>,
     signal: AbortSignal | undefined,
   ): Promise<void> {
     const end = this.uploadedSize + size;
@@ -127,16 +149,27 @@ export class UploadSession {
     const begun = clock.monotonic();
     for (let stalls = 0; this.uploadedSize < end; ) {
       const at = this.uploadedSize;
+      const [start, partBytes] = [size - (end - at), Math.min(end - at, this.#partBytesMax)];
       try {
-        const path = `${this.#path}?${this.#position()}`;
-        this.#state = await put(size - (end - at), {
+        const path = this.#pathOf('', {
+          offset: at,
+          sender: this.#deps.sender,
+          after: this.#state.sender ?? undefined,
+        });
+        this.#state = await put(start, start + partBytes, {
           method: 'PUT',
           path,
-          partBytes: end - at,
+          partBytes,
           isIdempotent: false,
           signal,
         });
+        this.#acceptedBytes = Math.max(this.#acceptedBytes, partBytes);
+        stalls = 0;
       } catch (error) {
+        if (errorCode(error) === 'too_large' && partBytes > refusedPartBytesMin) {
+          this.#partBytesMax = 2 ** Math.floor(Math.log2(partBytes - 1));
+          continue;
+        }
         if (!(error instanceof CairnError) || !(isBrokenConnection(error) || error.code === 'conflict')) throw error;
         const { sender } = this.#state;
         await this.refresh(signal);
@@ -145,6 +178,9 @@ export class UploadSession {
         }
         stalls = this.uploadedSize > at ? 0 : stalls + 1;
         if (stalls > clientLimits.fileStalledAttemptsCountMax) throw error;
+        // A proxy may close the connection before its 413 is read, and a page cannot see one that lacks CORS headers.
+        if (stalls > 1 && error.code === 'unavailable')
+          this.#partBytesMax = Math.min(this.#partBytesMax, Math.max(this.#acceptedBytes, proxiedPartBytes));
         if (stalls > 0) await this.#deps.calls.pause(stalls - 1, signal);
       }
     }
@@ -159,18 +195,17 @@ export class UploadSession {
     return sender === undefined || sender === this.#deps.sender || (sender === before && this.uploadedSize <= at);
   }
 
-  #position(): URLSearchParams {
-    const { uploaded_size, sender } = this.#state;
-    const position = new URLSearchParams({ offset: `${uploaded_size}`, sender: this.#deps.sender });
-    if (typeof sender === 'string') position.set('after', sender);
-    return position;
+  #pathOf(step = '', fields: Parameters<typeof query>[0] = {}): string {
+    const { path } = this.#deps;
+    if (path === undefined) return `/api/v1/uploads/${this.uploadId}${step}${query(fields)}`;
+    return `${path}${step}${query({ upload_id: this.uploadId, ...fields })}`;
   }
 
   /** Fetches the session's state from the server. */
   async refresh(signal?: AbortSignal): Promise<void> {
     this.#state = await this.#deps.calls.data<SessionState>({
       method: 'GET',
-      path: this.#path,
+      path: this.#pathOf(),
       isIdempotent: true,
       signal,
     });
@@ -179,7 +214,7 @@ export class UploadSession {
   /** Completes the upload and creates the file. Throws `invalid_argument` if bytes are missing. */
   async complete(signal?: AbortSignal, { ifMatch }: MatchOptions = {}): Promise<UploadedFile> {
     if (ifMatch !== undefined && this.ifExists === undefined) throw cannotMatch();
-    const path = `${this.#path}/complete`;
+    const path = this.#pathOf('/complete', { sender: this.#owner });
     return this.#deps.calls.data<UploadedFile>({
       method: 'POST',
       path,
@@ -191,13 +226,14 @@ export class UploadSession {
 
   /** Cancels the upload. */
   async abort(signal?: AbortSignal): Promise<void> {
-    await this.#deps.calls.data({ method: 'DELETE', path: this.#path, isIdempotent: true, signal });
+    const path = this.#pathOf('', { sender: this.#owner });
+    await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: true, signal });
   }
 
   /** The sizes and checksums of the durable bytes, in order. */
   async *receivedChunks(signal?: AbortSignal): AsyncGenerator<ReceivedChunk, undefined> {
     for (let page = 1; ; page++) {
-      const call = getCall(`${this.#path}/chunks?page=${page}`, signal);
+      const call = getCall(this.#pathOf('/chunks', { page }), signal);
       const found = await this.#deps.calls.data<NumberedPage & { readonly chunks: readonly ReceivedChunk[] }>(call);
       yield* found.chunks;
       if (page * found.page_size >= found.total) return undefined;

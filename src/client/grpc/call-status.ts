@@ -24,7 +24,7 @@ export function checkStatus({ headers, failure, address }: CallEnd): void {
   }
   const httpStatus = headers[':status'] as number | undefined;
   if (httpStatus !== undefined && isForeign(headers)) {
-    throw new CairnError(codeOfHttpStatus(httpStatus), foreignResponse(httpStatus, address));
+    throw new CairnError(codeOfHttpStatus(httpStatus), foreignResponse(httpStatus, address, headers.location));
   }
   throw connectionFailure(failure, address);
 }

@@ -100,9 +100,15 @@ export function hasUnknownAuthority(failure: Error): boolean {
   return reasonOf(failure.cause) === unknownAuthority;
 }
 
+/** Omits the query and the token of a link, which may be secrets. */
+export function redirection({ host }: Address, location: string): string {
+  return `${host} redirects to ${location.replace(/(\?|\/links\/).*/, '')}: use the server's final address`;
+}
+
 /** Describes a response that came from a proxy or another program instead of Cairn. */
-export function foreignResponse(status: number, address: Address): string {
+export function foreignResponse(status: number, address: Address, location?: unknown): string {
   const { host, proxy } = address;
+  if (status >= 300 && status < 400 && typeof location === 'string') return redirection(address, location);
   if (proxy !== undefined)
     return `${hostAndProxyOf(address)} returned HTTP ${status}, which is not from a Cairn server`;
   if (status === 413) return `a proxy at ${host} rejected the request body as too large (HTTP 413): raise its limit`;

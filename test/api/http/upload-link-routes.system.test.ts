@@ -1,10 +1,13 @@
 // Links that upload a file, with and without workers.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { errorCode } from '../../../src/base/errors.js';
+import { fileLimits } from '../../../src/base/limits/file.js';
 import { mib } from '../../../src/base/units.js';
 import { uploadToLink } from '../../../src/client/client.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 import { suiteDirectory } from '../../support/suite-directory.js';
 import { startTeams, type Teams } from '../../support/teams.js';
@@ -139,6 +142,8 @@ describe.each([0, 1])('with %i workers', (workers) => {
     ['continues the same content', large, true],
     ['starts other content again', randomBytes(large.length), false],
   ])('%s through a new link', async (_, content, continues) => {
+    // The quota cannot take both sessions.
+    lowerLimits(fileLimits, { uploadIdleMilliseconds: 100 });
     const { name, path, holder, sign, files } = await newLink();
     await holder.http(`POST ${path}/session`, { file_size: large.length, sender: 'first' });
     await holder.http(`PUT ${path}/session?offset=0`, large.subarray(0, 2 * mib));
@@ -154,9 +159,35 @@ describe.each([0, 1])('with %i workers', (workers) => {
       code: 'no_space',
       message: expect.not.stringMatching(/\d/),
     });
+    await interrupt(url, false);
+    expect(await sessions()).toEqual([]);
     await interrupt(url, true);
     expect(await sessions()).toHaveLength(1);
-    await interrupt(url, false);
+  });
+
+  it('completes and aborts a session only for its sender and its link', async () => {
+    const [{ path, holder, sessions }, other] = [await newLink(), await newLink()];
+    await holder.http(`POST ${path}/session`, { file_size: 0, sender: 'a' });
+    const { uploadId } = (await sessions())[0]!;
+    for (const [line, status] of [
+      [`DELETE ${other.path}/session?upload_id=${uploadId}`, 404],
+      [`DELETE ${path}/session?sender=b`, 409],
+      [`POST ${path}/session/complete?sender=b`, 409],
+      [`POST ${path}/session/complete?sender=a`, 200],
+      [`POST ${path}/session/complete?sender=b`, 409],
+      [`POST ${path}/session/complete?sender=a`, 200],
+    ] as const)
+      expect(await holder.status(line), line).toBe(status);
+  });
+
+  it('stores the file of one of two devices, and tells the other', async () => {
+    const { name, url, files, sessions } = await newLink();
+    const contents = [randomBytes(2 * mib), randomBytes(2 * mib)];
+    const outcomes = await Promise.all(
+      contents.map((content) => uploadToLink(url, content).then(() => 'stored', errorCode)),
+    );
+    expect([...outcomes].sort()).toEqual(['already_exists', 'stored']);
+    expect(contents[outcomes.indexOf('stored')]!.equals(await files.download(name))).toBe(true);
     expect(await sessions()).toEqual([]);
   });
 

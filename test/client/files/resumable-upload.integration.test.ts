@@ -139,6 +139,14 @@ describe('behind a proxy', () => {
     expect([file_size, (await files.download(file_id)).equals(content)]).toEqual([content.length, true]);
   });
 
+  it('takes the session if the server is too old to copy it', async () => {
+    const content = Buffer.from(random.bytes(50_000));
+    pass = (_, body) => body.replaceAll(/,"copied_from":("\w+"|null)/g, '');
+    const earlier = await interruptedUpload('taken over', content, 20_000);
+    await put('taken over', content, {}, client);
+    expect([starts.at(-1), await earlier.refresh().catch(errorCode)]).toEqual([20_000, 'not_found']);
+  });
+
   it('starts a new upload if the server is too old to track senders', async () => {
     const content = Buffer.from(random.bytes(50_000));
     pass = (_, body) => body.replaceAll(/,"(sender|if_exists)":("\w+"|null)/g, '');

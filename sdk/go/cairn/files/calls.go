@@ -166,11 +166,12 @@ func (c *calls) firstExcept(tried map[int]bool) int {
 
 // data decodes the data field of a JSON response, and returns the response's header.
 func (c *calls) data(ctx context.Context, call call, data any) (http.Header, error) {
+	call.read = func(response *http.Response) error { return dataOf(response, data) }
 	response, err := c.do(ctx, call)
 	if err != nil {
 		return nil, err
 	}
-	return response.Header, dataOf(response, data)
+	return response.Header, nil
 }
 
 func dataOf(response *http.Response, data any) error {

@@ -19,7 +19,7 @@ type CopyOptions struct {
 }
 
 // Copy gives newName the content and type of one version of a file, without transferring or storing it again. It adds no
-// version if newName has that content already.
+// version if newName has both already.
 func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyOptions) (*FileInfo, error) {
 	if err := checkFileName(newName); err != nil {
 		return nil, err
@@ -46,12 +46,13 @@ func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyO
 		request["content_type"] = contentType
 	}
 	add := call{method: http.MethodPost, path: pathOf(nil, "files", "stored")}.withJSON(request)
+	add.header.Set("Idempotency-Key", newSender())
 	if options.IfMatch != "" {
 		condition, err := matchHeader(options.IfMatch)
 		if err != nil {
 			return nil, err
 		}
-		add.header["If-Match"], add.isOnce = condition["If-Match"], true
+		add.header["If-Match"] = condition["If-Match"]
 	}
 	if _, err := c.calls.data(ctx, add, &copied); err != nil {
 		return nil, err

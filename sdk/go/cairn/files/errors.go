@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // Error is an error returned by a server, or a failure to get a response. Use errors.Is to compare it with the values
@@ -91,6 +92,11 @@ func isConflict(err error) bool {
 	return errors.As(err, &e) && e.Status == http.StatusConflict && e.Is(ErrNetwork)
 }
 
+func isTooLarge(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && e.Status == http.StatusRequestEntityTooLarge
+}
+
 // needsOtherServer reports whether the server did not start the call and only another server can succeed: this one is
 // full or in maintenance, or its certificate is wrong.
 func needsOtherServer(err error) bool {
@@ -152,6 +158,10 @@ func foreignError(response *http.Response) *Error {
 		kind = ErrInvalidParameter
 	default:
 		kind = ErrInternal
+	}
+	if location, _, _ := strings.Cut(response.Header.Get("Location"), "?"); status/100 == 3 && location != "" {
+		format := "%s redirects to %s: use the server's final address"
+		return kind.withMessage(format, response.Request.URL.Host, location).withStatus(status)
 	}
 	if proxy, _ := proxyFor(response.Request); proxy != nil {
 		format := "the response through the proxy %s is not from a Cairn server (HTTP %d)"

@@ -9,7 +9,13 @@ const (
 	// The size of the socket buffers.
 	readBytes = 256 << 10
 	// How much of a non-seekable stream is buffered until the server acknowledges it.
-	partBytes = 8 << 20
+	// It is also the size of a session's first part. Parts then double up to partBytesMax.
+	partBytes    = 8 << 20
+	partBytesMax = 256 << 20
+	// A part of this size that is refused as too large fails the upload.
+	refusedPartBytesMin = 16 << 10
+	// nginx's default limit for a body.
+	proxiedPartBytes = 1 << 20
 	// How much of a downloaded chunk is withheld until it is verified. Default chunks are at most 2 MiB.
 	heldBackBytesMax = 4 << 20
 	// The pieces of that size which one download hashes concurrently.

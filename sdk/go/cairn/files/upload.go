@@ -18,8 +18,8 @@ type UploadOptions struct {
 	ContentType string
 	// IfExists is IfExistsVersion by default.
 	IfExists string
-	// Resume continues an interrupted upload of the same content, started by any process. The content must be seekable.
-	// Above 1 MiB this is the default, except with a server before 0.6.0.
+	// Resume takes over an unfinished upload of the same content, started by any process. The content must be seekable.
+	// By default, an upload above 1 MiB begins with a copy of such an upload, and leaves that to its sender.
 	Resume bool
 	// IfMatch makes the upload fail with failed_precondition unless the latest version has this content. It is
 	// FileInfo.ETag(), the ETag of a download, or * for any existing file. A non-seekable stream then needs a Size.
@@ -60,7 +60,7 @@ func (c *Client) UploadFrom(
 	if options.Size > 0 && options.Size <= bridge.SmallFileBytesMax {
 		return c.uploadSmall(ctx, fileName, content, options)
 	}
-	session, err := c.CreateUploadSession(ctx, options.session(fileName, options.Size))
+	session, err := c.createOwnSession(ctx, options.session(fileName, options.Size), nil)
 	if err != nil {
 		return "", err
 	}
@@ -115,8 +115,9 @@ func (c *Client) uploadInSession(
 		if !isLast {
 			session, err = c.findResumable(ctx, fileName, whole, options)
 		}
-		if session == nil && err == nil {
-			session, err = c.CreateUploadSession(ctx, options.session(fileName, whole.size))
+		// The session's sender may be alive. With an older server, the only way to resume is to take the session.
+		if err == nil && (session == nil || !options.Resume && session.state.CopiedFrom.isReported) {
+			session, err = c.createOwnSession(ctx, options.session(fileName, whole.size), session)
 		}
 		if err != nil {
 			return "", err

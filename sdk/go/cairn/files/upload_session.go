@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"math/bits"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -29,6 +30,10 @@ type UploadSession struct {
 	// sender is a unique id that the server records, so that a session can recognize its own writes and never appends
 	// after another sender's.
 	sender string
+	// owner, if set, is the sender for which alone the server is to complete or abort the session.
+	owner string
+	// acceptedBytes is the largest part that has arrived, and partLimit the largest that a proxy may take.
+	acceptedBytes, partLimit int64
 }
 
 type sessionState struct {
@@ -41,6 +46,8 @@ type sessionState struct {
 	Sender       *string `json:"sender"`
 	// ContentType is a string or null. Servers before 0.6.0 omit it.
 	ContentType optionalText `json:"content_type"`
+	// CopiedFrom is omitted by servers before 0.7.0, which cannot copy sessions.
+	CopiedFrom optionalText `json:"copied_from"`
 }
 
 // optionalText distinguishes null, which leaves the text empty, from a missing field.
@@ -72,6 +79,24 @@ const (
 
 // CreateUploadSession starts a resumable upload.
 func (c *Client) CreateUploadSession(ctx context.Context, options UploadSessionOptions) (*UploadSession, error) {
+	return c.createSession(ctx, options, nil)
+}
+
+// createOwnSession starts a session that it completes or aborts only while no other sender has written.
+func (c *Client) createOwnSession(
+	ctx context.Context, options UploadSessionOptions, source *UploadSession,
+) (*UploadSession, error) {
+	session, err := c.createSession(ctx, options, source)
+	if err == nil {
+		session.owner = session.sender
+	}
+	return session, err
+}
+
+// createSession starts a session. It begins with the bytes of source, unless that is nil or has changed.
+func (c *Client) createSession(
+	ctx context.Context, options UploadSessionOptions, source *UploadSession,
+) (*UploadSession, error) {
 	if err := checkFileName(options.FileName); err != nil {
 		return nil, err
 	}
@@ -85,6 +110,11 @@ func (c *Client) CreateUploadSession(ctx context.Context, options UploadSessionO
 	}
 	if options.IfExists != "" {
 		request["if_exists"] = options.IfExists
+	}
+	if source != nil {
+		request["copy_of"] = map[string]any{
+			"upload_id": source.UploadID, "uploaded_size": source.UploadedSize, "sender": source.state.Sender,
+		}
 	}
 	// A retry may leave an unused session behind, which expires.
 	create := call{method: http.MethodPost, path: pathOf(nil, "uploads")}.withJSON(request)
@@ -122,7 +152,7 @@ func (c *Client) listSessions(ctx context.Context, allPages bool) ([]*UploadSess
 }
 
 func (c *Client) session(ctx context.Context, state sessionState, sender string) *UploadSession {
-	session := &UploadSession{ctx: ctx, calls: c.calls, compression: c.compression, sender: sender}
+	session := &UploadSession{ctx: ctx, calls: c.calls, compression: c.compression, sender: sender, partLimit: partBytesMax}
 	session.learn(state)
 	return session
 }
@@ -195,13 +225,15 @@ func (s *UploadSession) CompleteIfMatch(ifMatch string) (string, error) {
 
 func (s *UploadSession) complete(condition http.Header) (string, error) {
 	var stored FileEntry
-	_, err := s.calls.data(s.ctx, call{method: http.MethodPost, path: s.path("complete"), header: condition}, &stored)
+	path := pathOf(url.Values{"sender": {s.owner}}, "uploads", s.UploadID, "complete")
+	_, err := s.calls.data(s.ctx, call{method: http.MethodPost, path: path, header: condition}, &stored)
 	return stored.FileID, err
 }
 
 // Abort cancels the upload.
 func (s *UploadSession) Abort() error {
-	_, err := s.calls.data(s.ctx, call{method: http.MethodDelete, path: s.path()}, nil)
+	path := pathOf(url.Values{"sender": {s.owner}}, "uploads", s.UploadID)
+	_, err := s.calls.data(s.ctx, call{method: http.MethodDelete, path: path}, nil)
 	return err
 }
 
@@ -297,13 +329,21 @@ func (s *UploadSession) send(part section, first int64) error {
 	end := first + part.size
 	for stalls := 0; s.UploadedSize < end; {
 		at := s.UploadedSize
-		until := end
+		size := min(end-at, max(partBytes, 2*s.acceptedBytes), s.partLimit)
 		if s.state.ChunkSize != 0 {
-			until = min(end, at+s.state.ChunkSize)
+			size = min(size, s.state.ChunkSize)
 		}
-		err := s.put(part, at-first, until-first)
+		err := s.put(part, at-first, at-first+size)
 		if err == nil {
+			s.acceptedBytes, stalls = max(s.acceptedBytes, size), 0
 			continue
+		}
+		if isTooLarge(err) && size > refusedPartBytesMin {
+			s.partLimit = 1 << (bits.Len64(uint64(size-1)) - 1)
+			continue
+		}
+		if isTooLarge(err) && s.owner != "" {
+			_ = s.Abort()
 		}
 		if !hasLostServer(err) && !isConflict(err) || s.ctx.Err() != nil {
 			return err
@@ -323,6 +363,10 @@ func (s *UploadSession) send(part section, first int64) error {
 		stalls++
 		if stalls > stallsMax {
 			return err
+		}
+		// A proxy may close the connection before its 413 is read.
+		if stalls > 1 && wasInterrupted(err) {
+			s.partLimit = min(s.partLimit, max(s.acceptedBytes, proxiedPartBytes))
 		}
 		if err := s.calls.pause(s.ctx, stalls-1); err != nil {
 			return err

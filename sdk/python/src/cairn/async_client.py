@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import uuid
 from collections.abc import AsyncGenerator, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, BinaryIO, cast, overload
@@ -190,9 +191,9 @@ class AsyncClient(ContentClient):
     ) -> FileInfo:
         """Gives `new_name` the content and type of one version of a file, without transferring or storing it again.
 
-        Adds no version if `new_name` has that content already. `if_exists` and `if_match` concern `new_name`.
+        Adds no version if `new_name` has both already. `if_exists` and `if_match` concern `new_name`.
         """
-        headers = match_header(if_match)
+        headers = {"idempotency-key": uuid.uuid4().hex, **match_header(if_match)}
         body = {"file_name": check_text(new_name, "new_name"), "if_exists": if_exists}
         file_id = await id_of(self._calls, file_id)
         source = await self._calls.data("GET", path_of("files", file_id, "info", version=version))
@@ -202,7 +203,7 @@ class AsyncClient(ContentClient):
         if content_type := content_type or source["content_type"]:
             body["content_type"] = content_type
         path = path_of("files", "stored")
-        copied = await self._calls.data("POST", path, json_body=body, headers=headers, is_repeatable=not headers)
+        copied = await self._calls.data("POST", path, json_body=body, headers=headers)
         return cast(FileInfo, copied)
 
     async def delete(self, file_id: str, *, if_match: str | None = None) -> None:

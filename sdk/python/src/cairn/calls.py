@@ -159,8 +159,7 @@ class Calls:
         if json_body is not None:
             body = body_of(json.dumps(json_body).encode())
             headers = {**(headers or {}), "content-type": "application/json"}
-        response = await self.call(method, path, headers=headers, body=body, is_repeatable=is_repeatable)
-        return await data_of(response)
+        return await self.exchange(method, path, data_of, headers=headers, body=body, is_repeatable=is_repeatable)
 
     async def map(self, work: Callable[[Item], Awaitable[T]], items: Sequence[Item], count_max: int) -> list[T]:
         """Works on up to `count_max` items concurrently, and returns the results in order. `work` must be thread-safe."""
@@ -313,6 +312,8 @@ _foreign_errors: Mapping[int, type[CairnError]] = {
 def _foreign(response: Answer) -> str:
     """Describes a response from a proxy or another program instead of Cairn."""
     status = response.status
+    if 300 <= status < 400 and (location := response.headers.get("location")):
+        return f"the address redirects to {location.partition('?')[0]}: use the server's final address"
     if response.proxy is not None:
         return f"the response through the proxy {response.proxy} is not from a Cairn server (HTTP {status})"
     if status == 413:

@@ -32,6 +32,15 @@ SKIPPED_CALLS = 100
 PART_BYTES = 8 * MIB
 """How much of a non-seekable stream is buffered until the server acknowledges it."""
 
+PART_BYTES_MAX = 256 * MIB
+"""A session's parts begin at `PART_BYTES`, and double up to this size."""
+
+REFUSED_PART_BYTES_MIN = 16 * KIB
+"""A part of this size that is refused as too large fails the upload."""
+
+PROXIED_PART_BYTES = MIB
+"""nginx's default limit for a body."""
+
 HELD_BACK_BYTES_MAX = 4 * MIB
 """How much of a downloaded chunk is withheld until it is verified. Default chunks are at most 2 MiB."""
 

@@ -17,7 +17,14 @@ from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of, whole_part
 from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
 from .if_match import cannot_match, match_header
-from .limits import SESSIONS_PAGE, STANDSTILLS_MAX
+from .limits import (
+    PART_BYTES,
+    PART_BYTES_MAX,
+    PROXIED_PART_BYTES,
+    REFUSED_PART_BYTES_MIN,
+    SESSIONS_PAGE,
+    STANDSTILLS_MAX,
+)
 from .per_process import PerProcess
 
 
@@ -29,6 +36,10 @@ class AsyncUploadSession:
         self._state = state
         self._sender = PerProcess(new_sender, sender)
         self._compression = compression
+        self._owner: str | None = None
+        # The largest part that has arrived, and the largest that a proxy may take.
+        self._accepted_bytes = 0
+        self._part_bytes_max = PART_BYTES_MAX
 
     @property
     def upload_id(self) -> str:
@@ -55,6 +66,16 @@ class AsyncUploadSession:
     def has_content_type(self, content_type: str | None, if_unknown: bool) -> bool:
         """Servers before 0.6.0 do not report the type."""
         return bool(self._state["content_type"] == content_type) if "content_type" in self._state else if_unknown
+
+    def as_copy(self) -> dict[str, Any] | None:
+        """What a new session needs to begin with the bytes of this one. None if the server cannot copy sessions."""
+        if "copied_from" not in self._state:
+            return None
+        return {field: self._state[field] for field in ("upload_id", "uploaded_size", "sender")}
+
+    def claim(self) -> None:
+        """Makes `complete` and `abort` fail once another sender has written."""
+        self._owner = self._sender.get()
 
     async def upload_chunk(self, content: bytes | bytearray | memoryview) -> None:
         """Appends bytes of any length. Raises `NetworkError` if another sender has written in the meantime."""
@@ -86,12 +107,12 @@ class AsyncUploadSession:
         if if_match is not None and "if_exists" not in self._state:
             raise cannot_match()
         stored = await self._calls.data(
-            "POST", path_of("uploads", self.upload_id, "complete"), headers=match_header(if_match)
+            "POST", path_of("uploads", self.upload_id, "complete", sender=self._owner), headers=match_header(if_match)
         )
         return str(stored["file_id"])
 
     async def abort(self) -> None:
-        await self._calls.data("DELETE", path_of("uploads", self.upload_id))
+        await self._calls.data("DELETE", path_of("uploads", self.upload_id, sender=self._owner))
 
     async def is_beginning_of(self, content: Content) -> bool:
         """
@@ -154,10 +175,18 @@ class AsyncUploadSession:
         stalls = 0
         while self.uploaded_size < end:
             at = self.uploaded_size
-            until = min(end, at + (self._state.get("chunk_size") or part.size))
+            size = min(end - at, max(PART_BYTES, 2 * self._accepted_bytes), self._part_bytes_max)
+            size = min(size, self._state.get("chunk_size") or size)
             try:
-                self._state = await self._put(part, at - first, until - first)
+                self._state = await self._put(part, at - first, at - first + size)
+                self._accepted_bytes, stalls = max(self._accepted_bytes, size), 0
             except CairnError as error:
+                if error.status == 413 and size > REFUSED_PART_BYTES_MIN:
+                    self._part_bytes_max = 1 << ((size - 1).bit_length() - 1)
+                    continue
+                if error.status == 413 and self._owner is not None:
+                    with suppress(CairnError):
+                        await self.abort()
                 if not (has_lost_server(error) or is_conflict(error)):
                     raise
                 # A request without a response may still have been applied, fully or partly.
@@ -168,6 +197,9 @@ class AsyncUploadSession:
                 stalls = 0 if self.uploaded_size > at else stalls + 1
                 if stalls > STANDSTILLS_MAX:
                     raise
+                # A proxy may close the connection before its 413 is read.
+                if stalls > 1 and error.status is None:
+                    self._part_bytes_max = min(self._part_bytes_max, max(self._accepted_bytes, PROXIED_PART_BYTES))
                 if stalls > 0:
                     await self._calls.pause(stalls - 1)
 
@@ -200,7 +232,13 @@ class AsyncUploadSession:
 
 
 async def create_session(
-    calls: Calls, name: str, size: int, chunk_size: int | None, content_type: str | None, if_exists: str
+    calls: Calls,
+    name: str,
+    size: int,
+    chunk_size: int | None,
+    content_type: str | None,
+    if_exists: str,
+    copy_of: dict[str, Any] | None = None,
 ) -> AsyncUploadSession:
     sender = new_sender()
     asked = {
@@ -210,6 +248,7 @@ async def create_session(
         "content_type": content_type,
         "if_exists": if_exists,
         "sender": sender,
+        "copy_of": copy_of,
     }
     given = {field: value for field, value in asked.items() if value is not None}
     # A retry may leave an unused session behind, which expires.

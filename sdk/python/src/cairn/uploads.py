@@ -6,6 +6,7 @@ import os
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 from functools import partial
+from typing import Any
 
 from .arguments import wrong_argument
 from .batch import upload_batch
@@ -88,7 +89,10 @@ class Uploads:
             is_last = resume is False or attempt == RESUMED_UPLOADS_MAX
             try:
                 session = None if is_last else await self._find_resumable(new, whole, is_asked=bool(resume))
-                session = session or await self._create_session(new, whole.size)
+                # The session's sender may be alive. With an older server, the only way to resume is to take the session.
+                copy_of = None if session is None or resume else session.as_copy()
+                if session is None or copy_of is not None:
+                    session = await self._create_session(new, whole.size, copy_of)
                 await session.upload_missing(whole)
                 await session.verify(whole)
                 return await _finish(session, new.if_match)
@@ -98,8 +102,12 @@ class Uploads:
                     raise
                 attempt += 1
 
-    async def _create_session(self, new: NewVersion, size: int) -> AsyncUploadSession:
-        return await create_session(self._calls, new.name, size, None, new.content_type, new.if_exists)
+    async def _create_session(
+        self, new: NewVersion, size: int, copy_of: dict[str, Any] | None = None
+    ) -> AsyncUploadSession:
+        session = await create_session(self._calls, new.name, size, None, new.content_type, new.if_exists, copy_of)
+        session.claim()
+        return session
 
     async def _find_resumable(self, new: NewVersion, whole: WholePart, is_asked: bool) -> AsyncUploadSession | None:
         """Returns the interrupted session with the longest prefix of this content."""

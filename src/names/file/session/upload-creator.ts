@@ -109,8 +109,11 @@ export class UploadCreator {
       } catch (error) {
         if (!isOverQuota(error)) throw error;
         const others = await findUploads(kv, '', (row) => row.name === name);
-        if (source !== undefined && sharedBytes === 0 && isIdle(source, clock)) {
-          sharedBytes = Math.max(0, (await uploadCost(this.deps, source)) - supersededCost(source));
+        const shared = others.find(
+          ({ uploadId, expiresAt }) => uploadId === source?.uploadId && expiresAt === source.expiresAt,
+        );
+        if (shared !== undefined && sharedBytes === 0 && isIdle(shared, clock)) {
+          sharedBytes = Math.max(0, (await uploadCost(this.deps, shared)) - supersededCost(shared));
           if (sharedBytes > 0) continue;
         }
         const left = others.filter(isLeft);

@@ -17,6 +17,10 @@ export interface UploadCostDeps {
   readonly clock: Pick<Clock, 'now'>;
 }
 
+export interface UploadQuotaDeps extends UploadCostDeps {
+  readonly rules: WriteRules;
+}
+
 export function isIdle({ expiresAt }: UploadRow, clock: Pick<Clock, 'now'>): boolean {
   const activeAt = expiresAt - fileLimits.uploadLifetimeMilliseconds;
   return clock.now() - activeAt >= fileLimits.uploadIdleMilliseconds;
@@ -53,16 +57,15 @@ export async function uploadCost({ kv, clock }: UploadCostDeps, row: UploadRow):
 }
 
 /** The part of the session's size that it has given up. */
-export async function unreservedBytes(deps: UploadCostDeps, row: UploadRow): Promise<number> {
-  return rowCost(row.size) - (await uploadCost(deps, row));
+export async function unreservedBytes(deps: UploadQuotaDeps, row: UploadRow): Promise<number> {
+  const bytes = rowCost(row.size) - (await uploadCost(deps, row));
+  // The last count may have seen the session live.
+  if (bytes > 0) deps.rules.onFreed?.(row.name);
+  return bytes;
 }
 
 /** Runs a commit after which the session's whole size counts. Throws `no_space` if that no longer fits. */
-export async function withWholeSize<T>(
-  deps: UploadCostDeps & { readonly rules: WriteRules },
-  row: UploadRow,
-  commit: () => Promise<T>,
-): Promise<T> {
+export async function withWholeSize<T>(deps: UploadQuotaDeps, row: UploadRow, commit: () => Promise<T>): Promise<T> {
   const bytes = await unreservedBytes(deps, row);
   return bytes > 0 ? deps.rules.charge(row.name, bytes, commit) : commit();
 }
