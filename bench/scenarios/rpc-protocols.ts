@@ -1,4 +1,4 @@
-// The server's CPU time for the same unary call by gRPC and by Connect.
+// The server's CPU time for the same unary call by gRPC and by Connect, and for the calls of a page.
 
 import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
@@ -12,6 +12,7 @@ import { envelope } from '../http2-client.js';
 import { http2Load } from '../load.js';
 import { formatNumber } from '../report.js';
 import { spawnSecuredCairn, withToken } from '../secured-cairn.js';
+import { browserCalls, budgetOf } from './browser-calls.js';
 
 const path = `/${BlobService.typeName}/BatchRead`;
 const width = 16;
@@ -47,7 +48,7 @@ export async function rpcProtocols(directory: string, scale: number, effort: Eff
       const measurements = await measure({ subjects: [subjectOf('grpc'), subjectOf(type)] }, effort);
       const times = measurements.map(({ microseconds }) => microseconds);
       const ratio = times[1]! / times[0]!;
-      const budget = `≤ ${ratioMax}${ratio > ratioMax ? ' **missed**' : ''}`;
+      const budget = budgetOf(ratio, ratioMax);
       rows.push(`| ${title} | ${times.map(formatNumber).join(' | ')} | ${ratio.toFixed(2)} | ${budget} |`);
     }
   } finally {
@@ -63,5 +64,6 @@ export async function rpcProtocols(directory: string, scale: number, effort: Eff
     '|---|---:|---:|---:|---|',
     ...rows,
     '',
+    ...(await browserCalls(directory, scale, effort)),
   ].join('\n');
 }
