@@ -91,7 +91,7 @@ describe('with the npm package', () => {
   });
 
   describeWith('connect-web', 'chromium', browserPath, (path) => {
-    it('negotiates, uploads and reads a range', async () => {
+    it('syncs picked files, and lists and reads a named file', async () => {
       await shell('connect-web', 'tsc --noEmit --strict --skipLibCheck --module preserve --target es2022 main.ts');
       const html = readProjectFile('examples/connect-web/index.html').replace('main.ts', 'script.js');
       const site = await servePage(pathToFileURL(join(work, 'examples/connect-web/main.ts')).href, { '/': () => html });
@@ -100,14 +100,24 @@ describe('with the npm package', () => {
       onTestFinished(() => browser.close());
       const page = await browser.newPage();
       page.setDefaultTimeout(240_000);
-      for (const report of reports) {
-        await page.goto(site.origin);
-        await page.getByLabel('Server').fill(server.url);
-        await page.getByLabel('Token').fill(env.CAIRN_TOKEN!);
-        await page.getByLabel('File').setInputFiles(await inputOf('connect-web'));
-        await page.getByRole('button', { name: 'Store' }).click();
-        expect(await page.locator('pre:not(:empty)').textContent()).toBe(report);
-      }
+      const press = async (name: string) => {
+        await page.getByRole('button', { name }).click();
+        return page.locator('pre:not(:empty)').textContent();
+      };
+      await page.goto(site.origin);
+      await page.getByLabel('Server').fill(server.url);
+      await page.getByLabel('Token').fill(env.CAIRN_TOKEN!);
+      await page
+        .getByLabel('Files')
+        .setInputFiles([await inputOf('connect-web'), join(work, 'examples/connect-web/main.ts')]);
+      for (const count of [2, 0])
+        expect(await press('Sync')).toBe(`${count} of 2 blobs missing\ninput starts with: Hello, Cairn`);
+      const headers = { authorization: `Bearer ${env.CAIRN_TOKEN}` };
+      await (await fetch(`${server.url}/files/page/a.txt`, { method: 'PUT', headers, body: 'named' })).text();
+      await page.getByLabel('Name').fill('page/');
+      expect(await press('List or read')).toBe('page/a.txt: 5 bytes');
+      await page.getByLabel('Name').fill('page/a.txt');
+      expect(await press('List or read')).toBe('named');
     });
   });
 
@@ -116,7 +126,7 @@ describe('with the npm package', () => {
     onTestFinished(async () => void (await open.stop()));
     const [, program] = /^```ts\n(.*?)^```$/ms.exec(readProjectFile('docs/guides/connect.md'))!;
     await writeFile(join(work, 'examples/connect-web/guide.js'), program!.replace('http://127.0.0.1:9000', open.url));
-    expect(await shell('connect-web', 'node guide.js')).toBe('Cairn\nHello, Cairn!\n');
+    expect(await shell('connect-web', 'node guide.js')).toBe('Cairn\nHello, Cairn!\nnotes/hello.txt 13\nHello\n');
   });
 
   it('the CI job sends only an edit from a fresh runner, and prints a link', async () => {
