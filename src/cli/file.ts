@@ -231,14 +231,18 @@ export function addFileCommand(program: Command): void {
     add('prune', {
       summary: 'delete old versions of files',
       details: [pruneHelp],
-      examples: ['cairn file prune report.pdf --keep-last 10'],
+      examples: [
+        'cairn file prune report.pdf --keep-last 10',
+        'cairn file prune -r checkpoints --keep-last 3 --dry-run',
+      ],
     }),
   )
-    .argument('<file...>', 'file names or IDs')
-    .action((ids: string[], flags: KeepFlags, command: Command) =>
+    .argument('<file...>', 'file names or IDs; with -r, folders')
+    .option('-r, --recursive', 'prune all files below each folder; / is the top folder')
+    .action((ids: string[], { recursive, ...flags }: KeepFlags & Pick<FileFlags, 'recursive'>, command: Command) =>
       run(command, async (client, context) => {
         const rule = keepRuleOf(flags);
-        for (const id of ids) {
+        for await (const id of recursive ? idsBelow(client, ids) : ids) {
           for await (const each of client.prune(await idOf(client, id), rule, flags)) {
             show(
               context,
@@ -428,6 +432,19 @@ function versionOf({ fileVersion }: FileFlags): number | undefined {
 async function infoOf(client: FileClient, file: string, flags: FileFlags): Promise<FileDetails> {
   const version = versionOf(flags);
   return isFileId(file) ? client.info(file, { version }) : client.infoByName(file, { version });
+}
+
+async function* idsBelow(client: FileClient, folders: readonly string[]): AsyncGenerator<string> {
+  // An unset shell variable must not stand for the top folder.
+  if (folders.includes('')) throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
+  for (const folder of folders) {
+    let isEmpty = true;
+    for await (const files of client.listPages({ prefix: folderPrefix(folder) })) {
+      isEmpty &&= files.length === 0;
+      yield* files.map(({ file_id }) => file_id);
+    }
+    if (isEmpty && folder !== '/') throw new CairnError('not_found', `there is no folder ${JSON.stringify(folder)}`);
+  }
 }
 
 async function idOf(client: FileClient, file: string): Promise<string> {

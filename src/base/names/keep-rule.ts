@@ -4,8 +4,6 @@
 
 import { dateAt } from '../clock.js';
 import { CairnError } from '../errors.js';
-import { gcLimits } from '../limits/gc.js';
-import { healthLimits } from '../limits/health.js';
 
 /** How many versions to keep; 0 means the same as undefined. Days, weeks and months without a version do not count. */
 export interface KeepRule {
@@ -32,14 +30,6 @@ export interface DatedVersion {
   readonly version: number;
   /** Milliseconds since the Unix epoch. */
   readonly storedAt: number;
-}
-
-/**
- * Returns the timestamp for a new version. A clock slightly behind the previous writer's does not reverse their order.
- * A larger skew means that one clock is wrong, and its error must not propagate to later versions.
- */
-export function nextVersionTime(now: number, previous = 0): number {
-  return previous - now <= healthLimits.clockSkewMillisecondsMax ? Math.max(now, previous) : now;
 }
 
 const dayMilliseconds = 24 * 3600 * 1000;
@@ -75,26 +65,6 @@ export function retentionFilter(rule: KeepRule): (storedAt: number) => boolean {
   };
 }
 
-/**
- * Returns the next batch of versions to prune, among those numbered below `before`. If `next` is given, the rule also
- * counts a version about to be added with that timestamp.
- */
-export async function versionsToPrune<Version extends DatedVersion>(
-  newestFirst: AsyncIterable<Version>,
-  rule: KeepRule,
-  before = Number.POSITIVE_INFINITY,
-  next?: number,
-): Promise<Version[]> {
-  const keeps = retentionFilter(rule);
-  if (next !== undefined) keeps(next);
-  const found: Version[] = [];
-  for await (const version of newestFirst) {
-    if (!keeps(version.storedAt) && version.version < before) found.push(version);
-    if (found.length === gcLimits.prunedPerTxnCountMax) break;
-  }
-  return found;
-}
-
 /** Throws `invalid_argument` if the rule keeps nothing, or has a count that is not a non-negative integer. */
 export function checkKeepRule(rule: KeepRule): void {
   const counts = clauses.map((clause) => rule[clause] ?? 0);
@@ -104,4 +74,20 @@ export function checkKeepRule(rule: KeepRule): void {
   if (counts.some((count) => count > 0)) return;
   const message = 'nothing was removed: specify how many versions to keep (last, daily, weekly or monthly)';
   throw new CairnError('invalid_argument', message);
+}
+
+/** Only the clauses that keep something. Undefined if there are none. */
+export function effectiveRule(rule: KeepRule = {}): KeepRule | undefined {
+  const given = clauses.filter((clause) => rule[clause]);
+  return given.length === 0 ? undefined : Object.fromEntries(given.map((clause) => [clause, rule[clause]]));
+}
+
+/** The form of a rule in an RPC. */
+export function withAllClauses({
+  last = 0,
+  daily = 0,
+  weekly = 0,
+  monthly = 0,
+}: KeepRule): Record<keyof KeepRule, number> {
+  return { last, daily, weekly, monthly };
 }

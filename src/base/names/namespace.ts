@@ -3,6 +3,7 @@
 // so `team/../other` is a name of `team` like any other.
 
 import { CairnError } from '../errors.js';
+import type { KeepRule } from './keep-rule.js';
 
 const namespaceCharactersMax = 128;
 /** The least that a version, an upload, a pin, a stream, or an object or lock of git-lfs counts in a quota. */
@@ -24,6 +25,17 @@ export interface NamespaceSettings {
   readonly logsWrites?: boolean | undefined;
   /** In logical bytes. */
   readonly quotaBytes?: number | undefined;
+  /** The server prunes the versions of files and named trees by this rule. In a change, `{}` removes the rule. */
+  readonly keep?: KeepRule | undefined;
+}
+
+/** The versions that keep rules would remove. */
+export interface PrunePreview {
+  /** The files and named trees that would lose versions. */
+  readonly names: number;
+  readonly versions: number;
+  /** Logical bytes, of which the remaining versions may share many. */
+  readonly bytes: number;
 }
 
 /** The quota of one namespace, whose name has no `*`. */
@@ -110,6 +122,13 @@ export function matchedNamespace({ namespace }: NamespaceSettings, name: string)
 
 export function isWriteOnceIn(all: readonly NamespaceSettings[] | undefined, name: string): boolean {
   return all?.some((settings) => settings.isWriteOnce && matchedNamespace(settings, name) !== undefined) === true;
+}
+
+/** The rule of the innermost namespace that has one, where a name replaces its `*`. A write-once name has none. */
+export function keepRuleIn(all: readonly NamespaceSettings[], name: string): KeepRule | undefined {
+  // Of the namespaces that match one name, the inner ones sort last.
+  const rule = all.findLast((settings) => settings.keep && matchedNamespace(settings, name) !== undefined)?.keep;
+  return rule && !isWriteOnceIn(all, name) ? rule : undefined;
 }
 
 /** The quotas that apply to a name. A namespace's own quota replaces that of its `*`, which sorts before it in `all`. */

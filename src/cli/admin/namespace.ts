@@ -1,17 +1,21 @@
 // cairn namespace: shows and changes the settings of namespaces.
 
 import { type Command, InvalidArgumentError } from 'commander';
-import { CairnError } from '../../base/errors.js';
-import { covers, matchedNamespace, withoutGateway } from '../../base/names/namespace.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { KeepRule } from '../../base/names/keep-rule.js';
+import { covers, matchedNamespace, type NamespaceSettings, withoutGateway } from '../../base/names/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import { parseBytes } from '../../server/config/parse-settings.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { parseDuration } from '../command/duration.js';
 import { addCommand } from '../command/help.js';
+import { addKeepRule, type KeepFlags, keepRuleOf } from '../command/keep-options.js';
 import { count, formatBytes } from '../terminal/format.js';
 
 /** `--no-…` gives false. */
-interface SetFlags {
+interface SetFlags extends KeepFlags {
+  readonly keep?: boolean;
+  readonly yes?: boolean;
   readonly fallback?: string | false;
   readonly writeOnce?: boolean;
   readonly public?: boolean;
@@ -35,12 +39,17 @@ export function addNamespaceCommand(program: Command): void {
       for (const each of await (await context.client.access()).namespaces(context)) show(context, each);
     }),
   );
-  addClientCommand(namespace, 'set', {
+  const setting = addClientCommand(namespace, 'set', {
     summary: 'change the settings of a namespace',
     details: [
       'The settings also apply below the namespace. Those that you do not name stay. A namespace needs no settings to be used in grants. Needs the admin role.',
+      'The --keep options together replace the rule by which the server prunes the versions of files and named trees, now and after each write. The latest version always stays. Without --yes, the command only counts what the rule would remove.',
     ],
-    examples: ['cairn namespace set web --quota 200GiB', "cairn namespace set 'web/pr/*' --fallback web/main"],
+    examples: [
+      'cairn namespace set web --quota 200GiB',
+      "cairn namespace set 'web/pr/*' --fallback web/main",
+      'cairn namespace set checkpoints --keep-last 3 --yes',
+    ],
   })
     .argument(
       '<namespace>',
@@ -65,7 +74,10 @@ export function addNamespaceCommand(program: Command): void {
     )
     .option('--no-quota', 'remove the quota')
     .option('--log-writes', 'record each write in the audit log')
-    .option('--no-log-writes', 'stop recording them')
+    .option('--no-log-writes', 'stop recording them');
+  addKeepRule(setting, 'version')
+    .option('--no-keep', 'remove the rule')
+    .option('--yes', 'confirm a change that removes versions')
     .action(withContext(set));
 }
 
@@ -77,13 +89,15 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
     isPublic: flags.public,
     maxAgeSeconds: flags.maxAge === false ? 0 : flags.maxAge,
     logsWrites: flags.logWrites,
+    keep: keepChangeOf(flags),
   };
   if (Object.values(changes).every((value) => value === undefined)) {
     throw new CairnError(
       'invalid_argument',
-      'name a setting: --fallback, --write-once, --public, --max-age, --quota or --log-writes',
+      'name a setting: --fallback, --write-once, --public, --max-age, --quota, --log-writes or --keep-last',
     );
   }
+  await confirmPruning(context, { namespace, ...changes }, flags);
   const access = await context.client.access();
   show(context, await access.setNamespace({ namespace, ...changes }, context));
   if (/^(bazel|http|turbo|nx)\/./.test(namespace)) {
@@ -91,7 +105,11 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
     context.log(`if you mean the keys that \`cairn cache\` lists as ${namespace}: their namespace is ${own}`);
   }
   // Listing may scan the cache keys, and only turning a setting off can have less effect than it seems to.
-  if (![flags.fallback, flags.writeOnce, flags.public, flags.maxAge, flags.quota, flags.logWrites].includes(false))
+  if (
+    ![flags.fallback, flags.writeOnce, flags.public, flags.maxAge, flags.quota, flags.logWrites, flags.keep].includes(
+      false,
+    )
+  )
     return;
   for (const other of await access.namespaces(context)) {
     if (other.namespace === namespace) continue;
@@ -100,6 +118,32 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
       context.log(`${other.namespace} is still public, by its own setting`);
     }
   }
+}
+
+function keepChangeOf(flags: SetFlags): KeepRule | undefined {
+  const hasRule = (flags.keepLast ?? flags.keepDaily ?? flags.keepWeekly ?? flags.keepMonthly) !== undefined;
+  if (flags.keep !== false) return hasRule ? keepRuleOf(flags) : undefined;
+  if (hasRule) throw new CairnError('invalid_argument', '--no-keep excludes the other --keep options');
+  return {};
+}
+
+/** Removing a rule or write-once can remove versions too, because another rule may then apply. */
+async function confirmPruning(context: CommandContext, changes: NamespaceSettings, flags: SetFlags): Promise<void> {
+  if (changes.keep === undefined && changes.isWriteOnce !== false) return;
+  const preview = await (await context.client.access()).previewNamespace(changes, context).catch((error: unknown) => {
+    if (errorCode(error) !== 'unimplemented') throw error;
+    if (changes.keep)
+      throw new CairnError('unimplemented', 'this server has no keep rules: they need 0.7.0, and no tier', {
+        cause: error,
+      });
+  });
+  const setsRule = changes.keep !== undefined && flags.keep !== false;
+  if (preview === undefined || (preview.versions === 0 && !setsRule)) return;
+  const { versions, names, bytes } = preview;
+  const effect = `${count(versions, 'old version', 'old versions')} (${formatBytes(bytes)}) of ${count(names, 'file or tree', 'files and trees')} now, and more as new versions arrive`;
+  if (!flags.yes)
+    throw new CairnError('failed_precondition', `this would permanently remove ${effect}: confirm with --yes`);
+  context.log(`the server removes ${effect}`);
 }
 
 /** A bare number is refused, since `--quota 200` would delete all cache keys of the namespace. */
@@ -130,6 +174,10 @@ function describe(info: NamespaceInfo): string {
     isPublic && 'public',
     info.maxAgeSeconds && `max age ${info.maxAgeSeconds} s`,
     info.logsWrites && 'logs writes',
+    info.keep &&
+      `keeps ${Object.entries(info.keep)
+        .map((clause) => clause.join(' '))
+        .join(' and ')}`,
   ];
   return settings.filter(Boolean).join(', ') || 'no settings';
 }

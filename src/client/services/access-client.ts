@@ -4,7 +4,8 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import type { NamespaceSettings, QuotaEvictions } from '../../base/names/namespace.js';
+import { checkKeepRule, effectiveRule, type KeepRule, withAllClauses } from '../../base/names/keep-rule.js';
+import type { NamespaceSettings, PrunePreview, QuotaEvictions } from '../../base/names/namespace.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import {
@@ -87,7 +88,7 @@ export class AccessClient {
 
   /** Changes the settings that are given; an empty text, false and 0 turn one off. Needs an admin. */
   async setNamespace(changes: NamespaceSettings, { signal, ...others }: CallOptions = {}): Promise<NamespaceSettings> {
-    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds } = changes;
+    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds, keep } = changes;
     for (const given of [changes, others])
       refuseRestrictions('namespace', given, { isWriteOnce, isPublic, quotaBytes });
     const request = {
@@ -98,11 +99,23 @@ export class AccessClient {
       ...(logsWrites !== undefined && { logsWrites }),
       ...(maxAgeSeconds !== undefined && { maxAgeSeconds }),
       ...(quotaBytes !== undefined && { quotaBytes: BigInt(quotaBytes) }),
+      ...keepField(keep),
     };
     const { settings } = await called(this.#service.setNamespace(request, signal && { signal }));
     if (logsWrites && !settings!.logsWrites) throw tooOld('log writes');
     if (maxAgeSeconds && !settings!.maxAgeSeconds) throw tooOld('set a max age');
+    if (effectiveRule(keep) && !settings!.keep) throw tooOld('apply a keep rule');
     return fromSettingsMessage(settings!);
+  }
+
+  /** Counts the versions that keep rules would remove after `setNamespace` with these changes. Needs an admin. */
+  async previewNamespace(
+    { namespace, keep, isWriteOnce }: NamespaceSettings,
+    { signal }: CallOptions = {},
+  ): Promise<PrunePreview> {
+    const request = { namespace, ...keepField(keep), ...(isWriteOnce !== undefined && { writeOnce: isWriteOnce }) };
+    const found = await called(this.#service.previewNamespace(request, signal && { signal }));
+    return { names: Number(found.nameCount), versions: Number(found.versionCount), bytes: Number(found.sizeBytes) };
   }
 
   /** The namespaces that have settings and concern the caller, by name. */
@@ -144,6 +157,17 @@ export class AccessClient {
       throw tooOld('make inline, named or stable links');
     return { url: this.#serverUrl + path, expiresAt: Number(expiresAtMs) };
   }
+}
+
+/** A misspelled clause is refused, since the rule would keep less than its caller means. */
+function keepField(keep: KeepRule | undefined) {
+  if (keep === undefined) return undefined;
+  if (typeof keep !== 'object' || keep === null) throw wrongType('keep', 'a rule such as { last: 3 }', keep);
+  checkOptionNames(keep, { last: true, daily: true, weekly: true, monthly: true });
+  if (Object.keys(keep).length > 0) checkKeepRule(keep);
+  if (Object.values(keep).some((count) => count >= 2 ** 32))
+    throw wrongArgument('keep', 'has a count that is too large');
+  return { keep: withAllClauses(keep) };
 }
 
 function tooOld(action: string): CairnError {
@@ -194,7 +218,7 @@ function targetMessage(target: LinkTarget) {
 }
 
 export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings {
-  const { namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds } = message;
+  const { namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds, keep } = message;
   return {
     namespace,
     isWriteOnce: writeOnce,
@@ -203,5 +227,6 @@ export function fromSettingsMessage(message: SettingsMessage): NamespaceSettings
     quotaBytes: Number(quotaBytes) || undefined,
     ...(logsWrites && { logsWrites }),
     ...(maxAgeSeconds > 0 && { maxAgeSeconds }),
+    ...(keep && { keep: effectiveRule(keep) }),
   };
 }

@@ -250,6 +250,7 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
   }),
   ...service<typeof AccessService>('cairn.v1.AccessService', {
     SetNamespace: { retry: false },
+    PreviewNamespace: { retry: true },
     ListNamespaces: { retry: true },
     CreateLink: { retry: false },
   }),

@@ -8,10 +8,9 @@ import {
   checkKeepRule,
   type KeepRule,
   type ListVersionsOptions,
-  nextVersionTime,
   type PruneVersionsOptions,
-  versionsToPrune,
 } from '../../base/names/keep-rule.js';
+import { nextVersionTime, versionsToPrune } from '../../base/names/version-history.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { untilCommitted } from '../../meta/commit-retry.js';

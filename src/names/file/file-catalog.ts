@@ -5,13 +5,9 @@
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { fileLimits } from '../../base/limits/file.js';
-import {
-  checkKeepRule,
-  type KeepRule,
-  type PruneVersionsOptions,
-  versionsToPrune,
-} from '../../base/names/keep-rule.js';
+import { checkKeepRule, type KeepRule, type PruneVersionsOptions } from '../../base/names/keep-rule.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
+import { versionsToPrune } from '../../base/names/version-history.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, ReadOptions } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';

@@ -12,7 +12,7 @@ import { type Clock, nextTurn } from '../../base/clock.js';
 import { hashesEqual, toHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { nextVersionTime } from '../../base/names/keep-rule.js';
+import { nextVersionTime } from '../../base/names/version-history.js';
 import type { Writer } from '../../base/names/writer.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';

@@ -4,6 +4,7 @@ import { Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { effectiveRule } from '../../base/names/keep-rule.js';
 import { checkNamespace, covers, isWriteOnceIn, type NamespaceSettings } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -19,6 +20,13 @@ const maxAgeSecondsMax = 365 * 24 * 3600;
 
 export const namespacesPrefix = 'namespace/settings/';
 
+const keptCount = Type.Optional(Type.Integer({ minimum: 1 }));
+/** A rule with an unknown clause is malformed, since applying the others would remove too much. */
+const keepRule = Type.Object(
+  { last: keptCount, daily: keptCount, weekly: keptCount, monthly: keptCount },
+  { minProperties: 1, additionalProperties: false },
+);
+
 const settingsRow = Type.Object({
   fallback: Type.Optional(Type.String()),
   isWriteOnce: Type.Optional(Type.Boolean()),
@@ -26,6 +34,7 @@ const settingsRow = Type.Object({
   maxAgeSeconds: Type.Optional(Type.Integer({ minimum: 1 })),
   logsWrites: Type.Optional(Type.Boolean()),
   quotaBytes: Type.Optional(Type.Integer({ minimum: 1 })),
+  keep: Type.Optional(keepRule),
 });
 
 export interface NamespaceCatalogDeps {
@@ -44,7 +53,7 @@ export class NamespaceCatalog {
       const all = [...deps.rows.under(namespacesPrefix)].map(decodeSettings);
       // A server that cannot follow the settings may have missed that a namespace is no longer public.
       this.#all = (deps.rows.isCurrent ? all : all.map((settings) => ({ ...settings, isPublic: undefined }))).sort(
-        (a, b) => (a.namespace < b.namespace ? -1 : 1),
+        byNamespace,
       );
     };
     deps.rows.onChange(read);
@@ -54,6 +63,18 @@ export class NamespaceCatalog {
   /** By name. The array is replaced on every change. */
   get all(): readonly NamespaceSettings[] {
     return this.#all;
+  }
+
+  /** False while the server may be missing changes. */
+  get isCurrent(): boolean {
+    return this.deps.rows.isCurrent;
+  }
+
+  /** What `all` would be after `change`. */
+  allAfter(changes: NamespaceSettings): NamespaceSettings[] {
+    checkNamespace(changes.namespace.replace(/\/\*$/, ''));
+    const before = this.#all.find(({ namespace }) => namespace === changes.namespace);
+    return [...this.#all.filter((each) => each !== before), changed(before, changes)].sort(byNamespace);
   }
 
   isWriteOnce(name: string): boolean {
@@ -114,6 +135,10 @@ export class NamespaceCatalog {
   }
 }
 
+function byNamespace(a: NamespaceSettings, b: NamespaceSettings): number {
+  return a.namespace < b.namespace ? -1 : 1;
+}
+
 function changed(before: NamespaceSettings | undefined, changes: NamespaceSettings): NamespaceSettings {
   const { namespace } = changes;
   const settings = {
@@ -124,6 +149,7 @@ function changed(before: NamespaceSettings | undefined, changes: NamespaceSettin
     maxAgeSeconds: (changes.maxAgeSeconds ?? (changes.isPublic !== false && before?.maxAgeSeconds)) || undefined,
     logsWrites: (changes.logsWrites ?? before?.logsWrites) || undefined,
     quotaBytes: (changes.quotaBytes ?? before?.quotaBytes) || undefined,
+    keep: effectiveRule(changes.keep ?? before?.keep),
   };
   const { fallback, isPublic, quotaBytes, maxAgeSeconds = 0 } = settings;
   if (maxAgeSeconds > maxAgeSecondsMax)

@@ -10,12 +10,11 @@ import {
   checkKeepRule,
   type KeepRule,
   type ListVersionsOptions,
-  nextVersionTime,
   type PruneVersionsOptions,
-  versionsToPrune,
 } from '../../base/names/keep-rule.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/names/tree-omissions.js';
+import { nextVersionTime, versionsToPrune } from '../../base/names/version-history.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { untilCommitted } from '../../meta/commit-retry.js';

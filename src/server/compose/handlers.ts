@@ -43,6 +43,7 @@ import type { DiskReclaimer } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
+import type { VersionPruner } from '../../names/namespace/version-pruner.js';
 import type { Scrubbing } from '../backend/backend.js';
 import { openOutboards } from '../backend/outboards.js';
 import { admittingReplica } from '../backend/write-space.js';
@@ -79,6 +80,7 @@ export interface HandlersDeps extends Foundation {
   readonly keyQuotas: KeyQuotas;
   readonly tiers: TierServiceDeps;
   /** Undefined unless the server is a cache on its own disk. */
+  readonly pruner: VersionPruner;
   readonly reclaimer?: DiskReclaimer | undefined;
 }
 
@@ -149,7 +151,18 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const { catalog, rules: nameQuotas } = deps.namespaces;
   const keyUsage = async () => deps.keyQuotas.usage();
   const isAudited = deps.audit !== undefined;
-  const access = { isAudited, catalog, nameQuotas, keyUsage, authorizer, links, store, files, treeNames };
+  const access = {
+    isAudited,
+    pruner: deps.pruner,
+    catalog,
+    nameQuotas,
+    keyUsage,
+    authorizer,
+    links,
+    store,
+    files,
+    treeNames,
+  };
   const copies = composeCopies(deps, deps.retention.savings);
   const namedFiles = { files, sessions: deps.files.sessions, refuseWrites: deps.refuseWrites };
   const rpcDeps: RpcDeps & ServiceDeps = {

@@ -11,6 +11,7 @@ import { connectionsIn, createMetrics, type Snapshot } from '../../api/metrics/m
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
+import { Listeners } from '../../base/async/listeners.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { storedSizes } from '../../savings/stored-sizes.js';
 import { openCache } from '../backend/open-cache.js';
@@ -123,7 +124,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       deps.onWaiting(peers);
     },
   });
-  const metadata = countingNameChanges(storage.metadata, numbers);
+  const writtenKeys = new Listeners<[Uint8Array]>();
+  const metadata = countingNameChanges(storage.metadata, numbers, writtenKeys);
   const { kv, peerCertificates } = metadata;
   closers.add(() => storage.store.close());
   await tier?.startSaving();
@@ -247,6 +249,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   clusterClosers.add(() => cluster.cluster.close());
   const scansAll = () => !backend.hasPeers() || cluster.member.term !== undefined;
   const collectorCalls = retention.startCollector(scansAll);
+  const pruner = namespaces.startPruner({ ...files, tasks, scansAll, writtenKeys, audit });
+  closers.add(() => pruner.close());
 
   // The protocol handlers.
   const gateways = composeGateways({
@@ -279,6 +283,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     files,
     gateways,
     keyQuotas,
+    pruner,
     reclaimer: cache?.reclaimer ?? backend.disk?.gate,
     readHistory: await composeHistory(base, metrics),
     tiers: await composeTierCalls(base, gateways, accounts.authorizer),

@@ -12,6 +12,7 @@ import { webUiRoutes } from '../../api/http/web-ui.js';
 import { streamEvent } from '../../api/rpc/events/event-source.js';
 import type { ConversionDeps } from '../../api/trees/conversion-deps.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
+import type { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { hasPendingWrites } from '../../base/node/pending-writes.js';
@@ -68,9 +69,19 @@ export interface NamesComposition {
 }
 
 /** Voids the names that workers have cached before any change of a file or a named tree is acknowledged. */
-export function countingNameChanges(metadata: OpenedMetadata, { nameGenerations }: SharedNumbers): OpenedMetadata {
+export function countingNameChanges(
+  metadata: OpenedMetadata,
+  { nameGenerations }: SharedNumbers,
+  writtenKeys: Listeners<[Uint8Array]>,
+): OpenedMetadata {
   const prefixes = [fileKeys.all(), treeNameKeys.all()];
-  return { ...metadata, kv: reportingKv(metadata.kv, prefixes, (written) => voidNames(nameGenerations, written)) };
+  return {
+    ...metadata,
+    kv: reportingKv(metadata.kv, prefixes, (written) => {
+      voidNames(nameGenerations, written);
+      writtenKeys.emit(written.start);
+    }),
+  };
 }
 
 function uploadTurns(workersCount: number): UploadTurns {

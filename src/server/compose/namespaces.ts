@@ -1,12 +1,15 @@
-// Opens the settings of namespaces, and what enforces their quotas.
+// Opens the settings of namespaces, and what enforces their quotas and keep rules.
 
+import type { RecordAudit } from '../../api/audit/audit-entry.js';
 import type { Closers } from '../../base/async/closers.js';
+import type { Listeners } from '../../base/async/listeners.js';
 import { FollowedRows } from '../../meta/followed-rows.js';
 import type { KvStore } from '../../meta/kv.js';
 import { KeyQuotas, type KeyQuotasDeps } from '../../names/namespace/key-quotas.js';
 import { NameQuotas } from '../../names/namespace/name-quotas.js';
 import { countNamedBytes } from '../../names/namespace/named-bytes.js';
 import { NamespaceCatalog, namespacesPrefix } from '../../names/namespace/namespace-catalog.js';
+import { VersionPruner, type VersionPrunerDeps } from '../../names/namespace/version-pruner.js';
 import { contentSizeCheck } from '../backend/write-space.js';
 import type { ServerConfig } from '../config/config.js';
 import type { Runtime } from '../config/runtime.js';
@@ -19,6 +22,12 @@ export interface NamespacesComposition {
   onChange(listener: (isCurrent: boolean) => void): void;
   /** Starts the quotas of cache keys, which need the backend. */
   openKeyQuotas(deps: Pick<KeyQuotasDeps, 'keys' | 'scan' | 'idleSeconds' | 'sizes' | 'refuseWrites'>): KeyQuotas;
+  startPruner(deps: PrunerDeps): VersionPruner;
+}
+
+interface PrunerDeps extends Pick<VersionPrunerDeps, 'files' | 'treeNames' | 'tasks' | 'scansAll'> {
+  readonly writtenKeys: Pick<Listeners<[Uint8Array]>, 'add'>;
+  readonly audit: RecordAudit | undefined;
 }
 
 export async function openNamespaces(
@@ -56,6 +65,22 @@ export async function openNamespaces(
       });
       rows.onChange(() => rows.isCurrent && quotas.onSettingsChanged());
       return quotas;
+    },
+    startPruner(deps) {
+      const pruner = new VersionPruner({
+        ...deps,
+        kv,
+        catalog,
+        onPruned({ kind, name, versions }) {
+          rules.onFreed(name);
+          const details = { kind, name, count: versions.length, versions: versions.map(({ version }) => version) };
+          deps.audit?.({ event: 'delete', address: '', method: 'keep rule', outcome: 'ok', details });
+        },
+      });
+      deps.writtenKeys.add((key) => pruner.onWritten(key));
+      rows.onChange(() => pruner.onSettingsChanged());
+      pruner.onSettingsChanged();
+      return pruner;
     },
   };
 }

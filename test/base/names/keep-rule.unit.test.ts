@@ -3,13 +3,8 @@
 import { expect, it } from 'vitest';
 import { formatTime, parseTime } from '../../../src/base/clock.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
-import {
-  checkKeepRule,
-  type KeepRule,
-  nextVersionTime,
-  retentionFilter,
-  versionsToPrune,
-} from '../../../src/base/names/keep-rule.js';
+import { checkKeepRule, type KeepRule, retentionFilter } from '../../../src/base/names/keep-rule.js';
+import { nextVersionTime, versionsToPrune } from '../../../src/base/names/version-history.js';
 import { itRandom } from '../../support/it-random.js';
 import type { SeededRandom } from '../../support/random.js';
 

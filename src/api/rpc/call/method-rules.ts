@@ -292,9 +292,10 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
       change: 'namespace',
       audit: [
         'account',
-        ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes', 'logs_writes', 'max_age_seconds'],
+        ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes', 'logs_writes', 'max_age_seconds', 'keep'],
       ],
     },
+    previewNamespace: { need: 'admin' },
     listNamespaces: { need: 'read:report' },
     createLink: {
       need: 'account',

@@ -4,6 +4,7 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { formatHash, hashHex, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
+import { withAllClauses } from '../../../base/names/keep-rule.js';
 import { covers, isWithin, type NamespaceSettings, quotasOf } from '../../../base/names/namespace.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
@@ -13,6 +14,7 @@ import type { FileService } from '../../../names/file/file-service.js';
 import type { KeyUsage } from '../../../names/namespace/key-quotas.js';
 import type { NameQuotas } from '../../../names/namespace/name-quotas.js';
 import type { NamespaceCatalog } from '../../../names/namespace/namespace-catalog.js';
+import type { VersionPruner } from '../../../names/namespace/version-pruner.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import type { Authorizer } from '../../auth/authorizer.js';
@@ -26,6 +28,7 @@ import { principalOf } from '../call/call-state.js';
 
 export interface AccessServiceDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all' | 'change'>;
+  readonly pruner: Pick<VersionPruner, 'preview'>;
   readonly nameQuotas: Pick<NameQuotas, 'bytesOf'>;
   /** See `KeyQuotas.usage`. */
   keyUsage(): Promise<ReadonlyMap<string, KeyUsage> | undefined>;
@@ -40,8 +43,11 @@ export interface AccessServiceDeps {
 export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof AccessService> {
   const { catalog, nameQuotas, links } = deps;
   return {
-    async setNamespace({ namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds }) {
-      if (deps.authorizer.isOpen()) {
+    async setNamespace({ namespace, fallback, writeOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds, keep }) {
+      const needsAccounts =
+        !keep ||
+        [fallback, writeOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds].some((each) => each !== undefined);
+      if (needsAccounts && deps.authorizer.isOpen()) {
         throw new CairnError('failed_precondition', 'this server allows every request: create an account first');
       }
       if (logsWrites && !deps.isAudited) {
@@ -56,8 +62,13 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
         quotaBytes: quota,
         logsWrites,
         maxAgeSeconds,
+        keep,
       });
       return { settings: toSettingsMessage(settings) };
+    },
+    async previewNamespace({ namespace, keep, writeOnce }, { signal }) {
+      const { names, versions, bytes } = await deps.pruner.preview({ namespace, keep, isWriteOnce: writeOnce }, signal);
+      return { nameCount: BigInt(names), versionCount: BigInt(versions), sizeBytes: BigInt(bytes) };
     },
     async listNamespaces(_request, context) {
       const within = namespacesOf(principalOf(context), 'read');
@@ -110,6 +121,7 @@ export function toSettingsMessage({
   quotaBytes,
   logsWrites,
   maxAgeSeconds = 0,
+  keep,
 }: NamespaceSettings) {
   return {
     namespace,
@@ -119,6 +131,7 @@ export function toSettingsMessage({
     isPublic: isPublic === true,
     logsWrites: logsWrites === true,
     maxAgeSeconds,
+    ...(keep && { keep: withAllClauses(keep) }),
   };
 }
 

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/access_service.proto.
  */
 export const file_cairn_v1_access_service: GenFile = /*@__PURE__*/
-  fileDesc("Ch1jYWlybi92MS9hY2Nlc3Nfc2VydmljZS5wcm90bxIIY2Fpcm4udjEiogEKEU5hbWVzcGFjZVNldHRpbmdzEhEKCW5hbWVzcGFjZRgBIAEoCRIQCghmYWxsYmFjaxgCIAEoCRISCgp3cml0ZV9vbmNlGAMgASgIEhEKCWlzX3B1YmxpYxgEIAEoCBITCgtxdW90YV9ieXRlcxgFIAEoBBITCgtsb2dzX3dyaXRlcxgGIAEoCBIXCg9tYXhfYWdlX3NlY29uZHMYByABKA0ioAIKE1NldE5hbWVzcGFjZVJlcXVlc3QSEQoJbmFtZXNwYWNlGAEgASgJEhUKCGZhbGxiYWNrGAIgASgJSACIAQESFwoKd3JpdGVfb25jZRgDIAEoCEgBiAEBEhYKCWlzX3B1YmxpYxgEIAEoCEgCiAEBEhgKC3F1b3RhX2J5dGVzGAUgASgESAOIAQESGAoLbG9nc193cml0ZXMYBiABKAhIBIgBARIcCg9tYXhfYWdlX3NlY29uZHMYByABKA1IBYgBAUILCglfZmFsbGJhY2tCDQoLX3dyaXRlX29uY2VCDAoKX2lzX3B1YmxpY0IOCgxfcXVvdGFfYnl0ZXNCDgoMX2xvZ3Nfd3JpdGVzQhIKEF9tYXhfYWdlX3NlY29uZHMiRQoUU2V0TmFtZXNwYWNlUmVzcG9uc2USLQoIc2V0dGluZ3MYASABKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncyIXChVMaXN0TmFtZXNwYWNlc1JlcXVlc3QioQIKFkxpc3ROYW1lc3BhY2VzUmVzcG9uc2USPgoKbmFtZXNwYWNlcxgBIAMoCzIqLmNhaXJuLnYxLkxpc3ROYW1lc3BhY2VzUmVzcG9uc2UuTmFtZXNwYWNlGsYBCglOYW1lc3BhY2USLQoIc2V0dGluZ3MYASABKAsyGy5jYWlybi52MS5OYW1lc3BhY2VTZXR0aW5ncxIYCgtuYW1lZF9ieXRlcxgCIAEoBEgAiAEBEhgKC2NhY2hlX2J5dGVzGAMgASgESAGIAQESGQoRZXZpY3RlZF9rZXlfY291bnQYBCABKAQSGwoTZXZpY3RlZF9hZ2Vfc2Vjb25kcxgFIAEoBEIOCgxfbmFtZWRfYnl0ZXNCDgoMX2NhY2hlX2J5dGVzIvUDChFDcmVhdGVMaW5rUmVxdWVzdBIOCgRibG9iGAEgASgMSAASMAoEZmlsZRgCIAEoCzIgLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXF1ZXN0LkZpbGVIABIOCgR0cmVlGAMgASgMSAASEwoJdHJlZV9uYW1lGAQgASgJSAASNAoGdXBsb2FkGAUgASgLMiIuY2Fpcm4udjEuQ3JlYXRlTGlua1JlcXVlc3QuVXBsb2FkSAASPQoLdXBsb2FkX2ZpbGUYByABKAsyJi5jYWlybi52MS5DcmVhdGVMaW5rUmVxdWVzdC5VcGxvYWRGaWxlSAASEgoKZXhwaXJlc19pbhgGIAEoAxIWCg5zdGFibGVfc2Vjb25kcxgIIAEoDRpKCgRGaWxlEgwKBG5hbWUYASABKAkSDwoHdmVyc2lvbhgCIAEoBBIOCgZpbmxpbmUYAyABKAgSEwoLZG93bmxvYWRfYXMYBCABKAkaVgoKVXBsb2FkRmlsZRIMCgRuYW1lGAEgASgJEhEKCWJ5dGVzX21heBgCIAEoBBIUCgxjb250ZW50X3R5cGUYAyABKAkSEQoJb3ZlcndyaXRlGAQgASgIGioKBlVwbG9hZBIMCgRoYXNoGAEgASgMEhIKCnNpemVfYnl0ZXMYAiABKARCCAoGdGFyZ2V0IlYKEkNyZWF0ZUxpbmtSZXNwb25zZRIMCgRwYXRoGAEgASgJEhUKDWV4cGlyZXNfYXRfbXMYAiABKAMSGwoTaGFzX2FwcGxpZWRfb3B0aW9ucxgDIAEoCDL8AQoNQWNjZXNzU2VydmljZRJNCgxTZXROYW1lc3BhY2USHS5jYWlybi52MS5TZXROYW1lc3BhY2VSZXF1ZXN0Gh4uY2Fpcm4udjEuU2V0TmFtZXNwYWNlUmVzcG9uc2USUwoOTGlzdE5hbWVzcGFjZXMSHy5jYWlybi52MS5MaXN0TmFtZXNwYWNlc1JlcXVlc3QaIC5jYWlybi52MS5MaXN0TmFtZXNwYWNlc1Jlc3BvbnNlEkcKCkNyZWF0ZUxpbmsSGy5jYWlybi52MS5DcmVhdGVMaW5rUmVxdWVzdBocLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
+  fileDesc("Ch1jYWlybi92MS9hY2Nlc3Nfc2VydmljZS5wcm90bxIIY2Fpcm4udjEixAEKEU5hbWVzcGFjZVNldHRpbmdzEhEKCW5hbWVzcGFjZRgBIAEoCRIQCghmYWxsYmFjaxgCIAEoCRISCgp3cml0ZV9vbmNlGAMgASgIEhEKCWlzX3B1YmxpYxgEIAEoCBITCgtxdW90YV9ieXRlcxgFIAEoBBITCgtsb2dzX3dyaXRlcxgGIAEoCBIXCg9tYXhfYWdlX3NlY29uZHMYByABKA0SIAoEa2VlcBgIIAEoCzISLmNhaXJuLnYxLktlZXBSdWxlIkgKCEtlZXBSdWxlEgwKBGxhc3QYASABKA0SDQoFZGFpbHkYAiABKA0SDgoGd2Vla2x5GAMgASgNEg8KB21vbnRobHkYBCABKA0iwgIKE1NldE5hbWVzcGFjZVJlcXVlc3QSEQoJbmFtZXNwYWNlGAEgASgJEhUKCGZhbGxiYWNrGAIgASgJSACIAQESFwoKd3JpdGVfb25jZRgDIAEoCEgBiAEBEhYKCWlzX3B1YmxpYxgEIAEoCEgCiAEBEhgKC3F1b3RhX2J5dGVzGAUgASgESAOIAQESGAoLbG9nc193cml0ZXMYBiABKAhIBIgBARIcCg9tYXhfYWdlX3NlY29uZHMYByABKA1IBYgBARIgCgRrZWVwGAggASgLMhIuY2Fpcm4udjEuS2VlcFJ1bGVCCwoJX2ZhbGxiYWNrQg0KC193cml0ZV9vbmNlQgwKCl9pc19wdWJsaWNCDgoMX3F1b3RhX2J5dGVzQg4KDF9sb2dzX3dyaXRlc0ISChBfbWF4X2FnZV9zZWNvbmRzInYKF1ByZXZpZXdOYW1lc3BhY2VSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCRIgCgRrZWVwGAIgASgLMhIuY2Fpcm4udjEuS2VlcFJ1bGUSFwoKd3JpdGVfb25jZRgDIAEoCEgAiAEBQg0KC193cml0ZV9vbmNlIlkKGFByZXZpZXdOYW1lc3BhY2VSZXNwb25zZRISCgpuYW1lX2NvdW50GAEgASgEEhUKDXZlcnNpb25fY291bnQYAiABKAQSEgoKc2l6ZV9ieXRlcxgDIAEoBCJFChRTZXROYW1lc3BhY2VSZXNwb25zZRItCghzZXR0aW5ncxgBIAEoCzIbLmNhaXJuLnYxLk5hbWVzcGFjZVNldHRpbmdzIhcKFUxpc3ROYW1lc3BhY2VzUmVxdWVzdCKhAgoWTGlzdE5hbWVzcGFjZXNSZXNwb25zZRI+CgpuYW1lc3BhY2VzGAEgAygLMiouY2Fpcm4udjEuTGlzdE5hbWVzcGFjZXNSZXNwb25zZS5OYW1lc3BhY2UaxgEKCU5hbWVzcGFjZRItCghzZXR0aW5ncxgBIAEoCzIbLmNhaXJuLnYxLk5hbWVzcGFjZVNldHRpbmdzEhgKC25hbWVkX2J5dGVzGAIgASgESACIAQESGAoLY2FjaGVfYnl0ZXMYAyABKARIAYgBARIZChFldmljdGVkX2tleV9jb3VudBgEIAEoBBIbChNldmljdGVkX2FnZV9zZWNvbmRzGAUgASgEQg4KDF9uYW1lZF9ieXRlc0IOCgxfY2FjaGVfYnl0ZXMi9QMKEUNyZWF0ZUxpbmtSZXF1ZXN0Eg4KBGJsb2IYASABKAxIABIwCgRmaWxlGAIgASgLMiAuY2Fpcm4udjEuQ3JlYXRlTGlua1JlcXVlc3QuRmlsZUgAEg4KBHRyZWUYAyABKAxIABITCgl0cmVlX25hbWUYBCABKAlIABI0CgZ1cGxvYWQYBSABKAsyIi5jYWlybi52MS5DcmVhdGVMaW5rUmVxdWVzdC5VcGxvYWRIABI9Cgt1cGxvYWRfZmlsZRgHIAEoCzImLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXF1ZXN0LlVwbG9hZEZpbGVIABISCgpleHBpcmVzX2luGAYgASgDEhYKDnN0YWJsZV9zZWNvbmRzGAggASgNGkoKBEZpbGUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEg4KBmlubGluZRgDIAEoCBITCgtkb3dubG9hZF9hcxgEIAEoCRpWCgpVcGxvYWRGaWxlEgwKBG5hbWUYASABKAkSEQoJYnl0ZXNfbWF4GAIgASgEEhQKDGNvbnRlbnRfdHlwZRgDIAEoCRIRCglvdmVyd3JpdGUYBCABKAgaKgoGVXBsb2FkEgwKBGhhc2gYASABKAwSEgoKc2l6ZV9ieXRlcxgCIAEoBEIICgZ0YXJnZXQiVgoSQ3JlYXRlTGlua1Jlc3BvbnNlEgwKBHBhdGgYASABKAkSFQoNZXhwaXJlc19hdF9tcxgCIAEoAxIbChNoYXNfYXBwbGllZF9vcHRpb25zGAMgASgIMtcCCg1BY2Nlc3NTZXJ2aWNlEk0KDFNldE5hbWVzcGFjZRIdLmNhaXJuLnYxLlNldE5hbWVzcGFjZVJlcXVlc3QaHi5jYWlybi52MS5TZXROYW1lc3BhY2VSZXNwb25zZRJZChBQcmV2aWV3TmFtZXNwYWNlEiEuY2Fpcm4udjEuUHJldmlld05hbWVzcGFjZVJlcXVlc3QaIi5jYWlybi52MS5QcmV2aWV3TmFtZXNwYWNlUmVzcG9uc2USUwoOTGlzdE5hbWVzcGFjZXMSHy5jYWlybi52MS5MaXN0TmFtZXNwYWNlc1JlcXVlc3QaIC5jYWlybi52MS5MaXN0TmFtZXNwYWNlc1Jlc3BvbnNlEkcKCkNyZWF0ZUxpbmsSGy5jYWlybi52MS5DcmVhdGVMaW5rUmVxdWVzdBocLmNhaXJuLnYxLkNyZWF0ZUxpbmtSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
 
 /**
  * The settings apply to the namespace and to all names below it.
@@ -66,6 +66,13 @@ export type NamespaceSettings = Message<"cairn.v1.NamespaceSettings"> & {
    * @generated from field: uint32 max_age_seconds = 7;
    */
   maxAgeSeconds: number;
+
+  /**
+   * The server prunes the versions of files and named trees by this rule. Absent for none. Since 0.7.0.
+   *
+   * @generated from field: cairn.v1.KeepRule keep = 8;
+   */
+  keep?: KeepRule | undefined;
 };
 
 /**
@@ -74,6 +81,46 @@ export type NamespaceSettings = Message<"cairn.v1.NamespaceSettings"> & {
  */
 export const NamespaceSettingsSchema: GenMessage<NamespaceSettings> = /*@__PURE__*/
   messageDesc(file_cairn_v1_access_service, 0);
+
+/**
+ * Keeps the latest version, and each version that one of the counts selects.
+ *
+ * @generated from message cairn.v1.KeepRule
+ */
+export type KeepRule = Message<"cairn.v1.KeepRule"> & {
+  /**
+   * This many of the latest versions.
+   *
+   * @generated from field: uint32 last = 1;
+   */
+  last: number;
+
+  /**
+   * The last version of each of this many days that have one, in UTC.
+   *
+   * @generated from field: uint32 daily = 2;
+   */
+  daily: number;
+
+  /**
+   * Likewise for weeks, which start on Monday.
+   *
+   * @generated from field: uint32 weekly = 3;
+   */
+  weekly: number;
+
+  /**
+   * @generated from field: uint32 monthly = 4;
+   */
+  monthly: number;
+};
+
+/**
+ * Describes the message cairn.v1.KeepRule.
+ * Use `create(KeepRuleSchema)` to create a new message.
+ */
+export const KeepRuleSchema: GenMessage<KeepRule> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_access_service, 1);
 
 /**
  * @generated from message cairn.v1.SetNamespaceRequest
@@ -115,6 +162,13 @@ export type SetNamespaceRequest = Message<"cairn.v1.SetNamespaceRequest"> & {
    * @generated from field: optional uint32 max_age_seconds = 7;
    */
   maxAgeSeconds?: number | undefined;
+
+  /**
+   * Replaces the whole rule. An empty one removes it.
+   *
+   * @generated from field: cairn.v1.KeepRule keep = 8;
+   */
+  keep?: KeepRule | undefined;
 };
 
 /**
@@ -122,7 +176,67 @@ export type SetNamespaceRequest = Message<"cairn.v1.SetNamespaceRequest"> & {
  * Use `create(SetNamespaceRequestSchema)` to create a new message.
  */
 export const SetNamespaceRequestSchema: GenMessage<SetNamespaceRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 1);
+  messageDesc(file_cairn_v1_access_service, 2);
+
+/**
+ * @generated from message cairn.v1.PreviewNamespaceRequest
+ */
+export type PreviewNamespaceRequest = Message<"cairn.v1.PreviewNamespaceRequest"> & {
+  /**
+   * As in SetNamespaceRequest.
+   *
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+
+  /**
+   * @generated from field: cairn.v1.KeepRule keep = 2;
+   */
+  keep?: KeepRule | undefined;
+
+  /**
+   * @generated from field: optional bool write_once = 3;
+   */
+  writeOnce?: boolean | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.PreviewNamespaceRequest.
+ * Use `create(PreviewNamespaceRequestSchema)` to create a new message.
+ */
+export const PreviewNamespaceRequestSchema: GenMessage<PreviewNamespaceRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_access_service, 3);
+
+/**
+ * @generated from message cairn.v1.PreviewNamespaceResponse
+ */
+export type PreviewNamespaceResponse = Message<"cairn.v1.PreviewNamespaceResponse"> & {
+  /**
+   * The files and named trees that would lose versions.
+   *
+   * @generated from field: uint64 name_count = 1;
+   */
+  nameCount: bigint;
+
+  /**
+   * @generated from field: uint64 version_count = 2;
+   */
+  versionCount: bigint;
+
+  /**
+   * Logical bytes, of which the remaining versions may share many.
+   *
+   * @generated from field: uint64 size_bytes = 3;
+   */
+  sizeBytes: bigint;
+};
+
+/**
+ * Describes the message cairn.v1.PreviewNamespaceResponse.
+ * Use `create(PreviewNamespaceResponseSchema)` to create a new message.
+ */
+export const PreviewNamespaceResponseSchema: GenMessage<PreviewNamespaceResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_access_service, 4);
 
 /**
  * @generated from message cairn.v1.SetNamespaceResponse
@@ -139,7 +253,7 @@ export type SetNamespaceResponse = Message<"cairn.v1.SetNamespaceResponse"> & {
  * Use `create(SetNamespaceResponseSchema)` to create a new message.
  */
 export const SetNamespaceResponseSchema: GenMessage<SetNamespaceResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 2);
+  messageDesc(file_cairn_v1_access_service, 5);
 
 /**
  * @generated from message cairn.v1.ListNamespacesRequest
@@ -152,7 +266,7 @@ export type ListNamespacesRequest = Message<"cairn.v1.ListNamespacesRequest"> & 
  * Use `create(ListNamespacesRequestSchema)` to create a new message.
  */
 export const ListNamespacesRequestSchema: GenMessage<ListNamespacesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 3);
+  messageDesc(file_cairn_v1_access_service, 6);
 
 /**
  * @generated from message cairn.v1.ListNamespacesResponse
@@ -171,7 +285,7 @@ export type ListNamespacesResponse = Message<"cairn.v1.ListNamespacesResponse"> 
  * Use `create(ListNamespacesResponseSchema)` to create a new message.
  */
 export const ListNamespacesResponseSchema: GenMessage<ListNamespacesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 4);
+  messageDesc(file_cairn_v1_access_service, 7);
 
 /**
  * @generated from message cairn.v1.ListNamespacesResponse.Namespace
@@ -215,7 +329,7 @@ export type ListNamespacesResponse_Namespace = Message<"cairn.v1.ListNamespacesR
  * Use `create(ListNamespacesResponse_NamespaceSchema)` to create a new message.
  */
 export const ListNamespacesResponse_NamespaceSchema: GenMessage<ListNamespacesResponse_Namespace> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 4, 0);
+  messageDesc(file_cairn_v1_access_service, 7, 0);
 
 /**
  * @generated from message cairn.v1.CreateLinkRequest
@@ -289,7 +403,7 @@ export type CreateLinkRequest = Message<"cairn.v1.CreateLinkRequest"> & {
  * Use `create(CreateLinkRequestSchema)` to create a new message.
  */
 export const CreateLinkRequestSchema: GenMessage<CreateLinkRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 5);
+  messageDesc(file_cairn_v1_access_service, 8);
 
 /**
  * @generated from message cairn.v1.CreateLinkRequest.File
@@ -329,7 +443,7 @@ export type CreateLinkRequest_File = Message<"cairn.v1.CreateLinkRequest.File"> 
  * Use `create(CreateLinkRequest_FileSchema)` to create a new message.
  */
 export const CreateLinkRequest_FileSchema: GenMessage<CreateLinkRequest_File> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 5, 0);
+  messageDesc(file_cairn_v1_access_service, 8, 0);
 
 /**
  * @generated from message cairn.v1.CreateLinkRequest.UploadFile
@@ -369,7 +483,7 @@ export type CreateLinkRequest_UploadFile = Message<"cairn.v1.CreateLinkRequest.U
  * Use `create(CreateLinkRequest_UploadFileSchema)` to create a new message.
  */
 export const CreateLinkRequest_UploadFileSchema: GenMessage<CreateLinkRequest_UploadFile> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 5, 1);
+  messageDesc(file_cairn_v1_access_service, 8, 1);
 
 /**
  * @generated from message cairn.v1.CreateLinkRequest.Upload
@@ -393,7 +507,7 @@ export type CreateLinkRequest_Upload = Message<"cairn.v1.CreateLinkRequest.Uploa
  * Use `create(CreateLinkRequest_UploadSchema)` to create a new message.
  */
 export const CreateLinkRequest_UploadSchema: GenMessage<CreateLinkRequest_Upload> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 5, 2);
+  messageDesc(file_cairn_v1_access_service, 8, 2);
 
 /**
  * @generated from message cairn.v1.CreateLinkResponse
@@ -426,7 +540,7 @@ export type CreateLinkResponse = Message<"cairn.v1.CreateLinkResponse"> & {
  * Use `create(CreateLinkResponseSchema)` to create a new message.
  */
 export const CreateLinkResponseSchema: GenMessage<CreateLinkResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_access_service, 6);
+  messageDesc(file_cairn_v1_access_service, 9);
 
 /**
  * The settings of namespaces, and signed links. Grants are part of AccountService.
@@ -435,7 +549,8 @@ export const CreateLinkResponseSchema: GenMessage<CreateLinkResponse> = /*@__PUR
  */
 export const AccessService: GenService<{
   /**
-   * Changes the given settings of a namespace, and keeps the others. Admins only. FAILED_PRECONDITION without accounts.
+   * Changes the given settings of a namespace, and keeps the others. Admins only. Without accounts, any setting but `keep`
+   * is FAILED_PRECONDITION.
    *
    * @generated from rpc cairn.v1.AccessService.SetNamespace
    */
@@ -443,6 +558,17 @@ export const AccessService: GenService<{
     methodKind: "unary";
     input: typeof SetNamespaceRequestSchema;
     output: typeof SetNamespaceResponseSchema;
+  },
+  /**
+   * Counts the versions that keep rules would remove from a namespace after a change of its settings. Changes nothing.
+   * Admins only. Since 0.7.0.
+   *
+   * @generated from rpc cairn.v1.AccessService.PreviewNamespace
+   */
+  previewNamespace: {
+    methodKind: "unary";
+    input: typeof PreviewNamespaceRequestSchema;
+    output: typeof PreviewNamespaceResponseSchema;
   },
   /**
    * Lists the namespaces that have settings, and that concern the caller, by name.
