@@ -26,27 +26,36 @@ const stalledMibMax = 300;
 
 /** `scale` is 1, or less for a quick run. */
 export async function browserCalls(directory: string, scale: number, effort: Effort): Promise<string[]> {
-  const server = await spawnSecuredCairn(join(directory, 'browser-calls'), [], 'read,write,delete');
+  const stalledCount = Math.ceil(scale * 200);
+  // These get a new server, because they would reuse the memory of earlier uploads.
+  const addedMib = await withServer(join(directory, 'stalled'), (client) =>
+    stalledUploads(client, stalledCount, scale * 5000),
+  );
+  const rows = await withServer(join(directory, 'calls'), async (client) => [
+    ...(await largeUploads(client, Math.max(5, Math.ceil(scale * 256)), effort)),
+    ...(await smallFiles(client, Math.ceil(scale * 5000), effort)),
+  ]);
+  return [
+    '### The calls of a page',
+    '',
+    'Streams have messages of 1 MiB, and unary parts have 4 MiB. Unary calls and `ReadFile` use binary gRPC-Web. They and `/files` ' +
+      `use HTTP/1.1, with ${width} connections for the small files.`,
+    '',
+    "| the server's CPU time | baseline | its time | this time | ratio | budget |",
+    '|---|---|---:|---:|---:|---|',
+    ...rows,
+    '',
+    `${stalledCount} WebSocket uploads that stall in their fifth message add ${formatNumber(addedMib)} MiB of resident memory ` +
+      `(budget: ${budgetOf(addedMib, stalledMibMax)}).`,
+    '',
+  ];
+}
+
+async function withServer<T>(directory: string, use: (client: PageClient) => Promise<T>): Promise<T> {
+  const server = await spawnSecuredCairn(directory, [], 'read,write,delete');
   const client = new PageClient(server);
   try {
-    const stalledCount = Math.ceil(scale * 200);
-    // This comes first, because later uploads would reuse the memory of earlier ones.
-    const addedMib = await stalledUploads(client, stalledCount, scale * 5000);
-    return [
-      '### The calls of a page',
-      '',
-      'Streams have messages of 1 MiB, and unary parts have 4 MiB. Unary calls and `ReadFile` use binary gRPC-Web. They and `/files` ' +
-        `use HTTP/1.1, with ${width} connections for the small files.`,
-      '',
-      "| the server's CPU time | baseline | its time | this time | ratio | budget |",
-      '|---|---|---:|---:|---:|---|',
-      ...(await largeUploads(client, Math.max(5, Math.ceil(scale * 256)), effort)),
-      ...(await smallFiles(client, Math.ceil(scale * 5000), effort)),
-      '',
-      `${stalledCount} WebSocket uploads that stall in their fifth message add ${formatNumber(addedMib)} MiB of resident memory ` +
-        `(budget: ${budgetOf(addedMib, stalledMibMax)}).`,
-      '',
-    ];
+    return await use(client);
   } finally {
     client.close();
     await server.close();
