@@ -1,13 +1,13 @@
 // Uploads a large blob by `UploadPart`, so that an interruption costs one part, and a later call continues where the server is.
 // The first part passes nginx's default limit. Parts then grow while they arrive quickly.
 
+import { BlobReader } from '../../base/blob-reader.js';
 import type { Clock } from '../../base/clock.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { kib, mib } from '../../base/units.js';
 import type { Call, UploadOptions } from '../transport/blob-connection.js';
-import { sourceError } from '../transport/error-codes.js';
 import { decodePart, encodePart } from '../transport/message.js';
 
 export const firstPartBytes = mib - kib;
@@ -68,10 +68,6 @@ export async function uploadParts(
 
 async function readPart(source: Uint8Array | Blob, start: number, end: number): Promise<Uint8Array> {
   if (source instanceof Uint8Array) return source.subarray(start, end);
-  const part = await source
-    .slice(start, end)
-    .arrayBuffer()
-    .catch((error: unknown) => Promise.reject(sourceError(error)));
-  if (part.byteLength !== end - start) throw sourceError('the file has changed');
-  return new Uint8Array(part);
+  // A slice is no `File`, so the reader makes no second pass over it. The server verifies the digest.
+  return new BlobReader(source.slice(start, end)).read(0, end - start);
 }
