@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { madeDirectory, run } from '../clients/toolchains.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { projectRoot } from '../support/project-root.js';
 import { testDirectory } from '../support/tiers.js';
 
 const agent = '@opentelemetry/auto-instrumentations-node';
@@ -34,6 +35,7 @@ it('serves forwarded and direct requests, which the agent traces', async () => {
     env,
     node: process.execPath,
     ownProcess: true,
+    program: join(projectRoot, 'bin/cairn'),
   });
   onTestFinished(async () => void (await server.stop()));
 
