@@ -10,6 +10,7 @@ import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { TokenCache } from '../../api/auth/token-cache.js';
 import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
+import { hasTwoHosts } from '../../api/common/authority.js';
 import { callIds } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
@@ -88,7 +89,7 @@ export interface ComposeWorkerDeps extends Runtime {
   readonly numbers: SharedNumbers;
   /** Undefined unless the server is a cache. */
   readonly leases: Leases | undefined;
-  /** Undefined unless the server is a cache on its own disk. */
+  /** Undefined on a bucket. */
   readonly reclaimer?: DiskReclaimer | undefined;
   readonly shares: BudgetShares;
   readonly channel: WorkerChannel;
@@ -303,8 +304,9 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
         handler(request, response) {
           const serveOnFastPath = fastPathFor(request.headers, request.url)?.matchRequest(request, response);
           const serve = serveOnFastPath ?? httpFor(request)?.handler;
-          if (serve === undefined) forwarder.request(request, response);
-          else if (enters(request, response)) serve(request, response);
+          // The precheck refuses two Host headers, which Node cannot forward.
+          if (serve === undefined && !hasTwoHosts(request)) forwarder.request(request, response);
+          else if (enters(request, response)) serve?.(request, response);
         },
         streams: takesStream,
         webSockets: webSocketPolicy(originCheck, fastPathDeps.messageBudget),

@@ -3,7 +3,9 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { normalizeTarget } from '../../../src/api/common/authority.js';
+import { startCairnServer } from '../../support/cairn-process.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { testDirectory } from '../../support/tiers.js';
 
 describe('the target of a request', () => {
   it.each([
@@ -53,4 +55,12 @@ describe('a server that the client takes for a proxy', () => {
     socket.end(`GET /healthz HTTP/1.1\r\nhost: localhost\r\nhost: evil.example\r\nconnection: close\r\n\r\n`);
     expect(await text(socket)).toMatch(/^HTTP\/1\.1 400 /);
   });
+});
+
+it('a worker refuses two Hosts in a request that it would forward', async ({ onTestFinished }) => {
+  const server = await startCairnServer(['--data', await testDirectory(), '--workers', '1']);
+  onTestFinished(async () => void (await server.stop()));
+  const socket = connect(Number(new URL(server.url).port), '127.0.0.1');
+  socket.write('GET /healthz HTTP/1.1\r\nhost: localhost\r\nhost: localhost\r\nconnection: close\r\n\r\n');
+  expect(await text(socket)).toMatch(/^HTTP\/1\.1 400 /);
 });
