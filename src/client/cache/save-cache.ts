@@ -50,10 +50,8 @@ export async function saveCache(
   const checking = entries.check(key, signal);
   const scanning = allDone(paths.map((path) => scanPath(path, { excludes, signal, onWarning })));
   const [scanned, limit] = await allDone([scanning, checking]);
-  if (excludes?.hasMatchedAll === false) {
-    await refuseUnobeyed(excludes, paths, signal, options.cwd);
-    onWarning(describeUnmatched(excludes.unmatched));
-  }
+  if (excludes !== undefined) await refuseUnobeyed(excludes, paths, signal, options.cwd);
+  if (excludes?.hasMatchedAll === false) onWarning(describeUnmatched(excludes.unmatched));
   if (!limit.isCache)
     onWarning('the server is not a cache, so it never frees the space of an entry: see serve --cache');
   const roots = scanned.map(({ root }) => root);
@@ -93,7 +91,8 @@ async function refuseUnobeyed(
     const isDirectory = lstatSync(real).isDirectory();
     if (isDirectory) await refuseMisreadExcludes({ excludes, directory: real, cwd, signal });
     if (isDirectory && paths.length === 1) continue;
-    const pattern = excludes.unmatched.find(
+    const isNamed = !isDirectory && excludes.isExcluded(basename(real), false);
+    const pattern = (isNamed ? excludes.patterns : excludes.unmatched).find(
       (each) =>
         new Excludes([each]).isExcluded(basename(real), isDirectory) ||
         new Excludes([withRealParents(resolve(cwd, expandHome(each)))]).isExcluded(real.slice(1), isDirectory),

@@ -101,6 +101,7 @@ it.each([
   'cache save ci/a work --exclude work/key',
   'cache save ci/a work/out work/key --exclude work/key',
   'cache save ci/a work/out work/key --exclude k*',
+  'cache save ci/a work/out work/key --exclude [ak]*',
 ])('refuses `%s`', async (line) => {
   const cwd = await directoryOf({ 'work/key': '644 secret', 'work/out/a': '644 a' });
   const result = await runCairn(line.split(' '), {
