@@ -48,7 +48,8 @@ export class VersionPruner {
   readonly #scans: Task;
   /** The settings that decide what is pruned, as text. Empty if there is no rule. */
   #rules = '';
-  #hasOverflowed = false;
+  /** Written names that only a scan will find. */
+  #overflowsCount = 0;
 
   constructor(private readonly deps: VersionPrunerDeps) {
     this.#afterWrites = deps.tasks.add({
@@ -59,7 +60,7 @@ export class VersionPruner {
     this.#scans = deps.tasks.add({
       name: 'prune-scan',
       intervalMilliseconds: scanMilliseconds,
-      isDue: () => this.#rules !== '' && (this.#hasOverflowed || deps.scansAll()),
+      isDue: () => this.#rules !== '' && (this.#overflowsCount > 0 || deps.scansAll()),
       run: (task) => this.#scan(task),
     });
   }
@@ -84,7 +85,7 @@ export class VersionPruner {
       this.#written.add(text!);
       this.#afterWrites.wake(pruneDelayMilliseconds);
     } else {
-      this.#hasOverflowed = true;
+      this.#overflowsCount++;
       this.#scans.wake();
     }
   }
@@ -126,12 +127,16 @@ export class VersionPruner {
   }
 
   async #scan(task: Task): Promise<void> {
-    this.#hasOverflowed = false;
-    const pause = task.pacer('soon');
+    const [pause, overflowsCount] = [task.pacer('soon'), this.#overflowsCount];
     for await (const row of this.#namesIn(this.deps.catalog.all.filter(({ keep }) => keep))) {
-      await this.#apply(row);
+      await this.#apply(row).catch((error: unknown) => {
+        // One damaged name must not stop the others.
+        if (errorCode(error) === 'unavailable') throw error;
+        task.fail(error);
+      });
       await pause();
     }
+    this.#overflowsCount -= overflowsCount;
   }
 
   #namesIn(settings: readonly NamespaceSettings[]): AsyncGenerator<KeyValue> {
