@@ -59,6 +59,8 @@ export class Appender {
   #isAdmitting = false;
   #running = false;
   #idle: (() => void)[] = [];
+  /** The callers of `seal`, which wait for a commit that begins after their call. */
+  readonly #sealing: (() => void)[] = [];
   /** Resolves when no sync of the current segment runs. */
   #syncing: Promise<void> = Promise.resolve();
   #syncFailure: CairnError | undefined;
@@ -127,7 +129,7 @@ export class Appender {
     this.roll();
     if (!this.#rollsNext) return;
     this.#start();
-    await new Promise<void>((resolve) => this.#idle.push(resolve));
+    await new Promise<void>((resolve) => this.#sealing.push(resolve));
   }
 
   /** Makes the current segment durable; earlier ones already are. */
@@ -203,10 +205,12 @@ export class Appender {
   }
 
   async #run(): Promise<void> {
+    const sealing = this.#sealing.splice(0);
     await this.#commit();
+    for (const resolve of sealing) resolve();
     this.#admit();
     this.#running = false;
-    if (this.#queue.length > 0) this.#start();
+    if (this.#queue.length > 0 || this.#sealing.length > 0) this.#start();
     else for (const resolve of this.#idle.splice(0)) resolve();
   }
 

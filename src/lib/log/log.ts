@@ -128,6 +128,12 @@ export class Log {
     return Array.from(this.#segments.values(), (segment) => segment.info);
   }
 
+  get largestSegmentBytes(): number {
+    let bytes = 0;
+    for (const { end } of this.#segments.values()) bytes = Math.max(bytes, end);
+    return bytes;
+  }
+
   segment(id: number): SegmentInfo | undefined {
     return this.#segments.get(id)?.info;
   }

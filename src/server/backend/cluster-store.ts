@@ -24,7 +24,6 @@ export interface ClusterStoreDeps<Local extends BlobStore> {
   readonly nodeView: NodeView;
   readonly clock: Clock;
   readonly random: Random;
-  /** Undefined unless the server is a cache on its own disk. */
   readonly reclaimer?: DiskReclaimer | undefined;
   /** See `ReplicaLag`. */
   onBehind(nodeId: string): void;

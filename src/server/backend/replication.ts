@@ -55,7 +55,6 @@ export interface ReplicationDeps extends MainRuntime {
   readonly store: LocalStore;
   /** The leases that this node has granted. Undefined unless it is a cache. */
   readonly leases: Leases | undefined;
-  /** Undefined unless the server is a cache on its own disk. */
   readonly reclaimer?: DiskReclaimer | undefined;
   readonly pendingDeletesCount: Int32Array;
   readonly nodeView: ThisNode;

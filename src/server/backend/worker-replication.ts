@@ -13,7 +13,6 @@ export interface WorkerReplicationDeps
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'durability' | 'cache' | 'raft'>;
   readonly localReplica: BlobStore;
   readonly kv: Omit<KvStore, 'close'>;
-  /** Undefined unless the server is a cache on its own disk. */
   readonly reclaimer?: DiskReclaimer | undefined;
   onBehind(nodeId: string): void;
 }

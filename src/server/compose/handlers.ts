@@ -79,8 +79,8 @@ export interface HandlersDeps extends Foundation {
   readonly gateways: Gateways;
   readonly keyQuotas: KeyQuotas;
   readonly tiers: TierServiceDeps;
-  /** Undefined unless the server is a cache on its own disk. */
   readonly pruner: VersionPruner;
+  /** Undefined on a bucket. */
   readonly reclaimer?: DiskReclaimer | undefined;
 }
 

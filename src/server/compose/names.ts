@@ -103,7 +103,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const staging = await StagingFiles.open(nodeFileSystem, join(config.data, 'staging'));
   const { rules } = deps.namespaces;
   const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
-  const isStoreOnDisk = backend.disk !== undefined && config.cache === undefined;
+  const disk = backend.disk?.gate;
   const fileDeps = {
     store,
     retention,
@@ -115,8 +115,8 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     catalog,
     rules,
     refuseWrites,
-    canFillDisk: isStoreOnDisk,
-    turns: isStoreOnDisk ? uploadTurns(config.workers) : undefined,
+    disk,
+    turns: disk && uploadTurns(config.workers),
   };
   const [{ changedKeys }, { nameGenerations }] = [deps.metadata, deps.numbers];
   const barrier = changedKeys && nameBarrier(nameGenerations, changedKeys);

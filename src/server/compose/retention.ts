@@ -209,7 +209,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     });
     released.add((referrer) => collector.release(referrer));
     collector.start();
-    if (backend.disk?.gate) backend.disk.gate.collectGarbage = () => collector.collectReleased();
+    backend.disk?.gate?.attach({ hasten: () => collector.hasten(), hasPeers: () => backend.hasPeers() });
     monitor.add(collectionCheck(collector));
     if (gc.areSomeDeleted !== undefined) monitor.add(brokenNamesCheck(byMetadata));
     closers.add(() => collector.close());

@@ -61,7 +61,7 @@ interface MainThreadServices {
   readonly lfs: Omit<GatewayReading['lfsAccess'], 'mayBeRecorded'>;
   /** Exists only in a cache. */
   readonly leases: { unrecord: Unrecord };
-  /** Exists only in a cache on its own disk. */
+  /** Does not exist on a bucket. */
   readonly reclaimer: DiskReclaimer;
   /** This and the next two services exist only in a cluster. */
   readonly replica: ReplicaService;
@@ -105,7 +105,7 @@ export interface Sharing {
   readonly numbers: SharedNumbers;
   /** Undefined unless the server is a cache. */
   readonly unrecord: Unrecord | undefined;
-  /** Undefined unless the server is a cache on its own disk. */
+  /** Undefined on a bucket. */
   readonly reclaimer?: DiskReclaimer | undefined;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly sessions: SharedUploads['sessions'];

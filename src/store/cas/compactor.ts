@@ -70,7 +70,7 @@ export class Compactor {
    * be able to copy any segment, or deleting a file on a full disk would free nothing.
    */
   get copiedBytes(): number {
-    const largest = this.deps.log.segments().reduce((most, { bytes }) => Math.max(most, bytes), 0);
+    const largest = this.deps.log.largestSegmentBytes;
     return Math.ceil(this.deps.quota ? usualCopiedFraction * largest : largest / copiedFractionMax);
   }
 
@@ -94,7 +94,7 @@ export class Compactor {
     const { log, catalog } = this.deps;
     return log
       .segments()
-      .map((segment) => ({ ...segment, gainBytes: segment.bytes - catalog.usage.liveBytes(segment.id) }));
+      .map(({ id, bytes, sealed }) => ({ id, bytes, sealed, gainBytes: bytes - catalog.usage.liveBytes(id) }));
   }
 
   #isGainful({ id, gainBytes }: MeasuredSegment): boolean {
@@ -110,17 +110,24 @@ export class Compactor {
     return this.deps.quota?.isCrowded === true || (await this.deps.reserve.freeSpace()).isScarce;
   }
 
-  /** Compacts the segment with the largest dead fraction, if worthwhile and the copies fit. Returns its id. */
-  async compactOne(effort?: Effort): Promise<number | undefined> {
+  /**
+   * Compacts the segment with the largest dead fraction, if worthwhile and the copies fit. Returns its id.
+   * The effort applies up to the segment `lastId`.
+   */
+  async compactOne(effort?: Effort, lastId = Number.POSITIVE_INFINITY): Promise<number | undefined> {
     if (this.#isSuspended) return undefined;
     const space = await this.deps.reserve.freeSpace();
-    const segment = this.#choose(space, effort);
+    const segment = this.#choose(space, effort, lastId);
     // A pass makes its own segment look dead.
     if (segment === undefined || (segment.id === this.#running && effort === undefined && !space.isScarce))
       return undefined;
     // Compression would only delay a caller that needs the space.
     const recoding = effort === undefined && !space.isScarce ? this.usualRecoding() : undefined;
     return (await this.compact(segment.id, recoding)) ? segment.id : undefined;
+  }
+
+  get activeSegment(): number {
+    return this.deps.log.end.segment;
   }
 
   get #isSuspended(): boolean {
@@ -173,7 +180,11 @@ export class Compactor {
     if (isLarge && !this.#stopped && !reserve.isFull) await log.seal();
   }
 
-  #choose({ freeBytes, allBytes, isScarce }: FreeSpace, effort: Effort | undefined): SegmentInfo | undefined {
+  #choose(
+    { freeBytes, allBytes, isScarce }: FreeSpace,
+    effort: Effort | undefined,
+    lastId: number,
+  ): SegmentInfo | undefined {
     const liveBytesMax = copiedFractionMax * allBytes;
     const { catalog, quota } = this.deps;
     const { usage } = catalog;
@@ -187,7 +198,11 @@ export class Compactor {
     const plan = () => {
       if (isScarce) return planCompaction(gainful, 'full-disk');
       if (quota?.isExhausted && effort !== 'all') return planCompaction(gainful, 'exhausted');
-      if (effort !== undefined) return planCompaction(gainful, effort);
+      if (effort !== undefined)
+        return planCompaction(
+          gainful.filter(({ id }) => id <= lastId),
+          effort,
+        );
       return quota?.isCrowded ? planForCache(gainful, segments) : planCompaction(sealed, 'usual');
     };
     const settled = this.#findSettled(gainful);

@@ -478,6 +478,7 @@ export class LocalStore implements BlobStore {
   }
 
   async #close(): Promise<void> {
+    this.deps.gate?.close();
     await Promise.allSettled([...this.#writes]);
     await this.deps.openFiles.close();
     await this.deps.shutDown();

@@ -4,7 +4,7 @@
 
 import { resultWithin } from '../../base/async/result-within.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, sleep } from '../../base/clock.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
@@ -16,23 +16,43 @@ import type { StoreReport } from './store-report.js';
 export const spaceWaitMillisecondsMax = 20_000;
 /** The bytes that writes may take between two measurements of the disk. */
 const creditBytes = { least: mib, most: 16 * mib };
-/** Writers leave room for the copies of a pass, and as much again, but at least this, for the writes in flight. */
-const marginBytesMin = 16 * mib;
+/** Writers leave room for the copies of a pass, and as much again, within these bounds, for the writes in flight. */
+const marginBytes = { least: 16 * mib, most: 64 * mib };
+const garbagePollMilliseconds = 100;
+/** How long a shortage waits for the collectors of other nodes, which this one cannot hasten. */
+export const peerGarbageMilliseconds = 4000;
+
+export interface GarbageSource {
+  /** See `Collector.hasten`. */
+  hasten(): boolean;
+  hasPeers(): boolean;
+}
 
 export interface SpaceGateDeps {
   readonly compactor: Pick<Compactor, 'compactOne' | 'copiedBytes' | 'deadBytes'>;
   readonly reserve: Pick<DiskReserve, 'freeSpace' | 'isFull' | 'refill'>;
-  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  readonly clock: Clock;
   readonly report: StoreReport;
 }
 
 export class SpaceGate implements DiskReclaimer {
-  /** Deletes the blobs of the names that were just removed, without the usual delay. Never rejects. */
-  collectGarbage: () => Promise<void> = async () => {};
+  #garbage: GarbageSource | undefined;
+  /** When this shortage first found nothing to compact. */
+  #shortSince: number | undefined;
+  #isClosed = false;
   #creditBytes = creditBytes.least;
   readonly #steps = new SingleFlight<boolean>();
 
   constructor(private readonly deps: SpaceGateDeps) {}
+
+  attach(garbage: GarbageSource): void {
+    this.#garbage = garbage;
+  }
+
+  /** Admits the waiting writes after the current step. */
+  close(): void {
+    this.#isClosed = true;
+  }
 
   /** Undefined if the write need not wait. */
   admit(bytes: number): Promise<void> | undefined {
@@ -42,11 +62,14 @@ export class SpaceGate implements DiskReclaimer {
 
   async capacityBytes(): Promise<number> {
     const { compactor, reserve, clock } = this.deps;
-    await resultWithin(clock, spaceWaitMillisecondsMax, this.collectGarbage());
+    const deadline = clock.monotonic() + spaceWaitMillisecondsMax;
+    while (!this.#isClosed && clock.monotonic() < deadline && this.#garbage?.hasten())
+      await sleep(clock, garbagePollMilliseconds);
     // In this order, a pass that ends in between cannot make the result too small.
     const { deadBytes } = compactor;
     const { freeBytes } = await reserve.freeSpace();
-    return freeBytes + deadBytes - storeLimits.admissionStepBytes;
+    const owedBytes = reserve.isFull ? storeLimits.reserveBytes + compactor.copiedBytes : 0;
+    return freeBytes + deadBytes - owedBytes - storeLimits.admissionStepBytes;
   }
 
   /** Never rejects. */
@@ -54,10 +77,10 @@ export class SpaceGate implements DiskReclaimer {
     const { clock, report } = this.deps;
     const deadline = clock.monotonic() + spaceWaitMillisecondsMax;
     try {
-      while (!(await this.#fits(bytes))) {
+      while (!this.#isClosed && !(await this.#fits(bytes))) {
         const step = this.#steps.run(0, () => this.#freeSome());
-        const hasFreed = await resultWithin(clock, Math.max(0, deadline - clock.monotonic()), step);
-        if (!hasFreed) break;
+        const mayFreeMore = await resultWithin(clock, Math.max(0, deadline - clock.monotonic()), step);
+        if (!mayFreeMore || clock.monotonic() >= deadline) break;
       }
     } catch (err) {
       report('warn', 'freeing space for a write failed', { err });
@@ -70,14 +93,22 @@ export class SpaceGate implements DiskReclaimer {
     if (reserve.isFull) await reserve.refill();
     const { freeBytes } = await reserve.freeSpace();
     const { copiedBytes } = compactor;
-    const spareBytes = freeBytes - copiedBytes - Math.max(copiedBytes, marginBytesMin) - bytes;
+    const spareBytes =
+      freeBytes - copiedBytes - Math.min(Math.max(copiedBytes, marginBytes.least), marginBytes.most) - bytes;
     this.#creditBytes = Math.min(spareBytes, creditBytes.most);
+    if (spareBytes >= 0 && !reserve.isFull) this.#shortSince = undefined;
     return spareBytes >= 0 && !reserve.isFull;
   }
 
+  /** Returns false if waiting is pointless. */
   async #freeSome(): Promise<boolean> {
-    const compact = async () => (await this.deps.compactor.compactOne('all')) !== undefined;
-    const collecting = this.collectGarbage();
-    return (await compact()) || collecting.then(compact);
+    const { compactor, clock } = this.deps;
+    const hasGarbage = this.#garbage?.hasten();
+    if ((await compactor.compactOne('all')) !== undefined) return true;
+    this.#shortSince ??= clock.monotonic();
+    const awaitsPeers = this.#garbage?.hasPeers() && clock.monotonic() - this.#shortSince < peerGarbageMilliseconds;
+    if (!hasGarbage && !awaitsPeers) return false;
+    await sleep(clock, garbagePollMilliseconds);
+    return true;
   }
 }

@@ -61,8 +61,10 @@ export class Upkeep {
       }
       let segment: number | undefined;
       let hasCopied = false;
+      // New dead space must not prolong an effort for ever.
+      const lastId = compactor.activeSegment;
       do {
-        segment = await compactor.compactOne(effort);
+        segment = await compactor.compactOne(effort, lastId);
         hasCopied ||= segment !== undefined;
         this.#task.progress();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });

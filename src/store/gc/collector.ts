@@ -7,6 +7,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../../base/async/semaphore.js';
+import { SingleFlight } from '../../base/async/single-flight.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
@@ -69,7 +70,9 @@ export class Collector {
   #released: Referrer[] = [];
   /** Set when incremental runs cannot cover the garbage, for example because `#released` overflowed. */
   #isFullScanDue = false;
-  #isCollectingReleased = false;
+  /** The runs in flight that have taken over released roots. */
+  #collectionsCount = 0;
+  readonly #hastening = new SingleFlight<void>();
   readonly #lock = new Semaphore(1);
   readonly #failures: CollectionFailures;
   readonly #task: Task;
@@ -115,11 +118,12 @@ export class Collector {
     this.#scheduleRun();
   }
 
-  /** For a write that lacks space: hastens the collection of the roots released so far, and waits for it. Never rejects. */
-  async collectReleased(): Promise<void> {
-    if (this.#task.isRetrying || this.deps.trust.state !== 'trusted') return;
-    if (this.#released.length > 0) await this.#task.hurry(() => this.#task.runNow());
-    else if (this.#isCollectingReleased) await this.#task.hurry(() => this.#lock.settled());
+  /** For a write that lacks space: collects the released roots without delay or pauses. Returns whether any are left. */
+  hasten(): boolean {
+    const isPending = this.#released.length > 0 || this.#isFullScanDue || this.#collectionsCount > 0;
+    if (!isPending || this.#task.isRetrying || this.deps.trust.state !== 'trusted') return false;
+    void this.#hastening.run(0, () => this.#task.hurry(() => this.#task.join()));
+    return true;
   }
 
   #scheduleRun(): void {
@@ -201,7 +205,7 @@ export class Collector {
     const pause = this.#pauser('soon', signal);
     const released = this.#released;
     this.#released = [];
-    this.#isCollectingReleased = true;
+    this.#collectionsCount++;
     let collected = nothing;
     try {
       for (let candidates = new Map<string, BlobHash>(), next = 0; next < released.length; candidates = new Map()) {
@@ -222,7 +226,7 @@ export class Collector {
       this.#released = [...released, ...this.#released].slice(0, releasedRootsCountMax);
       throw error;
     } finally {
-      this.#isCollectingReleased = false;
+      this.#collectionsCount--;
     }
   }
 
@@ -231,6 +235,8 @@ export class Collector {
     signal?: AbortSignal,
     onProgress?: (collected: Collected) => void,
   ): Promise<Collected> {
+    const takenCount = Number(this.#isFullScanDue || this.#released.length > 0);
+    this.#collectionsCount += takenCount;
     this.#isFullScanDue = false;
     // The full scan covers their blobs.
     this.#released = [];
@@ -239,6 +245,8 @@ export class Collector {
     } catch (error) {
       this.#isFullScanDue = true;
       throw error;
+    } finally {
+      this.#collectionsCount -= takenCount;
     }
   }
 

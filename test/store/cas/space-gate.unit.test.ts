@@ -1,12 +1,13 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { mib } from '../../../src/base/units.js';
-import { SpaceGate, spaceWaitMillisecondsMax } from '../../../src/store/cas/space-gate.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { peerGarbageMilliseconds, SpaceGate } from '../../../src/store/cas/space-gate.js';
+import { TurnClock } from '../../support/turn-clock.js';
 
 /** Sizes are in MiB. Writers leave 40 free, and each pass frees 10. */
-function gateOn(disk: { free: number; dead: number; garbage: number }) {
-  const [clock, report] = [new ManualClock(), vi.fn()];
+function gateOn(disk: { free: number; dead: number; garbage: number }, hasPeers = false) {
+  const [clock, report] = [new TurnClock(100), vi.fn()];
+  onTestFinished(() => clock.stop());
   const compactor = {
     copiedBytes: 20 * mib,
     get deadBytes() {
@@ -25,10 +26,8 @@ function gateOn(disk: { free: number; dead: number; garbage: number }) {
     clock,
     report,
   });
-  gate.collectGarbage = async () => {
-    await new Promise(setImmediate);
-    Object.assign(disk, { dead: disk.dead + disk.garbage, garbage: 0 });
-  };
+  clock.after(1000, () => Object.assign(disk, { dead: disk.dead + disk.garbage, garbage: 0 }));
+  gate.attach({ hasten: () => !hasPeers && disk.garbage > 0, hasPeers: () => hasPeers });
   return { gate, clock, compactor, report };
 }
 
@@ -47,13 +46,18 @@ it('counts dead space and garbage as capacity', async () => {
 });
 
 it('admits the write if compaction hangs or fails', async () => {
-  const { gate, clock, compactor, report } = gateOn({ free: 30, dead: 50, garbage: 0 });
+  const { gate, compactor, report } = gateOn({ free: 30, dead: 50, garbage: 0 });
   compactor.compactOne = () => Promise.reject(new CairnError('storage', 'failed'));
   await gate.admit(4 * mib);
   expect(report).toHaveBeenCalledOnce();
   compactor.compactOne = () => new Promise(() => {});
-  const waiting = gate.admit(4 * mib);
-  await expect.poll(() => clock.waiting).toBe(1);
-  clock.advance(spaceWaitMillisecondsMax);
-  await expect(waiting).resolves.toBeUndefined();
+  await expect(gate.admit(4 * mib)).resolves.toBeUndefined();
+});
+
+it("waits for another node's collector once in a shortage", async () => {
+  const disk = { free: 10, dead: 0, garbage: 10 };
+  const { gate, clock } = gateOn(disk, true);
+  const began = clock.monotonic();
+  for (let writes = 0; writes < 3; writes++) await gate.admit(4 * mib);
+  expect([disk.free, Math.round((clock.monotonic() - began) / peerGarbageMilliseconds)]).toEqual([20, 1]);
 });

@@ -3,12 +3,14 @@
 // byte the client completes the session, which commits a version of the file. Idle sessions expire.
 // A request that names its sender cannot complete or abort the session of another.
 
+import { Semaphore } from '../../../base/async/semaphore.js';
 import { emptyDigest, hashesEqual } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
 import { decodeWriter, encodeWriter } from '../../../base/names/writer.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
+import type { DiskReclaimer } from '../../../base/store/quota.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { mib } from '../../../base/units.js';
@@ -59,8 +61,8 @@ const uploadSweepMilliseconds = 600_000;
 const blockingUploadBytesMin = 16 * mib;
 
 export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {
-  /** Whether `no_space` from the store means that its disk is full of data that it must keep. */
-  readonly canFillDisk?: boolean;
+  /** Undefined unless the chunks go to this server's disk, and it is no cache. */
+  readonly disk?: Pick<DiskReclaimer, 'capacityBytes'> | undefined;
 }
 
 export interface CompletedUpload extends StoredFile {
@@ -96,6 +98,8 @@ export class UploadSessions {
   readonly #creator: UploadCreator;
   /** A grace period after startup, since clients could not resume while the server was down. */
   readonly #expiresFrom: number;
+  /** Deleting one session may make room for the others. */
+  readonly #spaceChecks = new Semaphore(1);
   #closed = false;
   #sweeps: Task | undefined;
 
@@ -263,18 +267,20 @@ export class UploadSessions {
     }
   }
 
-  /** Rethrows the error of a part. A session that has filled the disk is deleted, or it would block all writers for a day. */
+  /** Rethrows the error of a part. A session that cannot fit the disk is deleted, or it would block all writers for a day. */
   async #dropIfBlocking(writer: UploadWriter, error: unknown): Promise<never> {
     const isDiskFull = error instanceof CairnError && error.code === 'no_space' && error.subject?.kind !== 'namespace';
-    if (!isDiskFull || !this.deps.canFillDisk || writer.chunkedBytes < blockingUploadBytesMin) throw error;
-    const { uploadId, name } = writer.row;
-    try {
-      await dropUpload(this.deps, await readUpload(this.deps.kv, uploadId));
-    } catch {
-      throw error;
-    }
-    writer.releaseChunks();
-    this.deps.rules.onFreed?.(name);
+    const { disk, kv, rules } = this.deps;
+    if (!isDiskFull || disk === undefined || writer.chunkedBytes < blockingUploadBytesMin) throw error;
+    const { uploadId, name, size, offset } = writer.row;
+    const dropping = this.#spaceChecks.run(async () => {
+      if (size - offset <= (await disk.capacityBytes())) return false;
+      await dropUpload(this.deps, await readUpload(kv, uploadId));
+      writer.releaseChunks();
+      rules.onFreed?.(name);
+      return true;
+    });
+    if (!(await dropping.catch(() => false))) throw error;
     const message =
       "the file does not fit on the server's disk, so its upload was deleted: free some space, and upload it again";
     throw new CairnError('no_space', message, { cause: error });

@@ -21,6 +21,7 @@ import { encodeKeyRecord } from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import type { Catalog } from '../rows/catalog.js';
 import { hashBeforeRange } from '../scrub-record.js';
+import type { SpaceGate } from '../space-gate.js';
 import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from '../writes/commit-queue.js';
 import { KeyRecordReader } from './key-record-reader.js';
@@ -28,6 +29,7 @@ import type { RecentKeyRecords } from './recent-key-records.js';
 
 export interface LocalKeyRecordsDeps {
   readonly log: Log;
+  readonly gate?: SpaceGate | undefined;
   readonly catalog: Catalog;
   readonly commits: CommitQueue;
   readonly syncFailure: SyncFailure;
@@ -68,8 +70,8 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
 
   async write(keyRecords: readonly KeyRecord[], replaces?: Replaces): Promise<void> {
     await this.deps.run(async () => {
-      const { reserve, allow, log } = this.deps;
-      if (reserve.isFull) await reserve.refill();
+      const { reserve, gate, allow, log } = this.deps;
+      if (reserve.isFull) await (gate?.makeFree(0) ?? reserve.refill());
       await allow('keyRecords');
       await log.waitForSpace();
       await allDone(keyRecords.map((keyRecord) => this.#write(keyRecord, replaces)));
