@@ -99,7 +99,7 @@ export async function whileOpen<T>(program: string, url: string, done: Promise<T
   }
 }
 
-function endGroup(pid: number | undefined): void {
+export function endGroup(pid: number | undefined): void {
   if (pid === undefined) return;
   try {
     process.kill(-pid, 'SIGKILL');
