@@ -2,6 +2,7 @@
 // server's flood protection could trigger. Calls in flight finish here; later calls need a new session.
 
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from 'node:http2';
+import { addAbortSignal } from 'node:stream';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, isError } from '../../base/errors.js';
@@ -156,7 +157,9 @@ export class Http2Session implements Session {
 
   giveUp(stream: CallStream): void {
     if (stream.closed || stream.destroyed) return;
-    stream.close(constants.NGHTTP2_CANCEL);
+    // Unless a write is pending, `close` first ends the request, and the server may commit it. An abort sends only the reset.
+    if (stream.writableEnded || stream.writableLength > 0) stream.close(constants.NGHTTP2_CANCEL);
+    else addAbortSignal(AbortSignal.abort(), stream);
     if (++this.#canceledCount < clientCanceledStreamsCountMax || !this.takesStreams) return;
     this.#takesStreams = false;
     this.#session.close();

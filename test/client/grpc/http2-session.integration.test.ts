@@ -2,10 +2,14 @@ import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
+import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
+import { deferred } from '../../../src/base/async/deferred.js';
+import { sleep, systemClock } from '../../../src/base/clock.js';
 import { connect } from '../../../src/client/client.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { serve } from '../../support/served.js';
+import { listenerDeps } from '../../support/stream-memory.js';
 
 it('passes through an HTTP/1.1 proxy even with retries disabled', async () => {
   const { url, server } = await serve(new MemoryStore());
@@ -25,4 +29,31 @@ it('passes through an HTTP/1.1 proxy even with retries disabled', async () => {
   proxy.close();
   proxy.closeAllConnections();
   await server.close();
+});
+
+it('does not end the request of a call whose source has failed', async () => {
+  const [arrived, outcome] = [deferred(), deferred<string>()];
+  const listener = createProtocolListener({
+    handler() {},
+    streams(stream) {
+      stream.listen({
+        data: () => arrived.resolve(),
+        end: () => outcome.resolve('ended'),
+        closed: () => outcome.resolve('reset'),
+      });
+      return true;
+    },
+    ...listenerDeps(),
+  });
+  onTestFinished(listener.drain);
+  const client = connect(`http://127.0.0.1:${(await listener.listen({ host: '127.0.0.1', port: 0 })).port}`);
+  onTestFinished(() => client.close());
+  async function* blocks() {
+    yield 'the first of two';
+    await arrived.promise;
+    await sleep(systemClock, 20);
+    throw new Error('unreadable');
+  }
+  await expect((await client.blocks()).append(1, blocks())).rejects.toThrow('unreadable');
+  expect(await outcome.promise).toBe('reset');
 });
