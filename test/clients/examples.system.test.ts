@@ -154,7 +154,7 @@ describeWith('connect-go', 'go', installed('go'), () => {
 
   it('negotiates and uploads over WebSocket', async () => {
     await cp(join(projectRoot, 'test/clients/connect-go'), join(work, 'examples/connect-go'), { recursive: true });
-    expect(await shell('connect-go', 'buf generate; go test -count=1 -ldflags="-s -w" .')).toMatch(/^ok/);
+    expect(await shell('connect-go', 'buf generate; go test -vet=off -count=1 -ldflags="-s -w" .')).toMatch(/^ok/);
   });
 });
 

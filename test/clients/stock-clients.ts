@@ -35,7 +35,13 @@ export async function startStockApplication(version?: string) {
   for (const path of ['package.json', 'dist/library']) await copy(path, `node_modules/cairn/${path}`);
   await copy('examples/connect-node/sync.js', 'sync.js');
   await copy('test/clients/stock-page.js', 'page.js');
-  const page = await servePage(pathToFileURL(join(directory, 'page.js')).href, {});
+  const hooks = { onInterrupt() {} };
+  const page = await servePage(pathToFileURL(join(directory, 'page.js')).href, {
+    '/interrupt': () => {
+      hooks.onInterrupt();
+      return '';
+    },
+  });
 
   const data = ['--data', join(directory, 'data')];
   await runCairn(['user', 'add', 'root', '--role', 'admin', ...data], { input: `${password}\n` });
@@ -46,6 +52,7 @@ export async function startStockApplication(version?: string) {
   return {
     directory,
     token,
+    hooks,
     pageUrl: page.origin,
     serverUrl: server.url,
     /** The expression that calls a function of the page. */

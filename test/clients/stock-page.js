@@ -74,6 +74,16 @@ window.tour = {
     return lengths;
   },
 
+  /** Lets the test save the picked file again at the upload's first progress. Returns the error code. */
+  async interruptedUpload({ baseUrl, token }) {
+    const files = await connect(baseUrl, { token }).files();
+    const [file] = document.querySelector('input').files;
+    const request = new XMLHttpRequest();
+    request.open('GET', '/interrupt', false);
+    const onProgress = () => request.readyState === request.OPENED && request.send();
+    return files.upload(file.name, file, { onProgress }).catch(({ code }) => code);
+  },
+
   /** Returns the error codes of the ways to store the picked file. */
   async refusals({ baseUrl, token }) {
     const blobs = connect(baseUrl, { token });

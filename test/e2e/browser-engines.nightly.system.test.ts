@@ -1,5 +1,6 @@
 // A short tour of the web UI, the browser library and stock connect-web in the engines other than Chromium, behind the manual's nginx.
 
+import { writeFileSync } from 'node:fs';
 import { readFile, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
@@ -93,6 +94,15 @@ describeWith('in', 'nginx', nginxProgram, () => {
         expect(await browser.evaluate(application.tour('library', proxy.url))).toEqual(Array(4).fill(3_000_000));
       });
 
+      it('the library refuses a picked file that is saved again during its upload', async () => {
+        const path = await save(`mixed-${engine}`, Buffer.alloc(30_000_000, engine));
+        application.hooks.onInterrupt = () => writeFileSync(path, Buffer.alloc(30_000_000, 'other'));
+        await browser.visit(application.pageUrl);
+        await browser.fill(fileInput, path);
+        expect(await browser.evaluate(application.tour('interruptedUpload', proxy.url))).toBe('failed_precondition');
+        expect((await application.get(`/files/mixed-${engine}`)).status).toBe(404);
+      });
+
       it.each([1_000_000, 3_000_000])(
         'the library refuses a picked file that is saved again with %i bytes',
         async (bytes) => {
@@ -101,7 +111,9 @@ describeWith('in', 'nginx', nginxProgram, () => {
           await browser.fill(fileInput, await save(name, freshBlob(2_000_000).bytes));
           expect(await browser.evaluate('document.querySelector("input").files[0].size')).toBe(2_000_000);
           await save(name, freshBlob(bytes).bytes);
-          expect(await browser.evaluate(application.tour('refusals', proxy.url))).toEqual(Array(3).fill('conflict'));
+          expect(await browser.evaluate(application.tour('refusals', proxy.url))).toEqual(
+            Array(3).fill('failed_precondition'),
+          );
           expect((await application.get(`/files/${name}`)).status).toBe(404);
         },
       );

@@ -54,7 +54,10 @@ describeWith('behind', 'chromium', browserPath, (path) => {
         await page.locator('[name=password]').fill(password);
         await page.getByRole('button', { name: 'Log in' }).click();
         const buffer = Buffer.from(freshBlob(3_000_000).bytes);
-        await page.locator('[type=file]:not([webkitdirectory])').first().setInputFiles({ name, mimeType: 'application/octet-stream', buffer });
+        await page
+          .locator('[type=file]:not([webkitdirectory])')
+          .first()
+          .setInputFiles({ name, mimeType: 'application/octet-stream', buffer });
         await page.getByRole('link', { name }).first().waitFor();
         expect(buffer.equals(Buffer.from(await (await application.get(`/files/${name}`)).arrayBuffer()))).toBe(true);
       });

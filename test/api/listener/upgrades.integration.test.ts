@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
@@ -23,9 +24,16 @@ function send(requests: string): Promise<string> {
 it('serves requests that offer h2c as ordinary ones, in order and on one connection', async () => {
   const warn = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warn.mockRestore());
-  const puts = Array.from({ length: 20 }, (_, index) => put(`${index}`, index % 5 === 0 ? '' : h2c));
-  const responses = await send(puts.join('') + put('last', 'Connection: close\r\n'));
-  expect(responses.match(/HTTP\/1\.1 20[01]/g)).toHaveLength(21);
+  const socket = connect(served.port, '127.0.0.1');
+  onTestFinished(() => void socket.destroy());
+  let responses = '';
+  socket.on('data', (piece) => {
+    responses += piece;
+  });
+  for (let round = 1; round < 20; round++) {
+    socket.write(put(`before-${round}`, '') + put(`${round}`, h2c));
+    while (responses.match(/HTTP\/1\.1 201/g)?.length !== 2 * round) await once(socket, 'data');
+  }
   expect(await (await fetch(`${served.url}/files/19`)).text()).toBe('hello');
   expect(warn).not.toHaveBeenCalled();
 });

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { create, fromBinary, type MessageInitShape, toBinary, toJsonString } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { unrestrictedPrincipal } from '../../../../src/api/auth/principal.js';
+import { createProtocolListener } from '../../../../src/api/listener/protocol-listener.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep, systemClock } from '../../../../src/base/clock.js';
@@ -18,8 +19,10 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { useAuthority } from '../../../support/certificates.js';
 import { DelayedStore } from '../../../support/delayed-store.js';
 import { lowerLimits } from '../../../support/lower-limits.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryStore } from '../../../support/memory-store.js';
 import { serve } from '../../../support/served.js';
+import { listenerDeps } from '../../../support/stream-memory.js';
 import { startTeams, type Teams } from '../../../support/teams.js';
 import { openCall, type RawCall } from '../../../support/web-socket-call.js';
 import { type GivenDeps, startRpcServer } from '../../rpc/rpc-server.js';
@@ -266,6 +269,29 @@ it.each([true, false])('ends the call of a revoked caller; fast path: %s', async
   const call = await begin((await start({ withFastPath, watchRevocation })).baseUrl + negotiate);
   (await revoke.promise)();
   expect(await call.outcome()).toBe('Unavailable');
+});
+
+it("pings an idle call within a proxy's timeout, and leaves no timer behind", async () => {
+  const [clock, begun] = [new ManualClock(), deferred()];
+  const listener = createProtocolListener({
+    ...listenerDeps(),
+    clock,
+    webSockets: { admits: () => true, messageBudget: new ByteBudget(mib) },
+    handler(_request, response) {
+      response.writeContinue();
+      begun.resolve();
+    },
+  });
+  onTestFinished(listener.drain);
+  const { port } = await listener.listen({ host: '127.0.0.1', port: 0 });
+  const { webSocket } = await begin(`http://127.0.0.1:${port}${negotiate}`);
+  await begun.promise;
+  for (let round = 0; round < 20; round++) {
+    clock.advance(30_000);
+    await once(webSocket, 'ping');
+  }
+  webSocket.close();
+  await expect.poll(() => clock.waiting).toBe(0);
 });
 
 describe('a server without accounts', () => {
