@@ -152,7 +152,10 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     return this.#uploads.uploadPath(stringArgument(name, 'name'), path, { keepOnCancel: true, ...options });
   }
 
-  /** `upload` for content that can be reread from any offset. Sends a delta or uses a session, whatever the size. */
+  /**
+   * `upload` for content that can be reread from any offset. Sends a delta or uses a session, whatever the size. It takes over
+   * an unfinished upload of the content, where `upload` would copy it.
+   */
   async uploadResumable(
     name: string,
     size: number,
@@ -163,7 +166,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     this.checkUpload(options);
     return this.#uploads.resumable(
       stringArgument(name, 'name'),
-      { size, read, isCostly: true },
+      { size, read, isCostly: true, takesOver: true },
       { keepOnCancel: true, ...options },
     );
   }

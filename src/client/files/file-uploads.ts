@@ -17,7 +17,7 @@ import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
 import type { FileDeltas } from './file-deltas.js';
 import type { UploadedFile } from './file-shapes.js';
 import { firstBytes, type ReadFrom, type ResumableSession } from './resumable-session.js';
-import { resumableUpload } from './resumable-upload.js';
+import { type ResumableUpload, resumableUpload } from './resumable-upload.js';
 
 /** Smallest file that is sent as a delta, if the caller asks for one. */
 const deltaFileBytesMin = 4 * kib;
@@ -37,7 +37,7 @@ export interface FileUploadsDeps {
   onChange(fileId: string): void;
 }
 
-interface Rereadable {
+interface Rereadable extends Pick<ResumableUpload, 'takesOver'> {
   readonly size: number;
   readonly read: ReadFrom;
   readonly isInMemory?: boolean;
@@ -119,6 +119,7 @@ export class FileUploads {
       // Older servers do not report a session's type. Only a file is worth the risk of keeping an earlier one.
       acceptsType: (type) => (type === undefined ? !isInMemory : type === (options.contentType ?? null)),
       read,
+      takesOver: source.takesOver,
       list: () => listed.pop() ?? this.#listSessions(),
       create: (copyOf) => this.#createSession(name, size, { ...options, copyOf }, own),
       send: async (session) => {

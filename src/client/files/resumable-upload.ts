@@ -15,6 +15,8 @@ export interface ResumableUpload {
   readonly ifExists: 'version' | 'fail';
   readonly copiesMin: number | undefined;
   readonly read: ReadFrom;
+  /** Set if the caller has asked to resume. The upload then takes the session instead of copying it. */
+  readonly takesOver?: boolean | undefined;
   acceptsType(contentType: ResumableSession['contentType']): boolean;
   list(): Promise<ResumableSession[]>;
   create(copyOf: SessionCopy | undefined): Promise<ResumableSession>;
@@ -28,7 +30,8 @@ export async function resumableUpload(upload: ResumableUpload): Promise<Uploaded
     try {
       const found = isLast ? undefined : await findResumable(upload);
       // With an older server, the only way to resume is to take the session.
-      return await upload.send(found && !found.asCopy ? found : await upload.create(found?.asCopy));
+      const isTaken = found !== undefined && (upload.takesOver || found.asCopy === undefined);
+      return await upload.send(isTaken ? found : await upload.create(found?.asCopy));
     } catch (error) {
       // Another process resumed or ended this session. The last attempt uses a new session, to avoid the race.
       if (isLast || !['conflict', 'not_found'].includes(errorCode(error))) throw error;

@@ -272,7 +272,7 @@ function refuseTaken({ ifExists, when }: Pick<NewVersion, 'ifExists' | 'when'>, 
   when?.(found && fileInfo(found.row, found.row.latest));
 }
 
-export function fileExists(id: string): CairnError {
+function fileExists(id: string): CairnError {
   return new CairnError('already_exists', 'a file of that name exists', { subject: { kind: 'file', id } });
 }
 

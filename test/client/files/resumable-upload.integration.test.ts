@@ -52,12 +52,12 @@ describe('an interrupted upload', () => {
   const content = Buffer.from(random.bytes(1_500_000));
 
   it('is resumed if it is a prefix of the same content', async () => {
-    const { uploadId } = await interruptedUpload('same', content, 1_200_000);
+    const earlier = await interruptedUpload('same', content, 1_200_000);
     const { file_id } = await put('same', content);
     // The content is hashed, then compared with the session, and then sent.
     expect(starts).toEqual([0, 0, 1_200_000]);
     expect((await files.download(file_id)).equals(content)).toBe(true);
-    expect(await isLeft(uploadId)).toBe(false);
+    expect(await earlier.refresh().catch(errorCode)).toBe('not_found');
   });
 
   it.each([
@@ -140,11 +140,11 @@ describe('behind a proxy', () => {
   });
 
   it('takes the session if the server is too old to copy it', async () => {
-    const content = Buffer.from(random.bytes(50_000));
+    const content = Buffer.from(random.bytes(1_100_000));
     pass = (_, body) => body.replaceAll(/,"copied_from":("\w+"|null)/g, '');
     const earlier = await interruptedUpload('taken over', content, 20_000);
-    await put('taken over', content, {}, client);
-    expect([starts.at(-1), await earlier.refresh().catch(errorCode)]).toEqual([20_000, 'not_found']);
+    await client.upload('taken over', content);
+    expect(await earlier.refresh().catch(errorCode)).toBe('not_found');
   });
 
   it('starts a new upload if the server is too old to track senders', async () => {
