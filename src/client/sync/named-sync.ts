@@ -36,7 +36,9 @@ const unrecordedWarning =
 export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
   const { client, signal, expectedVersion, excludes } = deps;
   const names = await client.namedTrees();
-  await names.checkQuota(name, () => directoryBytes(deps.directory, deps), { signal });
+  await names.checkQuota(name, () => directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, signal }), {
+    signal,
+  });
   for (let round = 1; ; round++) {
     const latest = await latestVersion(deps, name);
     const release = await holdParts(client, signal);
