@@ -13,7 +13,7 @@ import type { Compactor } from './compactor.js';
 import type { StoreReport } from './store-report.js';
 
 /** Below the timeouts of clients and proxies. */
-export const spaceWaitMillisecondsMax = 20_000;
+const spaceWaitMillisecondsMax = 20_000;
 /** The bytes that writes may take between two measurements of the disk. */
 const creditBytes = { least: mib, most: 16 * mib };
 /** Writers leave room for the copies of a pass, and as much again, within these bounds, for the writes in flight. */

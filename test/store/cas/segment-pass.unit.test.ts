@@ -99,7 +99,7 @@ it.each(['disk', 'memory'] as const)(
     await store.delete(hashesOf([deleted]));
     await store.compact();
     const wrecks: Disk[] = [];
-    disk.fs.inject = ({ number, name }) => void (name !== 'read' && wrecks.push(crashDisk(disk, number)));
+    disk.fs.inject = ({ number }) => void wrecks.push(crashDisk(disk, number));
     await compressSegments(store, kept);
     disk.fs.inject = () => undefined;
     const forms = new Set<string>();

@@ -13,7 +13,7 @@ function gateOn(disk: { free: number; dead: number; garbage: number }, hasPeers 
     get deadBytes() {
       return disk.dead * mib;
     },
-    async compactOne() {
+    async compactOne(): Promise<number | undefined> {
       if (disk.dead === 0) return undefined;
       Object.assign(disk, { free: disk.free + 10, dead: disk.dead - 10 });
       return 1;
