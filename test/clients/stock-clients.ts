@@ -22,7 +22,7 @@ export const tourResults = {
 export type StockApplication = Awaited<ReturnType<typeof startStockApplication>>;
 
 /** The clients have the version of the examples by default. The account is `root`. */
-export async function startStockApplication(version?: string) {
+export async function startStockApplication(version?: string, pageModule = 'stock-page.js') {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-stock-'));
   const { cairn: _, ...dependencies } = JSON.parse(readProjectFile('examples/connect-node/package.json')).dependencies;
   for (const name of ['connect', 'connect-node', 'connect-web'])
@@ -34,7 +34,7 @@ export async function startStockApplication(version?: string) {
   const copy = (from: string, to: string) => cp(join(projectRoot, from), join(directory, to), { recursive: true });
   for (const path of ['package.json', 'dist/library']) await copy(path, `node_modules/cairn/${path}`);
   await copy('examples/connect-node/sync.js', 'sync.js');
-  await copy('test/clients/stock-page.js', 'page.js');
+  await copy(`test/clients/${pageModule}`, 'page.js');
   const hooks = { onInterrupt() {} };
   const page = await servePage(pathToFileURL(join(directory, 'page.js')).href, {
     '/interrupt': () => {
