@@ -39,8 +39,13 @@ export async function uploadToLink(
   if (!/^https?:.*\/links\/upload\/[\w.-]+$/.test(stringArgument(url, 'url')))
     throw wrongArgument('url', 'is not a link that uploads a file');
   const blob = content instanceof Blob ? content : new Blob([new Uint8Array(bytesArgument(content, 'content'))]);
-  const upload = blob.size > protocolLimits.smallFileBytesMax ? uploadInSession : uploadWhole;
-  return upload(url, blob, { ...options, contentType: options.contentType || blob.type || undefined });
+  const typed = { ...options, contentType: options.contentType || blob.type || undefined };
+  if (blob.size > protocolLimits.smallFileBytesMax) return uploadInSession(url, blob, typed);
+  return uploadWhole(url, blob, typed).catch((error: unknown) => {
+    if (errorCode(error) !== 'too_large') throw error;
+    // A proxy may take smaller parts. If the limit is the link's, the session fails alike.
+    return uploadInSession(url, blob, typed);
+  });
 }
 
 function callerFor(url: string, options: LinkUploadOptions): FetchCaller {

@@ -37,6 +37,7 @@ import {
   type HttpCall,
   isFileId,
   jsonBody,
+  keyedCall,
   query,
 } from './http-call.js';
 import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
@@ -241,7 +242,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       ...copiesHeader(copiesMin),
     };
     const call = post('/api/v1/files/stored', request, headers);
-    const stored = await this.#deps.calls.data<FileDetails>({ ...call, isIdempotent: true, signal });
+    const stored = await keyedCall<FileDetails>(this.#deps.calls, { ...call, signal });
     this.#deps.onChange?.(stored.file_id);
     return stored;
   }

@@ -1,6 +1,6 @@
 // Transport-independent descriptions of file API calls, and the rule for retrying them.
 
-import type { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
@@ -41,6 +41,23 @@ export function mayRetry({ body, isIdempotent }: HttpCall<StreamedBody | Blob>, 
   if (failedToConnect(failure)) return true;
   if (!isRepeatable(body)) return false;
   return needsOtherServer(failure) || (isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
+}
+
+/**
+ * Makes and retries a call that has an idempotency key. An older server ignores the key, so a retry's condition may fail on the
+ * first attempt's own version. The outcome is then unknown, and this throws the first error.
+ */
+export async function keyedCall<T>(calls: FileCalls, call: Omit<HttpCall, 'isIdempotent'>): Promise<T> {
+  try {
+    return await calls.data<T>({ ...call, isIdempotent: false });
+  } catch (first) {
+    if (!(first instanceof CairnError) || failedToConnect(first)) throw first;
+    const isLost = isBrokenConnection(first);
+    if (!isLost && first.code !== 'conflict') throw first;
+    return calls.data<T>({ ...call, isIdempotent: true }).catch((error: unknown) => {
+      throw isLost && ['failed_precondition', 'already_exists'].includes(errorCode(error)) ? first : error;
+    });
+  }
 }
 
 export function isRepeatable(body: StreamedBody | Blob | undefined): boolean {

@@ -2,6 +2,7 @@ package files
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -54,8 +55,26 @@ func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyO
 		}
 		add.header["If-Match"] = condition["If-Match"]
 	}
-	if _, err := c.calls.data(ctx, add, &copied); err != nil {
+	if err := c.addCopy(ctx, add, &copied); err != nil {
 		return nil, err
 	}
 	return copied.withEntryType(), nil
+}
+
+// addCopy makes and retries the call. An older server ignores its idempotency key, so a retry's condition may fail on
+// the first attempt's own version. The outcome is then unknown, and addCopy returns the first error.
+func (c *Client) addCopy(ctx context.Context, add call, copied *FileInfo) error {
+	add.isOnce = true
+	_, first := c.calls.data(ctx, add, copied)
+	if !hasLostServer(first) && !isConflict(first) || errors.Is(first, ErrConnectionRefused) || ctx.Err() != nil {
+		return first
+	}
+	add.isOnce = false
+	_, err := c.calls.data(ctx, add, copied)
+	var e *Error
+	isUnmet := errors.As(err, &e) && (e.Status == http.StatusPreconditionFailed || e.Is(ErrFileAlreadyExists))
+	if isUnmet && hasLostServer(first) {
+		return first
+	}
+	return err
 }

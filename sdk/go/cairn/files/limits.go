@@ -12,6 +12,8 @@ const (
 	// It is also the size of a session's first part. Parts then double up to partBytesMax.
 	partBytes    = 8 << 20
 	partBytesMax = 256 << 20
+	// Only faster parts double, because a session looks idle while a proxy buffers its part.
+	fastPartTime = 4 * time.Second
 	// A part of this size that is refused as too large fails the upload.
 	refusedPartBytesMin = 16 << 10
 	// nginx's default limit for a body.

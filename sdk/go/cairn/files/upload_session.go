@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 )
 
 // UploadSession is an upload that this or another process can resume: the server keeps the received bytes and reports
@@ -327,14 +328,19 @@ func checksum(whole section, start, end int64) (string, error) {
 // send uploads the unsent bytes of a section that starts at file offset first.
 func (s *UploadSession) send(part section, first int64) error {
 	end := first + part.size
+	wantedBytes := int64(partBytes)
 	for stalls := 0; s.UploadedSize < end; {
 		at := s.UploadedSize
-		size := min(end-at, max(partBytes, 2*s.acceptedBytes), s.partLimit)
+		size := min(end-at, wantedBytes, s.partLimit)
 		if s.state.ChunkSize != 0 {
 			size = min(size, s.state.ChunkSize)
 		}
+		begun := time.Now()
 		err := s.put(part, at-first, at-first+size)
 		if err == nil {
+			if time.Since(begun) < fastPartTime {
+				wantedBytes = max(wantedBytes, 2*size)
+			}
 			s.acceptedBytes, stalls = max(s.acceptedBytes, size), 0
 			continue
 		}

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, BinaryIO, cast, overload
 
 from .arguments import check_text
 from .batch import DownloadedFile, download_batch, upload_batch
-from .calls import Calls, data_of, path_of
+from .calls import Calls, data_of, keyed_post, path_of
 from .config import ClientConfig
 from .content import Content
 from .content_client import ContentClient
@@ -203,7 +203,7 @@ class AsyncClient(ContentClient):
         if content_type := content_type or source["content_type"]:
             body["content_type"] = content_type
         path = path_of("files", "stored")
-        copied = await self._calls.data("POST", path, json_body=body, headers=headers)
+        copied = await keyed_post(self._calls, path, body, headers)
         return cast(FileInfo, copied)
 
     async def delete(self, file_id: str, *, if_match: str | None = None) -> None:

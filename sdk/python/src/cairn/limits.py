@@ -35,6 +35,9 @@ PART_BYTES = 8 * MIB
 PART_BYTES_MAX = 256 * MIB
 """A session's parts begin at `PART_BYTES`, and double up to this size."""
 
+FAST_PART_SECONDS = 4
+"""Only faster parts double, because a session looks idle while a proxy buffers its part."""
+
 REFUSED_PART_BYTES_MIN = 16 * KIB
 """A part of this size that is refused as too large fails the upload."""
 

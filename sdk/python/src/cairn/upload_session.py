@@ -8,6 +8,7 @@ the server records, so the object can recognize its own writes and never appends
 from __future__ import annotations
 
 import hashlib
+import time
 import uuid
 from collections.abc import AsyncGenerator
 from contextlib import suppress
@@ -18,6 +19,7 @@ from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of
 from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
 from .if_match import cannot_match, match_header
 from .limits import (
+    FAST_PART_SECONDS,
     PART_BYTES,
     PART_BYTES_MAX,
     PROXIED_PART_BYTES,
@@ -172,13 +174,16 @@ class AsyncUploadSession:
     async def _send(self, part: Part, first: int) -> None:
         """Uploads the unsent bytes of a part that starts at file offset `first`."""
         end = first + part.size
-        stalls = 0
+        stalls, wanted_bytes = 0, PART_BYTES
         while self.uploaded_size < end:
             at = self.uploaded_size
-            size = min(end - at, max(PART_BYTES, 2 * self._accepted_bytes), self._part_bytes_max)
+            size = min(end - at, wanted_bytes, self._part_bytes_max)
             size = min(size, self._state.get("chunk_size") or size)
             try:
+                begun = time.monotonic()
                 self._state = await self._put(part, at - first, at - first + size)
+                if time.monotonic() - begun < FAST_PART_SECONDS:
+                    wanted_bytes = max(wanted_bytes, 2 * size)
                 self._accepted_bytes, stalls = max(self._accepted_bytes, size), 0
             except CairnError as error:
                 if error.status == 413 and size > REFUSED_PART_BYTES_MIN:

@@ -3,8 +3,10 @@
 import { hash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { uploadToLink } from '../../../../src/client/browser.js';
 import type { FileClient } from '../../../../src/client/client.js';
 import type { VersionOptions } from '../../../../src/names/file/version-options.js';
+import { startRecordingProxy } from '../../../clients/recording-proxy.js';
 import { suiteDirectory } from '../../../support/suite-directory.js';
 import { startTeams, type Teams } from '../../../support/teams.js';
 
@@ -201,6 +203,13 @@ describe.each(Object.entries({ ...routes, ...partRoutes }).filter(([line]) => li
     });
   },
 );
+
+it('sends a small file through a link in parts if a proxy refuses it whole', async () => {
+  const link = await linkFor({ name: 'proxied', ifExists: 'fail', headers: {} });
+  const { url } = await startRecordingProxy(teams.url, (line) => line === `PUT ${link}` && { refusal: 413 });
+  await uploadToLink(url + link, content);
+  expect(`${await files.download('proxied')}`).toBe(content);
+});
 
 it('takes the digest of a compressed body as it is sent', async () => {
   const body = gzipSync(content);
