@@ -66,6 +66,8 @@ export type UploadMetadata = Readonly<Record<string, string | null>>;
 export interface DoneRow {
   readonly fileId: string;
   readonly version: number;
+  /** The checksum of the file, if the completion has verified one. */
+  readonly sha256?: string | undefined;
   /** The session's last sender: null if that gave no name, and undefined if an earlier release wrote the row. */
   readonly sender?: string | null | undefined;
   readonly expiresAt: number;

@@ -50,7 +50,7 @@ export interface UploadService extends SessionLookups {
   commit(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<readonly [SentInfo, SentChunk[]]>;
   readTail(id: number, position: number): Promise<Uint8Array>;
   save(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[], tail: Tail): Promise<UploadInfo>;
-  discard(id: number): Promise<void>;
+  renew(id: number): Promise<void>;
   moved(id: number): void;
   /** Rejects with the reason if the part is interrupted, and resolves when its sink is closed. */
   watch(id: number): Promise<void>;
@@ -111,7 +111,7 @@ export function uploadService({ files, sessions, maintenance }: SharedUploads): 
     readTail: (id, position) => call(id, (sink: PartSink) => sink.readTail(position)),
     save: (id, bytes, chunks, tail) =>
       call(id, (sink: PartSink) => withBatch(bytes, chunks, (last) => sink.save(last, tail))),
-    discard: (id) => call(id, (sink: PartSink) => sink.discard()),
+    renew: (id) => (sinks.get(id)!.sink as PartSink).renew(),
     moved: (id) => (sinks.get(id)?.sink as PartSink | undefined)?.moved(),
     watch(id) {
       const open = sinks.get(id)!;
@@ -185,7 +185,7 @@ export function uploadProxy(
       row: await remote.beginPart(id, uploadId, offset, sent(options)),
       readTail: (position) => remote.readTail(id, position),
       save: (last, tail) => remote.save(id, memoryOf(last), last.chunks.map(sentChunk), tail),
-      discard: () => remote.discard(id),
+      renew: () => remote.renew(id),
       onInterrupt: (interrupt) => void remote.watch(id).catch(interrupt),
       moved() {
         if (deps.clock.monotonic() - reportedAt < progressMilliseconds) return;
@@ -201,7 +201,7 @@ export function uploadProxy(
   return {
     upload: (name, source, options) => uploadFile(uploadDeps, name, source, options),
     append: async (uploadId, offset, source, options = {}) =>
-      receivePart(deps, await beginPart(uploadId, offset, options), source, options.signal),
+      receivePart(deps, await beginPart(uploadId, offset, options), source, options),
     info: remote.info,
     nameOf: remote.nameOf,
     refuseWrites: remote.refuseWrites,

@@ -35,9 +35,12 @@ export function uploadOptions(
 }
 
 /** For the request that creates a session. It refuses preconditions, which belong to the request that completes one. */
-export function sessionOptions(exchange: Exchange, own: RouteOptions): Required<Omit<VersionOptions, 'when'>> {
+export function sessionOptions(
+  exchange: Exchange,
+  own: RouteOptions,
+): Required<Omit<VersionOptions, 'when'>> & { readonly signal: AbortSignal } {
   refuseConditions(exchange);
-  return uploadOptions({ exchange, checkTag: undefined }, own);
+  return { signal: exchange.signal, ...uploadOptions({ exchange, checkTag: undefined }, own) };
 }
 
 function sha256Of(checksum: string | undefined): string | undefined {

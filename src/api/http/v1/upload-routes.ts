@@ -10,6 +10,7 @@ import type { UploadInfo } from '../../../names/file/upload-rows.js';
 import { authorizeUpload } from '../../auth/file-access.js';
 import { namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
+import { hasBodyDigest } from '../body-digest.js';
 import { isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
@@ -243,7 +244,12 @@ export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute 
       return timedPart(exchange, async (part) => {
         const session = await uploads.info(path('upload_id'));
         refuseLongPart(exchange, session, offset);
-        const options = { ...senders, signal: exchange.signal, when: whenUpload(checkTag) };
+        const options = {
+          ...senders,
+          isAtomic: hasBodyDigest(exchange),
+          signal: exchange.signal,
+          when: whenUpload(checkTag),
+        };
         return sessionData(await uploads.append(session.uploadId, offset, part(), options));
       });
     },

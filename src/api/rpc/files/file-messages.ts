@@ -29,6 +29,9 @@ export function uploadMessage({ uploadId, name, size, offset, expiresAt }: Uploa
   return { uploadId, name, size: BigInt(size), offset: BigInt(offset), expiresAtMs: BigInt(expiresAt) };
 }
 
+/** A session keeps its key in a row that each part rewrites. */
+const idempotencyKeyCharactersMax = 256;
+
 type OptionFields = Pick<
   WriteFileRequest,
   'contentType' | 'failIfExists' | 'ifMatch' | 'idempotencyKey' | 'sha256' | 'copiesMin'
@@ -38,6 +41,11 @@ export function versionOptions(request: OptionFields, principal: Principal): Req
   const { sha256 } = request;
   if (sha256.length !== 0 && sha256.length !== sha256Bytes)
     throw new CairnError('invalid_argument', `sha256 must be ${sha256Bytes} bytes, not ${sha256.length}`);
+  if (request.idempotencyKey.length > idempotencyKeyCharactersMax)
+    throw new CairnError(
+      'invalid_argument',
+      `idempotency_key must have at most ${idempotencyKeyCharactersMax} characters`,
+    );
   return {
     contentType: request.contentType || undefined,
     ifExists: request.failIfExists ? 'fail' : 'version',

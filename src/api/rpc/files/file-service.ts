@@ -51,7 +51,8 @@ export function fileService(deps: FileCallDeps): ServiceImpl<typeof FileRpcs> {
     async createFileUpload(request, context) {
       admitName(principalOf(context), 'write', request.name);
       refuseWrites();
-      const { when: _, ...options } = versionOptions(request, principalOf(context));
+      const { when: _, ...terms } = versionOptions(request, principalOf(context));
+      const options = { ...terms, resumes: true, signal: context.signal };
       return { upload: uploadMessage(await sessions.create(request.name, Number(request.size), options)) };
     },
     uploadFilePart: (request, context) => uploadFilePart(deps, request, principalOf(context)),

@@ -630,6 +630,8 @@ export type CreateFileUploadRequest = Message<"cairn.v1.CreateFileUploadRequest"
   failIfExists: boolean;
 
   /**
+   * The same request with the same key, of at most 256 characters, returns the unfinished upload. Continue at its offset.
+   *
    * @generated from field: string idempotency_key = 5;
    */
   idempotencyKey: string;

@@ -3,13 +3,14 @@
 import type { ByteBudget } from '../../../base/async/byte-budget.js';
 import { Interruptible } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { mib } from '../../../base/units.js';
 import type { ChunkBatch, ChunkSink } from '../chunk-sink.js';
 import { ChunkWriter, type Tail } from '../chunk-writer.js';
 import type { UploadInfo, UploadRow } from '../upload-rows.js';
 import type { UploadLease } from './upload-leases.js';
+import { quietMilliseconds } from './upload-quota.js';
 import type { UploadWriter } from './upload-writer.js';
 
 /**
@@ -18,17 +19,21 @@ import type { UploadWriter } from './upload-writer.js';
  */
 export const uploadSaveBytes = 64 * mib;
 export const uploadSaveMilliseconds = 1000;
-/** A slow sender's session saves after this share of `uploadIdleMilliseconds`, so that all nodes see that it is live. */
+/** A slow sender's session is saved or renewed after this share of `uploadIdleMilliseconds`, so that all nodes see that it is live. */
 const uploadHeartbeatFraction = 0.5;
 
 type SessionSink = ChunkSink & Pick<UploadWriter, 'row' | 'readTail'>;
 
 /** A session that one request has to itself until it closes this. `row` is its state before the request. */
-export interface PartSink extends SessionSink, Omit<UploadLease, 'release'> {
+export interface PartSink extends SessionSink, Pick<UploadWriter, 'renew'>, Omit<UploadLease, 'release'> {
   /** Makes the last chunks and the bytes after them durable, and advances the session's offset. */
   save(last: ChunkBatch, tail: Tail): Promise<UploadInfo>;
-  /** Deletes the session. */
-  discard(): Promise<void>;
+}
+
+export interface PartOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Keeps all of the part or nothing, for a source that verifies its bytes at their end. */
+  readonly isAtomic?: boolean | undefined;
 }
 
 export interface ReceivePartDeps {
@@ -41,7 +46,7 @@ export async function receivePart(
   { budget, clock }: ReceivePartDeps,
   sink: PartSink,
   source: AsyncIterable<Uint8Array>,
-  signal: AbortSignal | undefined,
+  { signal, isAtomic = false }: PartOptions,
 ): Promise<UploadInfo> {
   const pieces = new Interruptible(source);
   const cancel = () => pieces.interrupt(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
@@ -49,7 +54,7 @@ export async function receivePart(
   signal?.addEventListener('abort', cancel);
   if (signal?.aborted) cancel();
   try {
-    return await withResumedWriter(sink, budget, (writer) => takeAll(clock, sink, writer, pieces));
+    return await withResumedWriter(sink, budget, (writer) => takeAll(clock, sink, writer, pieces, isAtomic));
   } finally {
     signal?.removeEventListener('abort', cancel);
     pieces.abandon();
@@ -78,14 +83,20 @@ export async function withResumedWriter<T>(
   }
 }
 
-async function takeAll(clock: Clock, sink: PartSink, writer: ChunkWriter, pieces: Interruptible): Promise<UploadInfo> {
+async function takeAll(
+  clock: Clock,
+  sink: PartSink,
+  writer: ChunkWriter,
+  pieces: Interruptible,
+  isAtomic: boolean,
+): Promise<UploadInfo> {
   const save = () => writer.flush((last, tail) => sink.save(last, tail));
   let [partBytes, savedBytes, savedAt] = [0, 0, clock.monotonic()];
+  let renewedAt = savedAt - quietMilliseconds(sink.row, clock);
+  const heartbeat = uploadHeartbeatFraction * fileLimits.uploadIdleMilliseconds;
   for (;;) {
     const piece = await pieces.next().catch(async (error: unknown) => {
-      if (errorCode(error) !== 'digest_mismatch') await save();
-      // The damage may be in the bytes that are saved already.
-      else if (savedBytes > 0) await sink.discard();
+      if (!isAtomic && partBytes > savedBytes) await save();
       throw error;
     });
     if (piece === undefined) return save();
@@ -93,13 +104,13 @@ async function takeAll(clock: Clock, sink: PartSink, writer: ChunkWriter, pieces
     partBytes += piece.length;
     refuseLongPart(sink.row, partBytes);
     await writer.take(piece);
-    const interval =
-      partBytes - savedBytes >= uploadSaveBytes
-        ? uploadSaveMilliseconds
-        : uploadHeartbeatFraction * fileLimits.uploadIdleMilliseconds;
-    if (clock.monotonic() - savedAt >= interval) {
+    const interval = partBytes - savedBytes >= uploadSaveBytes ? uploadSaveMilliseconds : heartbeat;
+    if (!isAtomic && clock.monotonic() - savedAt >= interval) {
       await save();
-      [savedBytes, savedAt] = [partBytes, clock.monotonic()];
+      [savedBytes, savedAt, renewedAt] = [partBytes, clock.monotonic(), clock.monotonic()];
+    } else if (clock.monotonic() - renewedAt >= heartbeat) {
+      await sink.renew();
+      renewedAt = clock.monotonic();
     }
   }
 }

@@ -7,6 +7,7 @@ import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
 import type { KvStore, OperationResult } from '../../../meta/kv.js';
 import type { PageOf, PageRequest } from '../file-info.js';
 import { chunksPage } from '../list-chunks.js';
+import { hasAllChunks } from '../missing-chunks.js';
 import { decodeUploadRow, uploadKeys } from '../upload-rows.js';
 import { readUpload } from './upload-writer.js';
 
@@ -48,6 +49,19 @@ export async function receivedChunks(
   const from = Math.max(0, skip - before);
   items.push(...rest.slice(from, from + pageSize - items.length));
   return { items, total: before + rest.length, page, pageSize };
+}
+
+/** False if one of the session's complete chunks is missing, or known to be damaged. */
+export async function hasReceivedChunks(
+  { kv, store }: { readonly kv: KvStore; readonly store: BlobStore },
+  uploadId: string,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const saved = await kv.get(uploadKeys.chunks(uploadId));
+  if (saved === undefined) return true;
+  const { stored, open } = ManifestBuilder.restore(store, saved.value).soFar;
+  for (const { root } of stored) if (!(await hasAllChunks(store, root, signal))) return false;
+  return !(await store.stat(open.map(({ digest }) => digest.hash))).includes(undefined);
 }
 
 const nothing = { stored: [], open: [] } as const;

@@ -1,21 +1,27 @@
 // Creates upload sessions, within the quotas and beside the sessions of other senders. The server cannot tell a killed
 // sender from a slow one, so a new upload does not take an earlier session. It begins with a copy, which shares the chunks.
 
+import { hash } from 'node:crypto';
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
 import { sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { rowCost } from '../../../base/names/namespace.js';
+import { decodeWriter } from '../../../base/names/writer.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import { absent, prefixRange } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
-import { decodeUploadRow, encodeUploadRow, type UploadRow, uploadKeys } from '../upload-rows.js';
+import { decodeUploadRow, type UploadRow, uploadKeys } from '../upload-rows.js';
+import { hasReceivedChunks } from './received-chunks.js';
 import type { UploadLeases } from './upload-leases.js';
 import { isIdle, supersededCost, uploadCost } from './upload-quota.js';
+import { deletesOf, releaseUpload } from './upload-sweep.js';
 import {
   changedByAnother,
   type HeldUpload,
+  putUpload,
   readUpload,
   UploadWriter,
   type UploadWriterDeps,
@@ -25,9 +31,13 @@ import {
 export const uploadGroupSessionsCountMax = 8;
 /** How long a session waits for its sender after it was copied. */
 export const copiedUploadLifetimeMilliseconds = 3600 * 1000;
-/** How often a new session that waits for the quota of others looks at them, within `uploadIdleMilliseconds`. */
+/** How often a new session that waits for the quota of others reads their rows, within `uploadIdleMilliseconds`. */
 const uploadIdlePollsCount = 20;
 const uploadIdCharacters = 34;
+/** The sessions that one transaction replaces. */
+const replacedUploadsCountMax = 32;
+/** How often a creation starts over because the sessions that it copies or replaces have changed. */
+const uploadCreationRacesCountMax = 8;
 
 export interface UploadPlacement {
   /** Replaces the session that has this ID, finished or not. By default, the ID is random. */
@@ -36,6 +46,9 @@ export interface UploadPlacement {
   readonly group?: string | undefined;
   /** A session of the same file, as the caller has verified it. If it is still in that state, the new one begins with its bytes. */
   readonly copyOf?: Pick<UploadRow, 'uploadId' | 'offset' | 'sender'> | undefined;
+  /** Whether the idempotency key also finds a session that has received parts. The caller must then obey its offset. */
+  readonly resumes?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 type Terms = Omit<UploadRow, 'uploadId' | 'createdAt' | 'expiresAt' | 'offset' | 'tail'>;
@@ -49,38 +62,71 @@ export interface UploadCreatorDeps extends UploadWriterDeps {
   checkOpen(): void;
 }
 
+/** The new session fits only in place of these, which are not idle yet. */
+interface Blocked {
+  readonly blockers: readonly HeldUpload[];
+  readonly error: unknown;
+}
+
+/** Undefined if a session that the attempt has read has changed. */
+type Attempt = UploadRow | Blocked | undefined;
+
 export class UploadCreator {
-  readonly #groups = new NameLocks();
+  readonly #names = new NameLocks();
 
   constructor(private readonly deps: UploadCreatorDeps) {}
 
-  async create(terms: Terms, { uploadId, group, copyOf }: UploadPlacement): Promise<UploadRow> {
-    if (uploadId !== undefined) {
-      await this.deps.abort(uploadId).catch(ignoreNotFound);
-      return this.#admit(terms, undefined, () => this.#insert(this.#rowOf(uploadId, terms)));
+  /**
+   * A client that starts over leaves its session behind. So if the new one fits the quotas only in place of others of its
+   * name, it waits to see whether those are idle, and then replaces them.
+   */
+  async create(terms: Terms, asked: UploadPlacement): Promise<UploadRow> {
+    const { uploadId, signal } = asked;
+    if (uploadId !== undefined) await this.deps.abort(uploadId).catch(ignoreNotFound);
+    let placement: UploadPlacement = uploadId === undefined ? asked : { uploadId, signal };
+    const source = await this.#findSource(terms, placement);
+    if (source !== undefined && !(await hasReceivedChunks(this.deps, source.row.uploadId, signal)))
+      placement = { ...placement, copyOf: undefined };
+    for (let polls = 0, races = 0; races < uploadCreationRacesCountMax; ) {
+      const result = await this.#names.hold(terms.name, () => this.#attempt(terms, placement));
+      if (result === undefined) {
+        races++;
+        continue;
+      }
+      if (!('blockers' in result)) return result;
+      do {
+        if (polls++ > uploadIdlePollsCount + 1) throw result.error;
+        await sleep(this.deps.clock, fileLimits.uploadIdleMilliseconds / uploadIdlePollsCount, signal);
+        throwIfCanceled(signal);
+        this.deps.checkOpen();
+      } while (await this.#areLive(result.blockers));
     }
-    const source = copyOf && (await this.#findSource(terms, copyOf));
-    const retried = await this.#findRetried(terms, group ?? source?.row.copy?.uploadId);
-    if (retried !== undefined) return retried;
-    const commit = () => {
-      const row = this.#rowOf(`${group ?? 'u_'}${uniqueName(this.deps.random)}`.slice(0, uploadIdCharacters), terms);
-      return source === undefined ? this.#insert(row) : this.#insertCopy(row, source);
-    };
-    const created = await this.#admit(
-      terms,
-      source?.row,
-      group === undefined ? commit : () => this.#joinGroup(group, commit),
-    );
-    return created ?? this.create(terms, { group });
+    throw new CairnError('conflict', 'other uploads of this file keep changing');
   }
 
-  #rowOf(uploadId: string, terms: Terms): UploadRow {
-    const createdAt = this.deps.clock.now();
-    const expiresAt = createdAt + fileLimits.uploadLifetimeMilliseconds;
-    return { uploadId, createdAt, expiresAt, offset: 0, tail: undefined, ...terms };
+  async #attempt(terms: Terms, placement: UploadPlacement): Promise<Attempt> {
+    const { clock, random, kv } = this.deps;
+    const source = await this.#findSource(terms, placement);
+    const idStart = placement.group ?? keyedIdStart(terms);
+    const retriedStart = idStart ?? source?.row.copy?.uploadId;
+    if (retriedStart !== undefined && placement.uploadId === undefined) {
+      const [retried] = await findUploads(kv, retriedStart, (row) => isRetryOf(row, terms, placement));
+      if (retried !== undefined) return retried.row;
+    }
+    const surplus = await this.#surplusOf(placement.group);
+    return this.#admit(terms, source, async (left) => {
+      throwIfCanceled(placement.signal);
+      const uploadId = placement.uploadId ?? `${idStart ?? 'u_'}${uniqueName(random)}`.slice(0, uploadIdCharacters);
+      const createdAt = clock.now();
+      const expiresAt = createdAt + fileLimits.uploadLifetimeMilliseconds;
+      const row = { uploadId, createdAt, expiresAt, offset: 0, tail: undefined, ...terms };
+      const replaced = new Map([...left, ...surplus].map((held) => [held.row.uploadId, held]));
+      return this.#insert(row, source, [...replaced.values()]);
+    });
   }
 
-  async #findSource(terms: Terms, wanted: NonNullable<UploadPlacement['copyOf']>): Promise<HeldUpload | undefined> {
+  async #findSource(terms: Terms, { copyOf: wanted }: UploadPlacement): Promise<HeldUpload | undefined> {
+    if (wanted === undefined) return undefined;
     const held = await readUpload(this.deps.kv, wanted.uploadId).catch(ignoreNotFound);
     if (held === undefined) return undefined;
     const { name, size, copiesMin, offset, sender } = held.row;
@@ -88,114 +134,169 @@ export class UploadCreator {
     return isAlike && offset === wanted.offset && sender === wanted.sender ? held : undefined;
   }
 
-  /** The session that this sender has created with a request whose response was lost. */
-  async #findRetried({ sender, size }: Terms, idStart: string | undefined): Promise<UploadRow | undefined> {
-    if (idStart === undefined || sender === undefined) return undefined;
-    return (await findUploads(this.deps.kv, idStart, (row) => row.sender === sender && row.size === size))[0];
-  }
-
-  /**
-   * Commits within the quotas. A client that starts over leaves its session behind, so if the new one fits only in place of
-   * others of its name, it waits to see whether those are idle, and then replaces them.
-   */
-  async #admit<T>({ name, size, sender }: Terms, source: UploadRow | undefined, commit: () => Promise<T>): Promise<T> {
-    const { rules, kv, clock } = this.deps;
-    const charge = (freedBytes: number, write: () => Promise<T>) =>
-      rules.charge(name, Math.max(0, rowCost(size) - freedBytes), write);
-    const isLeft = (row: UploadRow) => isIdle(row, clock) || (sender !== undefined && row.sender === sender);
-    for (let polls = 0, sharedBytes = 0; ; polls++) {
-      try {
-        return await charge(sharedBytes, commit);
-      } catch (error) {
-        if (!isOverQuota(error)) throw error;
-        const others = await findUploads(kv, '', (row) => row.name === name);
-        const shared = others.find(
-          ({ uploadId, expiresAt }) => uploadId === source?.uploadId && expiresAt === source.expiresAt,
-        );
-        if (shared !== undefined && sharedBytes === 0 && isIdle(shared, clock)) {
-          sharedBytes = Math.max(0, (await uploadCost(this.deps, shared)) - supersededCost(shared));
-          if (sharedBytes > 0) continue;
-        }
-        const left = others.filter(isLeft);
-        if (left.length > 0 && (await this.#fitsInPlaceOf(left, name, size))) {
-          return charge(await this.#costOf(left), async () => {
-            // After the commit, which may copy one of them.
-            const created = await commit();
-            for (const { uploadId } of created ? left : []) await this.deps.abort(uploadId).catch(ignoreNotFound);
-            return created;
-          });
-        }
-        if (polls > uploadIdlePollsCount + 1 || !(await this.#fitsInPlaceOf(others, name, size))) throw error;
-        await sleep(clock, fileLimits.uploadIdleMilliseconds / uploadIdlePollsCount);
-        this.deps.checkOpen();
+  /** Commits within the quotas: beside the other sessions, or with the bytes of an idle source, or in place of those left behind. */
+  async #admit(
+    { name, size, sender }: Terms,
+    source: HeldUpload | undefined,
+    commit: (left: readonly HeldUpload[]) => Promise<UploadRow | undefined>,
+  ): Promise<Attempt> {
+    const { rules, kv, leases } = this.deps;
+    const charge = (freedBytes: number, left: readonly HeldUpload[] = []) =>
+      rules.charge(name, Math.max(0, rowCost(size) - freedBytes), () => commit(left));
+    try {
+      return await charge(0);
+    } catch (error) {
+      if (!isOverQuota(error)) throw error;
+      const others = await findUploads(kv, '', (row) => row.name === name);
+      if (others.length === 0) throw error;
+      const isLeft = ({ row }: HeldUpload) =>
+        !this.#isLive(row) || (sender !== undefined && row.sender === sender && !leases.isActive(row.uploadId));
+      const left = others
+        .filter(isLeft)
+        .sort((a, b) => b.row.offset - a.row.offset)
+        .slice(0, replacedUploadsCountMax);
+      const blockers = others.filter((held) => !isLeft(held));
+      // One of them may have become idle since the last count.
+      rules.onFreed?.(name);
+      if (source !== undefined && !this.#isLive(source.row)) {
+        const sharedBytes = (await uploadCost(this.deps, source.row)) - supersededCost(source.row);
+        if (await this.#fits(name, size, sharedBytes)) return charge(sharedBytes);
       }
+      const leftBytes = await this.#costOf(left);
+      if (await this.#fits(name, size, leftBytes)) return charge(leftBytes, left);
+      if (blockers.length > 0 && (await this.#fits(name, size, leftBytes + (await this.#costOf(blockers)))))
+        return { blockers, error };
+      throw error;
     }
   }
 
-  async #costOf(rows: readonly UploadRow[]): Promise<number> {
+  #isLive(row: UploadRow): boolean {
+    return !isIdle(row, this.deps.clock) || this.deps.leases.isActive(row.uploadId);
+  }
+
+  async #areLive(sessions: readonly HeldUpload[]): Promise<boolean> {
+    for (const { row } of sessions) {
+      const current = await readUpload(this.deps.kv, row.uploadId).catch(ignoreNotFound);
+      if (current === undefined || !this.#isLive(current.row)) return false;
+    }
+    return true;
+  }
+
+  async #costOf(sessions: readonly HeldUpload[]): Promise<number> {
     let bytes = 0;
-    for (const row of rows) bytes += await uploadCost(this.deps, row);
+    for (const { row } of sessions) bytes += await uploadCost(this.deps, row);
     return bytes;
   }
 
-  async #fitsInPlaceOf(rows: readonly UploadRow[], name: string, size: number): Promise<boolean> {
-    const { rules } = this.deps;
-    const addedBytes = Math.max(0, rowCost(size) - (await this.#costOf(rows)));
-    // One of them may have become idle since the last count.
-    if (rows.length > 0) rules.onFreed?.(name);
-    return rules.checkQuota(name, addedBytes).then(
+  #fits(name: string, size: number, freedBytes: number): Promise<boolean> {
+    return this.deps.rules.checkQuota(name, Math.max(0, rowCost(size) - freedBytes)).then(
       () => true,
       (error: unknown) => (isOverQuota(error) ? false : Promise.reject(error)),
     );
   }
 
   /** A full group gives up the session that has been idle for the longest. */
-  #joinGroup<T>(group: string, commit: () => Promise<T>): Promise<T> {
-    return this.#groups.hold(group, async () => {
-      for (const row of (await findUploads(this.deps.kv, group)).slice(uploadGroupSessionsCountMax - 1)) {
-        if (!isIdle(row, this.deps.clock))
-          throw new CairnError('conflict', `${uploadGroupSessionsCountMax} other uploads of this file are in progress`);
-        await this.deps.abort(row.uploadId).catch(ignoreNotFound);
-      }
-      return commit();
-    });
+  async #surplusOf(group: string | undefined): Promise<HeldUpload[]> {
+    const members = group === undefined ? [] : await findUploads(this.deps.kv, group);
+    const idle = members.filter(({ row }) => !this.#isLive(row));
+    const keptCount = uploadGroupSessionsCountMax - 1 - (members.length - idle.length);
+    if (keptCount < 0)
+      throw new CairnError('conflict', `${uploadGroupSessionsCountMax} other uploads of this file are in progress`);
+    return idle.slice(keptCount);
   }
 
-  async #insert(row: UploadRow): Promise<UploadRow> {
-    const { uploadId } = row;
-    const success: Operation[] = [putUpload(row), { kind: 'delete', range: { start: uploadKeys.done(uploadId) } }];
-    const { succeeded } = await this.deps.kv.txn({ compares: [absent(uploadKeys.session(uploadId))], success });
-    if (!succeeded) throw changedByAnother(uploadId);
-    return row;
-  }
-
-  /** Undefined if the source has changed. While a request holds the source, the copy gets only its complete chunks. */
-  async #insertCopy(empty: UploadRow, source: HeldUpload): Promise<UploadRow | undefined> {
-    const { kv, clock, leases, rules } = this.deps;
-    const { uploadId: copiedFrom, offset, tail, chunking } = source.row;
-    const { uploadId, partBytesMax = Infinity } = empty;
-    const row: UploadRow = { ...empty, copiedFrom, chunking, offset: offset - (tail?.size ?? 0) };
-    const lease = leases.borrow(copiedFrom);
+  /**
+   * One transaction adds the session and deletes the replaced ones, so their quota is spent only once, on any node. Undefined
+   * if one of them or the source has changed. While a request holds the source, the copy gets only its complete chunks.
+   */
+  async #insert(
+    empty: UploadRow,
+    source: HeldUpload | undefined,
+    replaced: readonly HeldUpload[],
+  ): Promise<UploadRow | undefined> {
+    const { kv, leases, rules } = this.deps;
+    const { uploadId, name, partBytesMax = Infinity } = empty;
+    const replacedIds = replaced.map(({ row }) => row.uploadId);
+    const replacedChunks = await Promise.all(replacedIds.map((id) => kv.get(uploadKeys.chunks(id))));
+    const read = source === undefined ? replaced : [source, ...replaced];
+    const lease = source && leases.borrow(source.row.uploadId);
+    const tail = source?.row.tail;
     const hasTail = lease !== undefined && tail !== undefined && tail.size <= partBytesMax;
+    let isCommitted = false;
     try {
-      const success = [putUpload(row)];
-      const chunks = await kv.get(uploadKeys.chunks(copiedFrom));
-      if (chunks !== undefined) success.push({ kind: 'put', key: uploadKeys.chunks(uploadId), value: chunks.value });
-      // A change of the source's row makes its request in flight fail.
-      if (lease !== undefined || isIdle(source.row, clock)) {
-        const copy = { uploadId, offset, hasTail, expiresAt: clock.now() + copiedUploadLifetimeMilliseconds };
-        success.push(putUpload({ ...source.row, copy }));
-      }
-      if (!(await kv.txn({ compares: [uploadUnchanged(source)], success })).succeeded) return undefined;
-      rules.onFreed?.(row.name);
-      if (!hasTail) return row;
+      const row = source === undefined ? empty : withChunksOf(source.row, empty);
+      const success: Operation[] = [
+        putUpload(row),
+        { kind: 'delete', range: { start: uploadKeys.done(uploadId) } },
+        ...(source ? await this.#copyWrites(source.row, { uploadId, hasTail }, replacedIds) : []),
+        ...replacedIds.flatMap(deletesOf),
+      ];
+      const compares = [absent(uploadKeys.session(uploadId)), ...read.map(uploadUnchanged)];
+      if (!replacedIds.some((id) => leases.isActive(id))) isCommitted = (await kv.txn({ compares, success })).succeeded;
+      if (read.length > 0) rules.onFreed?.(name);
+      else if (!isCommitted) throw changedByAnother(uploadId);
+      if (!isCommitted) return undefined;
+      if (source === undefined || !hasTail) return row;
       const reader = await UploadWriter.open(this.deps, source);
       await this.deps.append(row, tailOf(reader)).finally(() => reader.close());
       return (await readUpload(kv, uploadId)).row;
     } finally {
       lease?.release();
+      for (const [index, { row }] of isCommitted ? replaced.entries() : []) {
+        await leases.interrupt(row.uploadId, changedByAnother(row.uploadId));
+        await releaseUpload(this.deps, row, replacedChunks[index]);
+      }
     }
   }
+
+  /** The writes that give a copy the chunks of its source, and name the copy in the source's row. */
+  async #copyWrites(
+    source: UploadRow,
+    copy: { readonly uploadId: string; readonly hasTail: boolean },
+    replacedIds: readonly string[],
+  ): Promise<Operation[]> {
+    const { kv, clock, leases } = this.deps;
+    const { uploadId, offset, size } = source;
+    const chunks = await kv.get(uploadKeys.chunks(uploadId));
+    const writes: Operation[] = chunks
+      ? [{ kind: 'put', key: uploadKeys.chunks(copy.uploadId), value: chunks.value }]
+      : [];
+    // A part in flight survives this change of its row, but a completion does not.
+    if (replacedIds.includes(uploadId) || (offset === size && leases.isActive(uploadId))) return writes;
+    const expiresAt = clock.now() + copiedUploadLifetimeMilliseconds;
+    return [...writes, putUpload({ ...source, copy: { ...copy, offset, expiresAt } })];
+  }
+}
+
+function withChunksOf({ uploadId, chunking, offset, tail }: UploadRow, empty: UploadRow): UploadRow {
+  return { ...empty, copiedFrom: uploadId, chunking, offset: offset - (tail?.size ?? 0) };
+}
+
+/** Half of the ID follows from the idempotency key, so that a retry finds its session without a scan. */
+function keyedIdStart({ by, name, idempotencyKey }: Terms): string | undefined {
+  if (idempotencyKey === undefined) return undefined;
+  return `u_${hash('sha256', JSON.stringify([decodeWriter(by)?.account, name, idempotencyKey])).slice(0, 16)}`;
+}
+
+const repeatedTerms = [
+  'name',
+  'size',
+  'sender',
+  'idempotencyKey',
+  'contentType',
+  'ifExists',
+  'partBytesMax',
+  'copiesMin',
+  'expectedSha256',
+  'metadata',
+] as const;
+
+/** Whether an earlier attempt of this request has created the session. */
+function isRetryOf(row: UploadRow, terms: Terms, { copyOf, resumes }: UploadPlacement): boolean {
+  if (terms.sender === undefined && terms.idempotencyKey === undefined) return false;
+  if (repeatedTerms.some((term) => JSON.stringify(row[term]) !== JSON.stringify(terms[term]))) return false;
+  const copiedBytes = copyOf !== undefined && copyOf.uploadId === row.copiedFrom ? copyOf.offset : 0;
+  return resumes === true || row.offset <= copiedBytes;
 }
 
 /** The sessions whose IDs start like this, the most recently active first. */
@@ -203,13 +304,13 @@ export async function findUploads(
   kv: KvStore,
   idStart: string,
   matches: (row: UploadRow) => boolean = () => true,
-): Promise<UploadRow[]> {
-  const rows: UploadRow[] = [];
-  for await (const { value } of rowsIn(kv, prefixRange(uploadKeys.session(idStart)))) {
+): Promise<HeldUpload[]> {
+  const rows: HeldUpload[] = [];
+  for await (const { value, revision } of rowsIn(kv, prefixRange(uploadKeys.session(idStart)))) {
     const row = decodeUploadRow(value);
-    if (matches(row)) rows.push(row);
+    if (matches(row)) rows.push({ row, revision });
   }
-  return rows.sort((a, b) => b.expiresAt - a.expiresAt);
+  return rows.sort((a, b) => b.row.expiresAt - a.row.expiresAt);
 }
 
 async function* tailOf(writer: UploadWriter): AsyncGenerator<Uint8Array> {
@@ -218,10 +319,6 @@ async function* tailOf(writer: UploadWriter): AsyncGenerator<Uint8Array> {
     position += piece.length;
     yield piece;
   }
-}
-
-function putUpload(row: UploadRow): Operation {
-  return { kind: 'put', key: uploadKeys.session(row.uploadId), value: encodeUploadRow(row) };
 }
 
 function isOverQuota(error: unknown): boolean {

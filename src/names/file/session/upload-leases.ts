@@ -31,13 +31,19 @@ export class UploadLeases {
     return this.#held.has(uploadId);
   }
 
+  /** Whether a request of the session holds it, and has not stalled. */
+  isActive(uploadId: string): boolean {
+    const held = this.#held.get(uploadId);
+    if (held === undefined || held.isBorrowed) return false;
+    return this.clock.monotonic() - held.lastMoved < fileLimits.uploadStalledMilliseconds;
+  }
+
   /** Throws `conflict` while another request holds the session and has not stalled. */
   async take(uploadId: string): Promise<UploadLease> {
     const held = this.#held.get(uploadId);
     if (held?.isBorrowed) return held.released.then(() => this.take(uploadId));
     if (held !== undefined) {
-      const quiet = this.clock.monotonic() - held.lastMoved;
-      if (quiet < fileLimits.uploadStalledMilliseconds) throw changedByAnother(uploadId);
+      if (this.isActive(uploadId)) throw changedByAnother(uploadId);
       await this.interrupt(uploadId, changedByAnother(uploadId));
       // Another request that also waited may have taken the session first.
       if (this.#held.has(uploadId)) throw changedByAnother(uploadId);

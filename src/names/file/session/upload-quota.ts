@@ -21,9 +21,13 @@ export interface UploadQuotaDeps extends UploadCostDeps {
   readonly rules: WriteRules;
 }
 
-export function isIdle({ expiresAt }: UploadRow, clock: Pick<Clock, 'now'>): boolean {
-  const activeAt = expiresAt - fileLimits.uploadLifetimeMilliseconds;
-  return clock.now() - activeAt >= fileLimits.uploadIdleMilliseconds;
+/** The time since the session's row last showed a sign of its sender. */
+export function quietMilliseconds({ expiresAt }: UploadRow, clock: Pick<Clock, 'now'>): number {
+  return clock.now() - (expiresAt - fileLimits.uploadLifetimeMilliseconds);
+}
+
+export function isIdle(row: UploadRow, clock: Pick<Clock, 'now'>): boolean {
+  return quietMilliseconds(row, clock) >= fileLimits.uploadIdleMilliseconds;
 }
 
 /** The copy that has all bytes of the session, if one was made. */
@@ -53,7 +57,8 @@ export function supersededCost({ copiedFrom, copy, tail }: UploadRow): number {
 
 export async function uploadCost({ kv, clock }: UploadCostDeps, row: UploadRow): Promise<number> {
   if (await isSupersededByCopy(kv, row)) return supersededCost(row);
-  return rowCost(isIdle(row, clock) ? row.offset : row.size);
+  // A copied session has given up its reservation, and only a charged part gets it back.
+  return rowCost(isIdle(row, clock) || copyOf(row) !== undefined ? row.offset : row.size);
 }
 
 /** The part of the session's size that it has given up. */

@@ -36,17 +36,18 @@ import {
   uploadKeys,
 } from '../upload-rows.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
-import { type PartSink, receivePart, withResumedWriter } from './receive-part.js';
+import { type PartOptions, type PartSink, receivePart, withResumedWriter } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks } from './received-chunks.js';
 import { findUploads, ignoreNotFound, UploadCreator, type UploadPlacement } from './upload-creator.js';
 import { type UploadLease, UploadLeases } from './upload-leases.js';
-import { copyOf, expiryOf, isIdle, isSupersededByCopy, unreservedBytes, withWholeSize } from './upload-quota.js';
+import { copyOf, expiryOf, isSupersededByCopy, unreservedBytes, withWholeSize } from './upload-quota.js';
 import { deletesOf, dropUpload, sweepUploads } from './upload-sweep.js';
 import {
   changedByAnother,
   type HeldUpload,
   isUploadId,
   noSuchUpload,
+  putUpload,
   readUpload,
   UploadWriter,
   type UploadWriterDeps,
@@ -83,11 +84,10 @@ export interface CompleteUploadOptions extends Omit<VersionOptions, 'contentType
   readonly sender?: string | undefined;
 }
 
-export interface AppendOptions {
+export interface AppendOptions extends PartOptions {
   readonly sender?: string | undefined;
   /** Throws `conflict` unless the last sender had this name. */
   readonly after?: string | undefined;
-  readonly signal?: AbortSignal | undefined;
   /** A precondition on the current session. If it throws, nothing is changed. */
   readonly when?: ((current: UploadInfo) => void) | undefined;
 }
@@ -109,7 +109,7 @@ export class UploadSessions {
     this.#creator = new UploadCreator({
       ...deps,
       leases: this.#leases,
-      abort: async (uploadId) => void (await this.#drop(uploadId)),
+      abort: (uploadId) => this.abort(uploadId),
       append: ({ uploadId, offset, sender }, bytes) => this.append(uploadId, offset, bytes, { sender }),
       checkOpen: () => {
         if (this.#closed) throw closedError();
@@ -182,7 +182,7 @@ export class UploadSessions {
 
   /** The ID of the group's session that has received bytes last. */
   async latestOf(group: string): Promise<string | undefined> {
-    return (await findUploads(this.deps.kv, group, ({ offset }) => offset > 0))[0]?.uploadId;
+    return (await findUploads(this.deps.kv, group, ({ offset }) => offset > 0))[0]?.row.uploadId;
   }
 
   /** Throws `not_found` if there is no such session, or it is complete. */
@@ -235,7 +235,7 @@ export class UploadSessions {
     source: AsyncIterable<Uint8Array>,
     options: AppendOptions = {},
   ): Promise<UploadInfo> {
-    return receivePart(this.deps, await this.beginPart(uploadId, offset, options), source, options.signal);
+    return receivePart(this.deps, await this.beginPart(uploadId, offset, options), source, options);
   }
 
   /** The first step of `append`, for `receivePart` in another thread. */
@@ -257,7 +257,7 @@ export class UploadSessions {
         spill: (bytes) => writer.spill(bytes).catch(failed),
         endSpill: (sha256) => writer.endSpill(sha256).catch(failed),
         save: async (last, tail) => this.#info(await writer.save(last, tail).catch(failed)),
-        discard: async () => dropUpload(this.deps, await readUpload(this.deps.kv, uploadId)),
+        renew: () => writer.renew(),
         close: () => writer.close().finally(release),
         ...lease,
       };
@@ -277,6 +277,9 @@ export class UploadSessions {
       if (size - offset <= (await disk.capacityBytes())) return false;
       await dropUpload(this.deps, await readUpload(kv, uploadId));
       writer.releaseChunks();
+      // Its sources hold the same chunks, and cannot fit either.
+      for (let source = await this.#sourceOf(writer.row); source; source = await this.#sourceOf(source.row))
+        await dropUpload(this.deps, source);
       rules.onFreed?.(name);
       return true;
     });
@@ -293,13 +296,13 @@ export class UploadSessions {
    */
   async complete(uploadId: string, options: CompleteUploadOptions = {}): Promise<CompletedUpload> {
     return this.#working(uploadId, async () => {
-      const done = await this.#findDone(uploadId, options.sender);
+      const done = await this.#findDone(uploadId, options);
       if (done !== undefined) return done;
       try {
         return await this.#complete(await readUpload(this.deps.kv, uploadId), options);
       } catch (error) {
         // The client may be retrying after a lost connection to another server, which has since completed the upload.
-        const doneThere = await this.#findDone(uploadId, options.sender).catch(() => undefined);
+        const doneThere = await this.#findDone(uploadId, options).catch(() => undefined);
         if (doneThere === undefined) throw error;
         return doneThere;
       }
@@ -314,13 +317,18 @@ export class UploadSessions {
     return latest === undefined || !hashesEqual(latest.manifest, done.manifest);
   }
 
-  /** Returns the earlier result of `complete`, if there is one. */
-  async #findDone(uploadId: string, sender?: string): Promise<CompletedUpload | undefined> {
+  /** Returns the earlier result of `complete`, if there is one. Throws if it is not what the options ask for. */
+  async #findDone(
+    uploadId: string,
+    { sender, expectedSha256, copiesMin }: CompleteUploadOptions = {},
+  ): Promise<CompletedUpload | undefined> {
     const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
-    const { fileId, version, metadata, sender: last = sender } = decodeDoneRow(item.value);
+    const { fileId, version, metadata, sha256, sender: last = sender } = decodeDoneRow(item.value);
     checkSender({ uploadId, sender: last ?? undefined }, sender);
     const { info, manifest } = await this.#catalog.find(fileId, version);
+    if (expectedSha256 !== sha256) await checkSha256(this.deps, manifest, expectedSha256);
+    if (copiesMin) await refuseMissingChunks(this.#storeFor({ copiesMin }), manifest);
     return { ...info, chunks: await firstChunks(this.deps.store, manifest), metadata };
   }
 
@@ -350,7 +358,7 @@ export class UploadSessions {
         throw error;
       }
       if (expectedSha256 !== row.expectedSha256) await checkSha256(this.deps, manifest, expectedSha256);
-      const extra = this.#endOf(held);
+      const extra = this.#endOf(held, expectedSha256 ?? row.expectedSha256);
       const added = {
         name,
         manifest,
@@ -375,7 +383,7 @@ export class UploadSessions {
 
   /**
    * Deletes a session, interrupting any request that is appending to it. Throws `not_found`. With `sender`, throws `conflict`
-   * unless the last sender had this name. Without, also deletes the idle sessions that this one has superseded.
+   * unless the last sender had this name.
    */
   async abort(uploadId: string, { when, sender }: Pick<AppendOptions, 'when' | 'sender'> = {}): Promise<void> {
     const check = (current: UploadInfo) => {
@@ -383,28 +391,35 @@ export class UploadSessions {
       when?.(current);
     };
     if (when !== undefined || sender !== undefined) check(await this.info(uploadId));
-    let dropped: UploadRow | undefined = await this.#drop(uploadId, check);
-    while (sender === undefined && dropped?.copiedFrom !== undefined) {
-      const source: HeldUpload | undefined = await readUpload(this.deps.kv, dropped.copiedFrom).catch(ignoreNotFound);
-      if (
-        source === undefined ||
-        copyOf(source.row)?.uploadId !== dropped.uploadId ||
-        !isIdle(source.row, this.deps.clock)
-      )
-        return;
-      dropped = await this.#drop(source.row.uploadId).catch(ignoreNotFound);
-    }
+    await this.#leases.interrupt(uploadId, new CairnError('canceled', 'the upload was aborted'));
+    await this.#working(uploadId, async () => {
+      let held: HeldUpload;
+      do {
+        held = await readUpload(this.deps.kv, uploadId);
+        check(this.#info(held.row));
+      } while (!(await dropUpload(this.deps, held)));
+      this.deps.rules.onFreed?.(held.row.name);
+      await this.#restoreSourceOf(held.row);
+    });
   }
 
-  async #drop(uploadId: string, when?: AppendOptions['when']): Promise<UploadRow> {
-    await this.#leases.interrupt(uploadId, new CairnError('canceled', 'the upload was aborted'));
-    return this.#working(uploadId, async () => {
-      const held = await readUpload(this.deps.kv, uploadId);
-      when?.(this.#info(held.row));
-      await dropUpload(this.deps, held);
-      this.deps.rules.onFreed?.(held.row.name);
-      return held.row;
-    });
+  /** Gives the source of an aborted copy its whole lifetime back. */
+  async #restoreSourceOf(aborted: UploadRow): Promise<void> {
+    const source = await this.#sourceOf(aborted);
+    if (source === undefined) return;
+    const { row } = source;
+    const success = [putUpload({ ...row, copy: { ...row.copy!, expiresAt: row.expiresAt } })];
+    const lease = this.#leases.borrow(row.uploadId);
+    await this.deps.kv.txn({ compares: [uploadUnchanged(source)], success }).finally(() => lease?.release());
+  }
+
+  /** The session that this one has superseded, unless its sender has returned. */
+  async #sourceOf({ uploadId, copiedFrom }: UploadRow): Promise<HeldUpload | undefined> {
+    if (copiedFrom === undefined) return undefined;
+    const source = await readUpload(this.deps.kv, copiedFrom).catch(ignoreNotFound);
+    return source && copyOf(source.row)?.uploadId === uploadId && !this.#leases.isActive(copiedFrom)
+      ? source
+      : undefined;
   }
 
   /** Deletes the record of a completed session, but not its file. Throws `not_found`. */
@@ -462,7 +477,7 @@ export class UploadSessions {
   }
 
   /** The writes that end the session atomically with the commit of its version. */
-  #endOf(held: HeldUpload): ExtraTxn {
+  #endOf(held: HeldUpload, sha256: string | undefined): ExtraTxn {
     const { uploadId, metadata, sender = null } = held.row;
     const { kv, clock } = this.deps;
     const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
@@ -473,7 +488,7 @@ export class UploadSessions {
         {
           kind: 'put',
           key: uploadKeys.done(uploadId),
-          value: encodeUploadRow({ fileId, version, expiresAt, metadata, sender }),
+          value: encodeUploadRow({ fileId, version, expiresAt, metadata, sender, sha256 }),
         },
       ],
       check: async () => {

@@ -7,7 +7,7 @@ import { prefixRange } from '../../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import type { Retention } from '../../../store/gc/retaining-store.js';
 import { savedUploadReferrer } from '../file-roots.js';
-import { decodeDoneRow, decodeUploadRow, uploadKeys } from '../upload-rows.js';
+import { decodeDoneRow, decodeUploadRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import { expiryOf } from './upload-quota.js';
 import { type HeldUpload, isUploadId, uploadUnchanged } from './upload-writer.js';
 
@@ -23,7 +23,7 @@ export interface SweepDeps extends DropDeps {
   /** No session expires before this time. */
   readonly expiresFrom: number;
   /** Runs `work` unless a request currently holds the session. */
-  readonly unlessHeld: (uploadId: string, work: () => Promise<void>) => Promise<void>;
+  readonly unlessHeld: (uploadId: string, work: () => Promise<unknown>) => Promise<void>;
 }
 
 export function deletesOf(uploadId: string): readonly Operation[] {
@@ -33,12 +33,21 @@ export function deletesOf(uploadId: string): readonly Operation[] {
   ];
 }
 
-/** Deletes a session, unless it was changed since it was read. */
-export async function dropUpload({ store, retention, kv, staging }: DropDeps, held: HeldUpload): Promise<void> {
-  const { uploadId, tail } = held.row;
-  const saved = await kv.get(uploadKeys.chunks(uploadId));
-  const { succeeded } = await kv.txn({ compares: [uploadUnchanged(held)], success: deletesOf(uploadId) });
-  if (!succeeded) return;
+/** Deletes a session. Returns false instead if it was changed since it was read. */
+export async function dropUpload(deps: DropDeps, held: HeldUpload): Promise<boolean> {
+  const { uploadId } = held.row;
+  const saved = await deps.kv.get(uploadKeys.chunks(uploadId));
+  const { succeeded } = await deps.kv.txn({ compares: [uploadUnchanged(held)], success: deletesOf(uploadId) });
+  if (succeeded) await releaseUpload(deps, held.row, saved);
+  return succeeded;
+}
+
+/** Frees the bytes of a deleted session. `saved` was the row of its chunks. */
+export async function releaseUpload(
+  { store, retention, staging }: DropDeps,
+  { tail }: UploadRow,
+  saved: KeyValue | undefined,
+): Promise<void> {
   if (saved !== undefined) retention.release(savedUploadReferrer(store, saved.value));
   if (tail !== undefined) await staging.remove(tail.name);
 }

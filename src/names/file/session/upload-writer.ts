@@ -53,6 +53,15 @@ export function uploadUnchanged({ row, revision }: HeldUpload): Compare {
   return { key: uploadKeys.session(row.uploadId), target: 'revision', is: '=', value: revision };
 }
 
+export function putUpload(row: UploadRow): Operation {
+  return { kind: 'put', key: uploadKeys.session(row.uploadId), value: encodeUploadRow(row) };
+}
+
+function wasOnlyCopied(before: UploadRow, now: UploadRow): boolean {
+  const isSame = (property: keyof UploadRow) => before[property] === now[property];
+  return now.copy !== undefined && isSame('createdAt') && isSame('expiresAt') && isSame('offset');
+}
+
 /** Calls must not overlap, and the last one must be `close`. After a failure, only `close` may be called. */
 export class UploadWriter extends StoringSink {
   #held: HeldUpload;
@@ -115,24 +124,42 @@ export class UploadWriter extends StoringSink {
 
   /** Makes the bytes durable and updates the row. Throws `conflict` if another process has changed the row, and `no_space`. */
   async save(last: ChunkBatch, rest: Tail | undefined): Promise<UploadRow> {
-    const { kv, clock, staging } = this.deps;
+    const { staging } = this.deps;
     const tail = await this.writeWith(last, () => this.#saveTail(rest));
     const { builder } = this;
     const { uploadId } = this.#held.row;
-    const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
-    const row: UploadRow = { ...this.#held.row, offset: builder.bytes + (rest?.size ?? 0), tail, expiresAt };
-    const puts: Operation[] = [{ kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) }];
+    const puts: Operation[] = [];
     if (builder.bytes !== this.#storedCut) {
       puts.push({ kind: 'put', key: uploadKeys.chunks(uploadId), value: builder.save() });
     }
-    const { succeeded, revision } = await withWholeSize(this.deps, this.row, () =>
-      kv.txn({ compares: [uploadUnchanged(this.#held)], success: puts }),
-    );
-    if (!succeeded) throw changedByAnother(uploadId);
-    this.#held = { row, revision };
+    await this.#update({ offset: builder.bytes + (rest?.size ?? 0), tail }, puts);
     this.#storedCut = builder.bytes;
     for (const name of this.#obsolete.splice(0)) await staging.remove(name);
-    return row;
+    return this.row;
+  }
+
+  /** Shows all nodes that the session is live, without advancing it. Throws like `save`, and may overlap a write. */
+  renew(): Promise<void> {
+    return this.#update({}, []);
+  }
+
+  async #update(change: Partial<UploadRow>, puts: readonly Operation[]): Promise<void> {
+    const { kv, clock } = this.deps;
+    const { uploadId } = this.row;
+    const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
+    const row: UploadRow = { ...this.row, ...change, expiresAt, copy: undefined };
+    for (let held = this.#held; ; ) {
+      const txn = { compares: [uploadUnchanged(held)], success: [putUpload(row), ...puts] };
+      const { succeeded, revision } = await withWholeSize(this.deps, held.row, () => kv.txn(txn));
+      if (succeeded) {
+        this.#held = { row, revision };
+        return;
+      }
+      const item = await kv.get(uploadKeys.session(uploadId));
+      if (item === undefined) throw changedByAnother(uploadId);
+      held = { row: decodeUploadRow(item.value), revision: item.revision };
+      if (!wasOnlyCopied(this.row, held.row)) throw changedByAnother(uploadId);
+    }
   }
 
   /** The bytes of the stored chunks, including those that the row does not reference yet. */

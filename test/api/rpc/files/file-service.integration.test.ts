@@ -140,6 +140,15 @@ describe.each([
     expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
   });
 
+  it('finds an upload by its key, which has a limit', async () => {
+    const request = { name: 'keyed upload', size: 2n, idempotencyKey: 'key' };
+    const { uploadId } = (await files.createFileUpload(request)).upload!;
+    await files.uploadFilePart({ uploadId, data: new Uint8Array(1) });
+    expect((await files.createFileUpload(request)).upload).toMatchObject({ uploadId, offset: 1n });
+    await files.abortFileUpload({ uploadId });
+    await fails(files.createFileUpload({ ...request, idempotencyKey: 'k'.repeat(257) }), Code.InvalidArgument);
+  });
+
   it('resumes, completes and aborts uploads', async () => {
     const uploadId = await begin('parts', large);
     const first = { uploadId, data: large.subarray(0, 100_000) };

@@ -1,11 +1,13 @@
 // Sessions beside each other in a quota: live, idle and copied.
 
+import { hash } from 'node:crypto';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { CairnError, errorCode } from '../../../../src/base/errors.js';
 import { fileLimits } from '../../../../src/base/limits/file.js';
+import { digestChunk } from '../../../../src/format/chunk/chunk.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
 import { FileService } from '../../../../src/names/file/file-service.js';
 import {
@@ -81,7 +83,7 @@ async function start(quotaBytes: number, countMilliseconds = 0) {
     }
     return work;
   }
-  return { clock, sessions, files, used, create, stream, send, listed, finish, waited };
+  return { deps, clock, sessions, files, used, create, stream, send, listed, finish, waited };
 }
 
 it('counts only what an idle session has received, and resumes it if the rest fits', async () => {
@@ -120,15 +122,23 @@ it('keeps the reservation of a slow part, and saves nothing of a stalled one tha
   expect([await part.catch(errorCode), await used()]).toEqual(['no_space', size + 4000]);
 });
 
-it('deletes a session that has saved bytes of a damaged part', async () => {
-  const { clock, create, stream, listed } = await start(size);
-  const part = stream(await create('a'), async function* () {
-    clock.advance(idle / 2);
-    yield content;
-    throw new CairnError('digest_mismatch', 'damaged');
-  });
-  expect([await part.catch(errorCode), await listed()]).toEqual(['digest_mismatch', []]);
-});
+it.each(['digest_mismatch', 'unavailable'] as const)(
+  'keeps a session, but nothing of its atomic part, after %s',
+  async (code) => {
+    const { clock, sessions, used, create, send, finish } = await start(size);
+    const session = await send(await create('a'), 5000);
+    async function* damaged() {
+      for (let step = 0; step < 4; step++) {
+        clock.advance(idle / 2);
+        yield new Uint8Array(5000);
+      }
+      throw new CairnError(code, 'damaged');
+    }
+    const part = sessions.append(session.uploadId, 5000, damaged(), { isAtomic: true });
+    expect([await part.catch(errorCode), await used()]).toEqual([code, size]);
+    await finish(session);
+  },
+);
 
 it.each([true, false])(
   'starts over at once in a quota that takes the file only once; with a copy: %s',
@@ -165,12 +175,14 @@ it('counts a copied session again once its copy is gone, and expires it early', 
   expect(await listed()).toEqual([]);
 });
 
-it.each(['b', undefined])('aborts an idle source with its copy only without a sender: %s', async (sender) => {
-  const { clock, sessions, create, send, listed } = await start(10 * size);
+it.each(['b', undefined])('leaves a paused session as it was when its copy is aborted by %s', async (sender) => {
+  const { clock, sessions, create, send, finish } = await start(10 * size);
   const source = await send(await create('a'), 5000);
   clock.advance(idle);
   await sessions.abort((await create('a', { copyOf: source, sender })).uploadId, { sender });
-  expect(await listed()).toEqual(sender ? [source.uploadId] : []);
+  clock.advance(copiedUploadLifetimeMilliseconds);
+  await sessions.sweep();
+  await finish(source);
 });
 
 it('counts the tails that copies do not share', async () => {
@@ -216,3 +228,113 @@ it('bounds the sessions of a group, and gives up only idle ones', async () => {
   expect(await joinGroup()).toMatchObject({ offset: 0 });
   expect(await listed()).toHaveLength(uploadGroupSessionsCountMax);
 });
+
+it('gives the quota of an idle session to only one of the creations on two nodes', async () => {
+  const { deps, clock, sessions, used, create, send, waited } = await start(size);
+  await send(await create('a'), size);
+  clock.advance(idle);
+  const [other, stop] = [new UploadSessions(deps), new AbortController()];
+  const creations = [sessions, sessions, other, other].map((node) =>
+    node.create('team/a', size, { signal: stop.signal }),
+  );
+  await waited(Promise.allSettled(creations), () => Promise.any(creations).then(() => stop.abort()));
+  expect(await used()).toBe(size);
+});
+
+it('charges a copied session for the reservation that it takes back', async () => {
+  const { sessions, used, create, send } = await start(2 * size + 5000);
+  const source = await create('a');
+  const first = await create('a', { copyOf: source });
+  await send(source, 0);
+  expect(await used()).toBe(2 * size);
+  await sessions.abort(first.uploadId);
+  await sessions.abort((await create('a', { copyOf: source })).uploadId);
+  await Promise.all([create('b'), create('c')]);
+  expect(await send(source, 1).catch(errorCode)).toBe('no_space');
+});
+
+it('renews a session whose part begins late', async () => {
+  const { clock, used, create, stream } = await start(size);
+  const session = await create('a');
+  clock.advance(0.7 * idle);
+  await stream(session, async function* () {
+    yield content.subarray(0, 1);
+    clock.advance(0.4 * idle);
+    expect(await used()).toBe(size);
+  });
+});
+
+it('spares an idle session whose part has begun, and stops waiting for it after a cancel', async () => {
+  const { clock, sessions, create, send, finish, waited } = await start(size);
+  const session = await send(await create('a'), 5000);
+  clock.advance(idle);
+  const [part, stop] = [await sessions.beginPart(session.uploadId, 5000, {}), new AbortController()];
+  part.onInterrupt(() => void part.close());
+  expect(await waited(create('a', { signal: stop.signal }), async () => stop.abort()).catch(errorCode)).toBe(
+    'canceled',
+  );
+  await part.close();
+  await finish(session);
+});
+
+it('does not ask the quota again while the session that it waits for is live', async () => {
+  const { deps, create, send, waited } = await start(size);
+  await send(await create('a'), 5000);
+  const charge = vi.spyOn(deps.rules, 'charge');
+  await waited(create('a'));
+  expect(charge).toHaveBeenCalledTimes(3);
+});
+
+it('copies nothing from a session that has lost a chunk', async () => {
+  const { deps, create, send, finish } = await start(10 * size);
+  const source = await send(await create('a'), 5000);
+  await deps.store.delete([digestChunk(content.subarray(0, 4096)).hash]);
+  await finish(await create('a', { copyOf: source }));
+});
+
+it.each([true, false])('supersedes a session until its stalled part goes on; on another node: %s', async (isOther) => {
+  const { deps, sessions, create, send, stream, listed, finish } = await start(10 * size);
+  const source = await send(await create('a'), 5000);
+  const part = stream(source, async function* () {
+    const copy = await (isOther ? new UploadSessions(deps) : sessions).create('team/a', size, { copyOf: source });
+    expect(await listed()).toEqual([copy.uploadId]);
+    yield content.subarray(5000, 6000);
+  });
+  await finish(await part);
+});
+
+it('deletes the sources of a session that cannot fit the disk', async () => {
+  const { deps, listed } = await start(size);
+  const chunking = { kind: 'fixed', chunkBytes: 1 << 20 } as const;
+  const sessions = new UploadSessions({ ...deps, chunking, disk: { capacityBytes: async () => 0 } });
+  async function* filled(byte: number) {
+    yield Buffer.alloc(17 << 20, byte);
+  }
+  const source = await sessions.append((await sessions.create('a', 1 << 30)).uploadId, 0, filled(1));
+  const copy = await sessions.create('a', 1 << 30, { copyOf: source });
+  for (const method of ['write', 'writeMany'] as const)
+    vi.spyOn(deps.store, method).mockRejectedValue(new CairnError('no_space', 'full'));
+  expect(await sessions.append(copy.uploadId, copy.offset, filled(2)).catch(errorCode)).toBe('no_space');
+  expect(await listed()).toEqual([]);
+});
+
+it('verifies the checksum of a repeated completion', async () => {
+  const { sessions, create, finish } = await start(size);
+  const session = await create('a');
+  const file = await finish(session);
+  const repeat = (bytes: Uint8Array) => sessions.complete(session.uploadId, { expectedSha256: hash('sha256', bytes) });
+  expect(await repeat(content.subarray(1)).catch(errorCode)).toBe('digest_mismatch');
+  expect(await repeat(content)).toMatchObject({ fileId: file.fileId, version: 1 });
+});
+
+it.each([{ idempotencyKey: 'key' }, { group: 'u_abc', sender: 'phone' }])(
+  'recognizes only a true retry by %o',
+  async (terms) => {
+    const { create, send } = await start(10 * size);
+    const [first, second] = await Promise.all([create('a', terms), create('a', terms)]);
+    expect(second).toEqual(first);
+    expect(await create('a', { ...terms, contentType: 'image/png' })).toMatchObject({ contentType: 'image/png' });
+    await send(first, 1);
+    expect(await create('a', terms)).toMatchObject({ offset: 0 });
+  },
+);
