@@ -11,6 +11,7 @@ import type {
 import { type FileInfo, nameNotFound } from '../../../names/file/file-info.js';
 import { checkFileName } from '../../../names/file/file-name.js';
 import type { FileService } from '../../../names/file/file-service.js';
+import { ifMatch } from '../../../names/file/if-match.js';
 import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
 import { slicesOf } from '../../../names/file/upload-file.js';
 import { authorizeUpload, openFileAs } from '../../auth/file-access.js';
@@ -49,8 +50,10 @@ export async function getFile(deps: FileTransferDeps, request: GetFileRequest, p
   return { file: versionMessage(await findVersion(deps, request, principal)) };
 }
 
-/** Clips the range to the file. */
-export function requestedRange({ offset, length }: ReadFileRequest, { size }: FileInfo): ByteRange {
+/** Checks the read's condition, and clips its range to the file. */
+export function requestedRange({ offset, length, ifMatch: etag }: ReadFileRequest, info: FileInfo): ByteRange {
+  ifMatch(etag)?.(info);
+  const { size } = info;
   if (offset > size) throw new CairnError('out_of_range', `offset ${offset} is outside the file of ${size} bytes`);
   return { start: Number(offset), end: length === undefined ? size : Math.min(size, Number(offset + length)) };
 }

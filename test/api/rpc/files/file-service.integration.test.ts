@@ -84,6 +84,16 @@ describe.each([
     expect(await read({ name: 'empty' })).toHaveLength(0);
   });
 
+  it('resumes a read after a new version, but not in another file of that name', async () => {
+    const { name, version, etag } = await write('replaced');
+    const rest = { name, version, offset: 1n, ifMatch: etag };
+    await write(name, two);
+    expect(await read(rest)).toEqual(one.subarray(1));
+    await files.deleteFile({ name });
+    await write(name, two);
+    await fails(read(rest), Code.FailedPrecondition);
+  });
+
   it('pages through a folder, and through versions while more are added', async () => {
     for (const name of ['a', 'b/1', 'b/2', 'c', 'c', 'c']) await write(`list/${name}`);
     const page = await files.listFolder({ folder: 'list/', pageSize: 2 });
