@@ -60,6 +60,7 @@ export class FastPathCall implements CallSignal {
   #controller: AbortController | undefined;
   #wake: (() => void) | undefined;
   #hasEnded = false;
+  #isClosed = false;
   #hasStalled = false;
   #isAdmitted = false;
   /** Set while the call counts towards the limit on requests without valid credentials. */
@@ -94,9 +95,11 @@ export class FastPathCall implements CallSignal {
       closed: () => {
         closed();
         this.#leaveAnonymous?.();
-        this.held.release();
+        this.#isClosed = true;
         envelopes.close();
-        if (!this.#hasEnded) this.abort(undefined);
+        // A method that is still running has its request in memory.
+        if (this.#hasEnded) this.held.release();
+        else this.abort(undefined);
         if (!exchange.isResponseSent) this.buffers.end(false);
         record(this.#hasEnded, envelopes.receivedBytes, this.#response.sentBytes);
       },
@@ -230,6 +233,7 @@ export class FastPathCall implements CallSignal {
 
   #end(pieces: readonly Uint8Array[], error: ConnectError | undefined): void {
     this.#hasEnded = true;
+    if (this.#isClosed) this.held.release();
     this.envelopes.discard();
     if (this.#exchange.isGone) {
       this.#exchange.destroy();
