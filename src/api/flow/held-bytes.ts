@@ -7,9 +7,12 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { mib } from '../../base/units.js';
 
 /** How far each stage may fill the budget. The step to `body` is more than the largest message, even in the smallest budget. */
 const shares = { piece: 1 / 4, frames: 1 / 2, body: 5 / 8, processing: 7 / 8 };
+/** More than the largest message with its framing, and the share of the smallest budget that this is. */
+const [messageBytesMax, messageShareMax] = [17 * mib, 17 / 64];
 /** Half of Bazel's default timeout. */
 export const budgetWaitMillisecondsMax = 30_000;
 /** Other threads refund without notice. */
@@ -19,6 +22,14 @@ const waitersCountMax = 1024;
 
 /** `frames` is a WebSocket's message, which its handler then receives as a body. */
 export type RequestStage = 'frames' | 'body' | 'processing';
+
+/** In a small budget, frames stop earlier. That leaves room to complete one message, and then to copy it as a body. */
+function sharesForFrames(budgetBytes: number): typeof shares {
+  const message = Math.min(messageBytesMax / budgetBytes, messageShareMax);
+  const frames = Math.min(shares.frames, shares.body - message);
+  const { body, processing } = shares;
+  return { piece: Math.min(shares.piece, frames - message), frames, body, processing };
+}
 
 export class HeldBytes {
   #bytes = 0;
@@ -39,12 +50,13 @@ export class HeldBytes {
    */
   reserve(stage: RequestStage, bytes: number, restBytesMax = 0): number | Promise<number> {
     const { bytesMax, waitersCount } = this.budget;
-    if (bytes === 0 || this.#tryTake(bytes, shares.piece * bytesMax)) return bytes;
+    const bounds = stage === 'frames' ? sharesForFrames(bytesMax) : shares;
+    if (bytes === 0 || this.#tryTake(bytes, bounds.piece * bytesMax)) return bytes;
     if (this.#bytes + bytes <= bytesMax) {
       // A larger charge might never fit beside the requests of the stage before.
-      const step = shares[stage] - (stage === 'processing' ? shares.body : shares.piece);
+      const step = bounds[stage] - (stage === 'processing' ? bounds.body : bounds.piece);
       const wanted = Math.max(bytes, Math.min(bytes + restBytesMax, Math.floor(step * bytesMax)));
-      const totalBytesMax = this.isFromNode ? bytesMax : Math.max(shares[stage] * bytesMax, this.#bytes + wanted);
+      const totalBytesMax = this.isFromNode ? bytesMax : Math.max(bounds[stage] * bytesMax, this.#bytes + wanted);
       if (this.#tryTake(wanted, totalBytesMax)) return wanted;
       if (!this.#hasWaitedInVain && waitersCount < waitersCountMax) return this.#wait(bytes, wanted, totalBytesMax);
     }

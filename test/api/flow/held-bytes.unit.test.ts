@@ -1,7 +1,9 @@
 import { expect, it } from 'vitest';
 import { budgetWaitMillisecondsMax, HeldBytes } from '../../../src/api/flow/held-bytes.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
+import { mib } from '../../../src/base/units.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { settle } from '../../support/settle.js';
 
 it('refunds nothing twice, and charges nothing after release', () => {
   const budget = new ByteBudget(100);
@@ -62,4 +64,23 @@ it('limits the number of waiting requests', () => {
   const { request } = budgetWith(800);
   const flood = () => Array.from({ length: 2000 }, () => request().reserve('body', 1));
   expect(flood).toThrow(expect.objectContaining({ code: 'overloaded' }));
+});
+
+it.each([64, 96, 128, 256])('passes large WebSocket messages to their handlers in a budget of %i MiB', async (size) => {
+  const [budget, clock] = [new ByteBudget(size * mib), new ManualClock()];
+  const receive = async (stage: 'frames' | 'body') => {
+    const held = new HeldBytes(budget, clock);
+    for (let rest = 16 * mib; rest > 0; ) rest -= await held.reserve(stage, mib, rest - mib);
+    return held;
+  };
+  let doneCount = 0;
+  const messages = Array.from({ length: 8 }, async () => {
+    for (const held of [await receive('frames'), await receive('body')]) held.release();
+    doneCount++;
+  });
+  for (let polls = 0; polls < 20; polls++) {
+    clock.advance(100);
+    await settle();
+  }
+  expect(doneCount).toBe(messages.length);
 });
