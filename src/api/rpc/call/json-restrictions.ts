@@ -19,7 +19,7 @@ export function withoutRestrictions(
   return (async function* () {
     for await (const message of messages) {
       try {
-        refuseJsonRestrictions(method, message.subarray(start));
+        refuseJsonRestrictions(method, new TextDecoder().decode(message.subarray(start)));
       } catch (error) {
         throw onRefusal(error);
       }
@@ -29,7 +29,7 @@ export function withoutRestrictions(
 }
 
 /** Throws `invalid_argument`. */
-export function refuseJsonRestrictions(method: DescMethod, json: Uint8Array): void {
+export function refuseJsonRestrictions(method: DescMethod, json: string): void {
   const kind = rulesOf(method)?.change;
   if (kind !== undefined) checkMessage(kind, method.input, parsed(json));
 }
@@ -43,9 +43,9 @@ function checkMessage(kind: ChangeKind, { fields }: DescMethod['input'], json: u
   }
 }
 
-function parsed(bytes: Uint8Array): unknown {
+function parsed(json: string): unknown {
   try {
-    return JSON.parse(new TextDecoder().decode(bytes));
+    return JSON.parse(json);
   } catch {
     // Connect reports the syntax error.
     return undefined;

@@ -49,18 +49,23 @@ export function jsonEnvelope(schema: DescMessage, envelope: Uint8Array): Uint8Ar
 const decoder = new TextDecoder();
 const options = { ignoreUnknownFields: true };
 
-/** Returns the binary form of a JSON message. Throws the same errors as the general handler. */
-export function binaryMessage(schema: DescMessage, json: Uint8Array): Uint8Array {
+/**
+ * Returns the binary form of a JSON message. Throws the same errors as the general handler. `check` gets the text, if
+ * possible without its long `bytes` values.
+ */
+export function binaryMessage(schema: DescMessage, json: Uint8Array, check?: (text: string) => void): Uint8Array {
   const text = decoder.decode(json);
+  const parsed = parseWithPlaceholders(schema, text);
+  check?.(parsed?.shortened ?? text);
   try {
-    return toBinary(schema, parseWithPlaceholders(schema, text) ?? fromJsonString(schema, text, options));
+    return toBinary(schema, parsed?.message ?? fromJsonString(schema, text, options));
   } catch (error) {
     throw ConnectError.from(error, Code.InvalidArgument);
   }
 }
 
 /** Undefined unless the message is valid, has long strings of standard base64, and all are values of `bytes` fields. */
-function parseWithPlaceholders(schema: DescMessage, text: string): Message | undefined {
+function parseWithPlaceholders(schema: DescMessage, text: string): { message: Message; shortened: string } | undefined {
   const values: Buffer[] = [];
   let [shortened, copied] = ['', 0];
   for (let start = 0, end = text.indexOf('"'); end >= 0; start = end + 1, end = text.indexOf('"', start)) {
@@ -73,9 +78,10 @@ function parseWithPlaceholders(schema: DescMessage, text: string): Message | und
     copied = end;
   }
   if (values.length === 0) return undefined;
+  shortened += text.slice(copied);
   let message: Message;
   try {
-    message = fromJsonString(schema, shortened + text.slice(copied), options);
+    message = fromJsonString(schema, shortened, options);
   } catch {
     // This error could quote a placeholder.
     return undefined;
@@ -86,7 +92,7 @@ function parseWithPlaceholders(schema: DescMessage, text: string): Message | und
     restoredCount++;
     return values[value.readUIntBE(prefix.length, indexBytes)]!;
   });
-  return restoredCount === values.length ? message : undefined;
+  return restoredCount === values.length ? { message, shortened } : undefined;
 }
 
 /** Visits the singular `bytes` fields of a message, and of the messages in its fields and lists. */

@@ -196,8 +196,8 @@ export class RequestMessages {
 function jsonReader<T>(method: DescMethod, readBinary: Read<T>): Read<T> {
   return (json, cost) => {
     cost.addFields(json, undefined);
-    refuseJsonRestrictions(method, json);
-    return readBinary(binaryMessage(method.input, json), cost);
+    const binary = binaryMessage(method.input, json, (text) => refuseJsonRestrictions(method, text));
+    return readBinary(binary, cost);
   };
 }
 

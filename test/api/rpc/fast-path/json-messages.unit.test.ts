@@ -42,3 +42,12 @@ it.each([
 ])('refuses $name', ({ item }) => {
   expect(() => binaryMessage(schema, Buffer.from(`{"items": [{${item}}]}`))).toThrow('[invalid_argument]');
 });
+
+it('lets its caller check all keys without parsing the content again', () => {
+  let checked = '';
+  binaryMessage(schema, Buffer.from(`{"items": [{"data": "${long}"}], "dryRun": true}`), (text) => {
+    checked = text;
+  });
+  expect(JSON.parse(checked)).toMatchObject({ dryRun: true });
+  expect(checked).not.toContain(long);
+});
