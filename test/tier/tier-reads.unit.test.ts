@@ -1,6 +1,10 @@
 // When a tier may serve its local copy of a blob.
 
 import { expect, it } from 'vitest';
+import { anonymousPrincipal } from '../../src/api/auth/principal.js';
+import { isPresent } from '../../src/api/rpc/blobs/upload.js';
+import { resumeOffset } from '../../src/api/uploads/resumable-write.js';
+import { toDigest } from '../../src/base/digest.js';
 import { tierLimits } from '../../src/base/limits/tier.js';
 import { TierReads } from '../../src/tier/tier-reads.js';
 import { upstreamCutOff } from '../../src/tier/upstream.js';
@@ -44,6 +48,19 @@ it('serves a copy in an outage, unless the upstream has reported the blob as abs
 
   upstream.failure = upstreamCutOff();
   await expect(reads.open(hash)).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+it('does not complete a resumed upload with a copy in an outage', async () => {
+  const { reads, upstream, hash } = await tierWithCopy();
+  const store = Object.assign(new MemoryStore(), { stat: reads.stat.bind(reads) });
+  const digest = toDigest(hash, bytes.length);
+  const lookUp = async () => [
+    await isPresent(store, digest, { intent: 'keep' }),
+    await resumeOffset({ store }, { principal: anonymousPrincipal, digest }),
+  ];
+  expect(await lookUp()).toEqual([true, bytes.length]);
+  upstream.failure = upstreamCutOff();
+  expect(await lookUp()).toEqual([false, 0]);
 });
 
 it('reads a copy synchronously only soon after the upstream has reported the blob', async () => {

@@ -6,6 +6,7 @@ import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobStore, WriteResult } from '../../base/store/blob-store.js';
+import { statForUpload } from '../../base/store/readable-blobs.js';
 import { isBoundByWriteOnce } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';
 import { type ResumableWriteDeps, writeResumable } from '../uploads/resumable-write.js';
@@ -36,7 +37,7 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
   const copiesMin = wantedReplicas(exchange);
   const until = keptUntil?.();
   const precedesWrite = !rest?.start && !isConditional(exchange);
-  const [stat] = await store.stat([hash], { intent: 'keep', copiesMin, precedesWrite });
+  const stat = await statForUpload(store, hash, { intent: 'keep', copiesMin, precedesWrite });
   requireConditions(exchange, stat && blobTag(hash));
   if (stat !== undefined) {
     if (declared !== undefined && declared !== stat.size) {

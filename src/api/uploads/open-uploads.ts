@@ -72,6 +72,10 @@ class OpenUpload {
     );
   }
 
+  get hasStalled(): boolean {
+    return this.clock.monotonic() - this.movedAt >= fileLimits.uploadStalledMilliseconds;
+  }
+
   async *#pieces(): AsyncGenerator<Uint8Array> {
     for (let piece = await this.#piece.promise; piece !== undefined; piece = await this.#piece.promise) {
       this.#piece = deferred();
@@ -110,8 +114,12 @@ class OpenUpload {
 
 interface Entry {
   readonly upload: OpenUpload;
-  /** A resumed call may be in another thread, so only a pause shows that it has ended. */
-  state: 'in first call' | 'resumed' | 'idle' | 'committing';
+  readonly account: string;
+  /**
+   * A resumed call may be in another thread, so only a pause shows that it has ended. A part is invisible until it has
+   * arrived, so an upload in parts never counts as idle.
+   */
+  state: 'in first call' | 'in parts' | 'resumed' | 'idle' | 'committing';
   cancelExpiry(): void;
 }
 
@@ -132,28 +140,54 @@ export class OpenUploads implements UploadHolder {
    */
   begin<T>(
     name: string,
+    account: string,
     write: ConstructorParameters<typeof OpenUpload>[0],
     feed: (upload: OpenUpload) => Promise<T>,
   ): Promise<T> | undefined {
     const replaced = this.#entries.get(name);
-    const isRefused = replaced ? replaced.state !== 'idle' : this.#entries.size >= openUploadsCountMax;
+    const isRefused = replaced ? replaced.state !== 'idle' : !this.#makeRoomFor(account);
     if (isRefused || this.#isClosed) return undefined;
     replaced?.upload.cancel();
-    const entry = this.#add(name, write);
+    const entry = this.#add(name, account, write);
     return feed(entry.upload).finally(() => this.#setIdle(name, entry));
   }
 
   /** Begins an upload that `append` feeds, unless it is open already. Throws `overloaded` if too many are. */
-  openForParts(name: string, write: ConstructorParameters<typeof OpenUpload>[0]): void {
+  openForParts(name: string, account: string, write: ConstructorParameters<typeof OpenUpload>[0]): void {
     if (this.#isClosed) throw unknownUpload();
     if (this.#entries.has(name)) return;
-    if (this.#entries.size >= openUploadsCountMax)
-      throw new CairnError('overloaded', 'too many uploads are open; try again');
-    this.#setIdle(name, this.#add(name, write));
+    if (!this.#makeRoomFor(account)) throw new CairnError('overloaded', 'too many uploads are open; try again');
+    this.#add(name, account, write).state = 'in parts';
+    this.#use(name);
   }
 
-  #add(name: string, write: ConstructorParameters<typeof OpenUpload>[0]): Entry {
-    const entry: Entry = { upload: new OpenUpload(write, this.clock), state: 'in first call', cancelExpiry() {} };
+  /**
+   * At the limit, cancels the least recently fed upload of the account that has the most. Unless that evens out their
+   * shares, the upload must have stalled, or uploads would replace each other and none would finish.
+   */
+  #makeRoomFor(account: string): boolean {
+    if (this.#entries.size < openUploadsCountMax) return true;
+    const counts = new Map<string, number>();
+    for (const entry of this.#entries.values()) counts.set(entry.account, (counts.get(entry.account) ?? 0) + 1);
+    const leadOf = (entry: Entry) => counts.get(entry.account)! - (counts.get(account) ?? 0);
+    const [victim] = [...this.#entries]
+      .filter(([, { state }]) => state !== 'in first call' && state !== 'committing')
+      .filter(([, entry]) => leadOf(entry) > 1 || (leadOf(entry) >= 0 && entry.upload.hasStalled))
+      .sort(([, one], [, other]) => leadOf(other) - leadOf(one) || one.upload.movedAt - other.upload.movedAt);
+    if (victim === undefined) return false;
+    const [name, { upload }] = victim;
+    this.#entries.delete(name);
+    upload.cancel();
+    return true;
+  }
+
+  #add(name: string, account: string, write: ConstructorParameters<typeof OpenUpload>[0]): Entry {
+    const entry: Entry = {
+      upload: new OpenUpload(write, this.clock),
+      account,
+      state: 'in first call',
+      cancelExpiry() {},
+    };
     this.#entries.set(name, entry);
     const forget = () => {
       entry.cancelExpiry();
@@ -186,8 +220,7 @@ export class OpenUploads implements UploadHolder {
   async status(name: string): Promise<UploadStatus | undefined> {
     const entry = this.#entries.get(name);
     if (entry === undefined) return undefined;
-    const { receivedBytes, movedAt } = entry.upload;
-    const hasStalled = this.clock.monotonic() - movedAt >= fileLimits.uploadStalledMilliseconds;
+    const { receivedBytes, hasStalled } = entry.upload;
     return { receivedBytes, wasInterrupted: entry.state !== 'in first call' || hasStalled };
   }
 
@@ -207,8 +240,12 @@ export class OpenUploads implements UploadHolder {
     const entry = this.#entries.get(name);
     if (entry === undefined) throw unknownUpload();
     if (entry.state === 'in first call' || entry.state === 'committing') return entry;
-    entry.state = 'resumed';
     entry.cancelExpiry();
+    if (entry.state === 'in parts') {
+      entry.cancelExpiry = this.clock.after(openUploadIdleMilliseconds, () => entry.upload.cancel());
+      return entry;
+    }
+    entry.state = 'resumed';
     entry.cancelExpiry = this.clock.after(resumedUploadPauseMillisecondsMax, () => this.#setIdle(name, entry));
     return entry;
   }

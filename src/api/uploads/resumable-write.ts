@@ -5,6 +5,7 @@ import { type Digest, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../base/store/blob-store.js';
+import { statForUpload } from '../../base/store/readable-blobs.js';
 import { mib } from '../../base/units.js';
 import type { Principal } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';
@@ -48,7 +49,7 @@ export async function resumeOffset({ store, uploads }: ResumableWriteDeps, uploa
 }
 
 async function isStored(store: BlobStore, { digest, collectable, copiesMin }: UploadIdentity): Promise<boolean> {
-  const [present] = await store.stat([digest.hash], { copiesMin, intent: collectable ? 'hold' : 'keep' });
+  const present = await statForUpload(store, digest.hash, { copiesMin, intent: collectable ? 'hold' : 'keep' });
   return present?.size === digest.size;
 }
 
@@ -79,7 +80,7 @@ export async function writeResumable(
   if (earlier?.wasInterrupted && earlier.receivedBytes >= offeredUploadBytesMin) {
     throw new CairnError('conflict', 'an interrupted upload of this blob is open: get its offset, and resume it');
   }
-  return uploads.own.begin(name, write, feed) ?? write(source, options.signal);
+  return uploads.own.begin(name, options.principal.name, write, feed) ?? write(source, options.signal);
 }
 
 /**
@@ -105,7 +106,7 @@ export async function writePart(
     if (start > 0) throw notReceived(start, 0);
     if (part.length === 0) return 0;
     holder = own;
-    own.openForParts(name, write);
+    own.openForParts(name, upload.principal.name, write);
   }
   const stored = await holder.append(name, start, part);
   const end = Math.max(status?.receivedBytes ?? 0, start + part.length);

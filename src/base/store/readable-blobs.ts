@@ -26,6 +26,16 @@ export async function holdBlob(
   );
 }
 
+/** Looks up a blob whose presence would acknowledge an upload. An unleased one, such as a tier's copy in an outage, is missing. */
+export async function statForUpload(
+  store: Pick<BlobStore, 'stat'>,
+  hash: BlobHash,
+  options: StatOptions,
+): Promise<BlobStat | undefined> {
+  const [stat] = await store.stat([hash], options);
+  return stat?.isUnleased ? undefined : stat;
+}
+
 /** Completes the result of a `stat` with an intent: adds, as unleased, the blobs that `statAsReader` finds. */
 export async function withReadable(
   hashes: readonly BlobHash[],

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { OpenUploads, openUploadsCountMax } from '../../../src/api/uploads/open-uploads.js';
 import { fileLimits } from '../../../src/base/limits/file.js';
+import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { settle } from '../../support/settle.js';
 
@@ -17,6 +18,7 @@ function setUp(idleBytesMax = 1000, monotonic = () => 0) {
   const begin = (name: string, call: Promise<void> = Promise.resolve()) =>
     uploads.begin(
       name,
+      'account',
       (source, signal) => store.write(source, { signal }),
       (upload) => upload.append(0, Uint8Array.of(1, 2, 3)).then(() => call),
     );
@@ -100,4 +102,40 @@ it('does not expire a resumed upload during its commit', async () => {
   const committing = uploads.finish('resumed');
   expect(timers.size).toBe(0);
   await committing;
+});
+
+function setUpParts() {
+  const [clock, store] = [new ManualClock(), new MemoryStore()];
+  const uploads = new OpenUploads(clock, 2);
+  const open = async (name: string, account: string) => {
+    uploads.openForParts(name, account, (source, signal) => store.write(source, { signal }));
+    await uploads.append(name, 0, Uint8Array.of(1, 2, 3));
+  };
+  return { clock, uploads, open };
+}
+
+it('waits two minutes for each part, also beyond the space for interrupted uploads', async () => {
+  const { clock, uploads, open } = setUpParts();
+  await open('slow', 'account');
+  for (const offset of [3, 4]) {
+    for (let seconds = 0; seconds < 119; seconds++) clock.advance(1000);
+    await settle();
+    await uploads.append('slow', offset, Uint8Array.of(4));
+  }
+  clock.advance(120_000);
+  await expect.poll(() => received(uploads, 'slow')).toBeUndefined();
+});
+
+it('makes room at the cost of the account with the most uploads', async () => {
+  const { clock, uploads, open } = setUpParts();
+  await open('oldest', 'modest');
+  for (let index = 1; index < openUploadsCountMax; index++) await open(`${index}`, 'greedy');
+  await expect(open('more', 'greedy')).rejects.toMatchObject({ code: 'overloaded' });
+  await open('second', 'modest');
+  clock.advance(fileLimits.uploadStalledMilliseconds);
+  await uploads.append('2', 3, Uint8Array.of(4));
+  await open('more', 'greedy');
+  const left = await Promise.all(['oldest', '1', '2', '3', '4'].map((name) => received(uploads, name)));
+  expect(left).toEqual([3, undefined, 4, undefined, 3]);
+  uploads.close();
 });

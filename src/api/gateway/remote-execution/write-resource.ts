@@ -5,6 +5,7 @@ import { CairnError } from '../../../base/errors.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { BlobSource, NamedBlob, StatOptions, WriteOptions } from '../../../base/store/blob-store.js';
+import { statForUpload } from '../../../base/store/readable-blobs.js';
 import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import type { BatchCall } from '../../rpc/blobs/batch-call.js';
@@ -32,7 +33,7 @@ async function isStored(
   { digestFunction, digest }: BlobResource,
   options?: Pick<StatOptions, 'precedesWrite'>,
 ): Promise<boolean> {
-  const [present] = await storeFor(deps, digestFunction).stat([digest.hash], { ...options, intent: 'keep' });
+  const present = await statForUpload(storeFor(deps, digestFunction), digest.hash, { ...options, intent: 'keep' });
   return present?.size === digest.size;
 }
 
@@ -71,7 +72,9 @@ export async function writeResource(
     }
     const write = (source: BlobSource, signal: AbortSignal) => store(deps, resource, source, { signal, quota });
     const isLarge = resource.digest.size >= gatewayLimits.resumableBlobBytesMin;
-    const feeding = isLarge ? deps.uploads.own.begin(name, write, (upload) => feed(upload, sequence, blob)) : undefined;
+    const feeding = isLarge
+      ? deps.uploads.own.begin(name, principal.name, write, (upload) => feed(upload, sequence, blob))
+      : undefined;
     if (feeding !== undefined) return await feeding;
     await write(blob, signal);
     return completed(resource);

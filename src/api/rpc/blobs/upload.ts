@@ -7,6 +7,7 @@ import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { BlobStore, StatOptions, WriteOptions } from '../../../base/store/blob-store.js';
+import { statForUpload } from '../../../base/store/readable-blobs.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
@@ -110,7 +111,7 @@ export function refuseOversized({ size }: Digest): void {
 
 /** Throws `digest_mismatch` if the blob has another size. */
 export async function isPresent(store: BlobStore, { hash, size }: Digest, statOptions: StatOptions): Promise<boolean> {
-  const [present] = await store.stat([hash], statOptions);
+  const present = await statForUpload(store, hash, statOptions);
   if (present === undefined) return false;
   if (present.size !== size) {
     throw new CairnError('digest_mismatch', `${formatHash(hash)} has ${present.size} bytes, not ${size}`);

@@ -1,10 +1,12 @@
 import { Code } from '@connectrpc/connect';
 import { expect, it, onTestFinished } from 'vitest';
 import { openUploadsCountMax } from '../../../../src/api/uploads/open-uploads.js';
+import { fileLimits } from '../../../../src/base/limits/file.js';
 import { encodeDigest } from '../../../../src/client/transport/wire.js';
 import { BlobService } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { collect } from '../../../conformance/wire-blobs.js';
+import { lowerLimits } from '../../../support/lower-limits.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 import { startTeams, TeamCaller } from '../../../support/teams.js';
@@ -69,6 +71,8 @@ it('verifies the content, obeys the options, and keeps callers apart', async () 
 });
 
 it('limits the open uploads, but still takes a blob in one part', async () => {
+  // On a slow machine, the first upload would stall and be replaced.
+  lowerLimits(fileLimits, { uploadStalledMilliseconds: Number.POSITIVE_INFINITY });
   const caller = callerOf((await startTestServer({})).url);
   for (let index = 0; index < openUploadsCountMax; index++)
     await send(caller, 0, 1, { digest: encodeDigest(digestBlob(Uint8Array.of(index, 0))) });
