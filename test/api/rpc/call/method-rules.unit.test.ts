@@ -37,7 +37,7 @@ it('audits every method that deletes or needs an admin, unless it only reads', (
   const guarded = methods.filter(({ parent, name }) =>
     ['delete', 'admin'].includes(operationOf(permissionOfMethod(`${parent.typeName}/${name}`))),
   );
-  const changing = guarded.filter(({ name }) => !/^(Get|List|Check|Range|Count|Watch)/.test(name));
+  const changing = guarded.filter(({ name }) => !/^(Get|List|Preview|Check|Range|Count|Watch)/.test(name));
   expect(changing.filter((method) => !rulesOf(method)?.audit).map(({ name }) => name)).toEqual([]);
 });
 
