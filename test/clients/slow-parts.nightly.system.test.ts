@@ -16,7 +16,10 @@ import { transferClients } from './transfer-clients.js';
 
 const path = join(suiteDirectory('slow-parts'), 'file');
 
-for (const { client, needs, prepare } of transferClients) {
+// The Node client also sizes and compresses its parts by the link that it measures, so their lengths vary.
+const clients = transferClients.filter(({ client }) => client !== 'Node' && client !== 'command');
+
+for (const { client, needs, prepare } of clients) {
   describeWith(client, needs, installed(needs), () => {
     it('keeps the size of a slow part', async () => {
       const served = await serve(new MemoryStore());
