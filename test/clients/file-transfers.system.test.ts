@@ -100,8 +100,8 @@ for (const { client, needs, prepare } of transferClients) {
         const { path, bytes } = await localFile(64 * mib);
         const work = await server.count(() => transfer(server.url, ['put', name, path]));
         expect(work.syncs).toBeLessThanOrEqual(60);
-        // In the search for a delta, the server also hashes the previous version once.
-        const baseBytes = version === 1 || client === 'browser' ? 0 : bytes.length;
+        // In the search for a delta, the server also hashes a sample of the previous version.
+        const baseBytes = version === 1 || client === 'browser' ? 0 : bytes.length / 4;
         expect(work.hashedBytes).toBeGreaterThanOrEqual(bytes.length);
         expect(work.hashedBytes).toBeLessThan(1.1 * (bytes.length + baseBytes));
         if (version === 1) continue;

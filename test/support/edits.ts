@@ -1,5 +1,6 @@
 // Edited versions of content, for tests of delta transfers.
 
+import { createCipheriv } from 'node:crypto';
 import type { SeededRandom } from './random.js';
 
 /** Replaces `removed` bytes at an offset with the text. */
@@ -20,3 +21,14 @@ export function randomEdit(random: SeededRandom, bytes: Uint8Array): Buffer {
   ])();
   return Buffer.concat([bytes.subarray(0, at), inserted, bytes.subarray(inserted.length === 0 ? at + length : at)]);
 }
+
+/** Incompressible bytes. The seeded generator is too slow for megabytes. */
+export function noise(seed: number, length: number): Buffer {
+  return createCipheriv('aes-128-ctr', Buffer.alloc(16, seed), Buffer.alloc(16)).update(Buffer.alloc(length));
+}
+
+export const smallEdits: Readonly<Record<string, (bytes: Buffer) => Buffer>> = {
+  append: (bytes) => spliced(bytes, bytes.length, 'one more line'),
+  overwrite: (bytes) => spliced(bytes, bytes.length >> 1, 'other', 5),
+  insertion: (bytes) => spliced(bytes, 10, 'inserted'),
+};

@@ -166,6 +166,10 @@ export class RaftProcesses {
     return [...this.#running.values()].map(({ url }) => url);
   }
 
+  get pids(): number[] {
+    return [...this.#running.values()].map(({ child }) => child.pid!);
+  }
+
   urlOf(name: string): string | undefined {
     return this.#running.get(name)?.url;
   }

@@ -33,6 +33,12 @@ const (
 	deltaCopyFactorMax = 4
 	// The content that one copy covers.
 	deltaCopyBytesMax = 64 << 20
+	// The server's limits on a copy that does not end the content, on the ranges of a call, and on a file's chunk list.
+	deltaCopyBytesMin, deltaRangesMax, storedChunksMax = 4 << 10, 1024, 1 << 22
+	// Large content is first compared by a sample: this many runs, but at most one byte in this many.
+	sampledBytesMin, sampleRuns, sampleRatioMin = 64 << 20, 32, 12
+	// The length of a window of a base's sample, in average chunks.
+	sampleWindowChunks = 8
 
 	treesPage      = 100
 	nameBytesMax   = 255

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"io"
+	"io/fs"
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
@@ -30,8 +31,7 @@ func (c Client) UploadFrom(
 			return "", err
 		}
 		if size := rest.Size(); size > bridge.SmallFileBytesMax && cmp.Or(options.Size, size) == size {
-			sum := func() (Digest, error) { return sumAll(ctx, rest) }
-			if fileID, isStored := c.uploadChanges(ctx, fileName, rest, sum, options); isStored {
+			if fileID, isStored := c.uploadChanges(ctx, fileName, rest, options); isStored {
 				_, err := file.Seek(size, io.SeekCurrent)
 				return fileID, err
 			}
@@ -60,26 +60,44 @@ func restOf(file seekableFile) (*io.SectionReader, error) {
 func (s *Store) UploadFile(
 	ctx context.Context, fileName string, content io.ReaderAt, options files.UploadOptions,
 ) (string, error) {
-	digest, err := sumAll(ctx, content)
+	size, err := sizeOf(ctx, content)
 	if err != nil {
 		return "", err
 	}
-	if options.Size != 0 && options.Size != digest.Size {
-		return "", invalid("Size is %d, but the content has %d bytes", options.Size, digest.Size)
+	if options.Size != 0 && options.Size != size {
+		return "", invalid("Size is %d, but the content has %d bytes", options.Size, size)
 	}
-	whole := io.NewSectionReader(content, 0, digest.Size)
-	if digest.isLarge() {
-		sum := func() (Digest, error) { return digest, nil }
-		if fileID, isStored := s.uploadChanges(ctx, fileName, whole, sum, options); isStored {
+	whole := io.NewSectionReader(content, 0, size)
+	if size > smallBlobBytesMax {
+		if fileID, isStored := s.uploadChanges(ctx, fileName, whole, options); isStored {
 			return fileID, nil
 		}
 	}
 	return s.files.UploadFrom(ctx, fileName, whole, options)
 }
 
+// sizeOf reads the content only if it does not report its size, or does not end there.
+func sizeOf(ctx context.Context, content io.ReaderAt) (size int64, err error) {
+	switch sized := content.(type) {
+	case interface{ Size() int64 }:
+		size = sized.Size()
+	case interface{ Stat() (fs.FileInfo, error) }:
+		if info, err := sized.Stat(); err == nil {
+			size = info.Size()
+		}
+	}
+	if size > 0 {
+		if count, err := content.ReadAt(make([]byte, 2), size-1); count == 1 && err == io.EOF {
+			return size, nil
+		}
+	}
+	digest, err := sumAll(ctx, content)
+	return digest.Size, err
+}
+
 // uploadChanges sends the chunks that the latest version lacks. Like tryDelta, it drops errors.
 func (s *Store) uploadChanges(
-	ctx context.Context, fileName string, content *io.SectionReader, sum func() (Digest, error), options UploadOptions,
+	ctx context.Context, fileName string, content *io.SectionReader, options UploadOptions,
 ) (fileID string, isStored bool) {
 	// A delta carries no condition.
 	if options.NoDelta || options.IfMatch != "" || cmp.Or(options.IfExists, IfExistsVersion) != IfExistsVersion {
@@ -97,15 +115,11 @@ func (s *Store) uploadChanges(
 	if err != nil {
 		return "", false
 	}
-	digest, err := sum()
-	if err != nil || digest.Size != content.Size() {
-		return "", false
-	}
 	idempotencyKey := make([]byte, 16)
 	// crypto/rand.Read never fails.
 	_, _ = rand.Read(idempotencyKey)
 	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, int64(latest.Version)).
 		Text(5, hex.EncodeToString(idempotencyKey))
-	result, isStored := s.tryDelta(ctx, content, digest, wire.Message{}.Bytes(2, manifest[:]), wire.Message{}.Bytes(5, file))
+	result, isStored := s.tryFileDelta(ctx, content, wire.Message{}.Bytes(2, manifest[:]), wire.Message{}.Bytes(5, file))
 	return result.Text(3), isStored
 }

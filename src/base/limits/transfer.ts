@@ -22,6 +22,12 @@ export const transferLimits = {
   deltaRatioMax: 8,
   /** Consecutive chunks are merged into steps of up to this size, which is also the most new data per message. */
   deltaStepBytesMax: mib,
+  /** Shortest copy that does not end the content: the shortest transfer chunk. Each copy costs at least a block's read. */
+  deltaCopyBytesMin: 4 * kib,
+  /** Longest chunk in a chunk list. */
+  listedChunkBytesMax: 4 * mib,
+  /** A file with more stored chunks is compared like a blob. */
+  storedChunksCountMax: 2 ** 22,
   /** All copies of one delta together, as a multiple of the size of its base. */
   deltaCopyFactorMax: 4,
   /** Steps per Assemble message, and ranges per ReadRanges call. */

@@ -2,7 +2,7 @@
 // another full copy. Such a file keeps its previous content in the tree for a while, or until the writing stops.
 
 import type { Clock } from '../../base/clock.js';
-import { statFile } from '../../client/sync/file-stats.js';
+import { statFile } from '../../client/local/file-stats.js';
 
 /** How often a watch stores a file that keeps changing, and how long a file must be stable to be stored sooner. */
 export const changingFileMilliseconds = 60_000;

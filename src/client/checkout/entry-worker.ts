@@ -5,8 +5,8 @@ import { closeSync, constants, fstatSync, lstatSync, openSync, readlinkSync, rea
 import { hashHex } from '../../base/digest.js';
 import { isError } from '../../base/errors.js';
 import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
+import type { FileStats } from '../local/file-stats.js';
 import { unwritable } from '../local/unwritable.js';
-import type { FileStats } from '../sync/file-stats.js';
 import { hasPermissions } from './file-permissions.js';
 import { type FileAttributes, hasTime, placeFile, stampOf } from './place-entry.js';
 import { changeMode, entryPath, errorName, grantOwner } from './safe-directory.js';

@@ -19,9 +19,9 @@ import {
   writeSync,
 } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
+import { type FileStats, fileStats } from '../local/file-stats.js';
 import { setTreeTime, treeTimeOf } from '../local/file-time.js';
 import { temporaryName } from '../local/temporary-name.js';
-import { type FileStats, fileStats } from '../sync/file-stats.js';
 import {
   creationMode,
   type FilePermissions,

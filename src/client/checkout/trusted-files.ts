@@ -3,8 +3,8 @@
 
 import type { Clock } from '../../base/clock.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
-import { type FileStats, statFile } from '../sync/file-stats.js';
-import { ReliableTimes } from '../sync/reliable-times.js';
+import { type FileStats, statFile } from '../local/file-stats.js';
+import { ReliableTimes } from '../local/reliable-times.js';
 import type { StatCache } from '../sync/stat-cache.js';
 import { hasTime } from './place-entry.js';
 import { entryPath } from './safe-directory.js';

@@ -21,10 +21,13 @@ import type { DeltaServiceClient } from './compare-chunks.js';
 import { type DeltaDownload, downloadDelta } from './delta-download.js';
 import { piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
-import { looksUnrelated } from './sample-chunks.js';
+import { listStoredChunks, planFile } from './plan-file.js';
+import { looksUnrelated, type SampledUpload } from './sample-chunks.js';
 
 /** From this size, an upload compares samples before it compares whole chunk lists. */
 export const sampledUploadBytesMin = 128 * mib;
+/** The same for content that can seek, whose sample costs less. */
+const sampledSeekableBytesMin = 64 * mib;
 
 export interface DeltaFile {
   readonly name: string;
@@ -60,7 +63,7 @@ export class DeltaClient implements DeltaCalls {
         await sendDelta(
           this.#service,
           plan,
-          { digest, asPart: upload.asParts ?? false },
+          { digest: encodeDigest(digest), asPart: upload.asParts ?? false },
           upload,
           isResumable ? { offset, getOffset } : undefined,
         );
@@ -74,8 +77,11 @@ export class DeltaClient implements DeltaCalls {
   }
 
   /** True if a sample of large content shows that no base is worth comparing. Throws only `canceled`. */
-  async looksUnrelated(size: number, upload: Pick<DeltaUpload, 'bases' | 'open' | 'signal'>): Promise<boolean> {
-    return size >= sampledUploadBytesMin && looksUnrelated(this.#service, size, upload);
+  async looksUnrelated(size: number, upload: SampledUpload): Promise<boolean> {
+    return (
+      size >= (upload.openRange ? sampledSeekableBytesMin : sampledUploadBytesMin) &&
+      looksUnrelated(this.#service, size, upload)
+    );
   }
 
   /** Like `uploadBlob`, but stores a file version and returns it, and leaves `looksUnrelated` to the caller. */
@@ -84,9 +90,9 @@ export class DeltaClient implements DeltaCalls {
     upload: DeltaUpload,
   ): Promise<{ readonly fileId: string; readonly version: number } | undefined> {
     const send = async () => {
-      const { plan, digest } = equalBlob
-        ? { plan: planCopy(equalBlob), digest: equalBlob }
-        : await this.#planAndHash(size, upload);
+      const { plan, ...expected } = equalBlob
+        ? { plan: planCopy(equalBlob), digest: encodeDigest(equalBlob) }
+        : await this.#planFile(size, upload);
       if (plan === undefined) return undefined;
       const file = {
         name,
@@ -95,10 +101,22 @@ export class DeltaClient implements DeltaCalls {
         idempotencyKey: uniqueName(systemRandom),
         ...(contentType && { contentType }),
       };
-      const { fileId, version } = await sendDelta(this.#service, plan, { digest, file }, upload);
+      const { fileId, version } = await sendDelta(this.#service, plan, { file, ...expected }, upload);
       return { fileId, version: Number(version) };
     };
     return orFallBack(send(), upload.signal);
+  }
+
+  /** If the server lists no stored chunks, the file is compared like a blob. */
+  async #planFile(size: number, upload: DeltaUpload) {
+    const { bases, signal } = upload;
+    const lists = await Promise.all(
+      bases.map((base) => orFallBack(listStoredChunks(this.#service, base, signal), signal)),
+    );
+    const listed = lists.filter((list) => list !== undefined);
+    if (listed.length === 0) return this.#planAndHash(size, upload);
+    const planned = await planFile(this.#service, size, listed, upload);
+    return planned ? { plan: planned.plan, chunksDigest: encodeDigest(planned.chunksDigest) } : { plan: undefined };
   }
 
   /** Hashes the content in the pass that lists its chunks. */
@@ -115,7 +133,7 @@ export class DeltaClient implements DeltaCalls {
     }
     try {
       const plan = await planUpload(this.#service, size, { ...upload, open: hashed });
-      return { plan, digest: hasher.digest() };
+      return { plan, digest: encodeDigest(hasher.digest()) };
     } catch (error) {
       hasher.discard();
       throw error;

@@ -2,6 +2,7 @@
 // base lacks. The server checks the digest of the result, so content that changes in between is never stored.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
+import { yieldTurn } from '../../base/async/interruptible.js';
 import { concatBytes } from '../../base/bytes.js';
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -9,7 +10,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import { mib } from '../../base/units.js';
 import { PieceReader } from '../../format/delta/piece-reader.js';
-import { type Delta, type DeltaStep, isWorthADelta, planDelta } from '../../format/delta/plan-delta.js';
+import { isWorthADelta, planDelta, type Step } from '../../format/delta/plan-delta.js';
 import type {
   AssembleRequest_HeaderSchema,
   AssembleRequestSchema,
@@ -18,18 +19,21 @@ import type {
 import { streamed } from '../transport/called.js';
 import type { DeltaUpload, StoredContent } from '../transport/delta-calls.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
-import { encodeDigest } from '../transport/wire.js';
 import { type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
 
 /** Bytes of content that a client describes per Assemble message, so that the server never waits long for the next. */
 const deltaMessageSpanBytesMax = 64 * mib;
 /** Consecutive attempts at a delta upload that break without progress, before the client uploads the whole content. */
 const deltaUploadsCountMax = 2;
+/** A shorter distance between two runs of content is read, which costs less than to open the content again. */
+const seekBytesMin = mib / 4;
 
 type Header = MessageInitShape<typeof AssembleRequest_HeaderSchema>;
 type Request = MessageInitShape<typeof AssembleRequestSchema>;
 
-export interface PlannedUpload extends Delta {
+export interface PlannedUpload {
+  readonly steps: readonly Step[];
+  readonly copiedBytes: number;
   readonly base: StoredContent;
 }
 
@@ -51,7 +55,7 @@ export async function planUpload(
 export function planCopy({ hash, size }: Digest): PlannedUpload {
   return {
     base: { kind: 'blob', hash },
-    steps: [{ chunk: 0, start: 0, length: size, baseStart: 0 }],
+    steps: [{ start: 0, length: size, baseStart: 0 }],
     copiedBytes: size,
   };
 }
@@ -66,20 +70,29 @@ interface Resumption {
 export async function sendDelta(
   service: DeltaServiceClient,
   { base, steps, copiedBytes }: PlannedUpload,
-  { digest, ...target }: { readonly digest: Digest } & Pick<Header, 'asPart' | 'file'>,
-  { open, copiesMin = 0, onSent, onReused, signal }: DeltaUpload,
+  target: Pick<Header, 'digest' | 'chunksDigest' | 'asPart' | 'file'>,
+  upload: DeltaUpload,
   resumption?: Resumption,
 ): Promise<AssembleResponse_Result> {
-  const header = { ...target, digest: encodeDigest(digest), base: encodeContent(base), copiesMin };
+  const { copiesMin = 0, onSent, onReused, signal } = upload;
+  const size = steps.reduce((sum, { length }) => sum + length, 0);
+  const header = { ...target, base: encodeContent(base), copiesMin };
   let offset = resumption?.offset ?? 0;
   let furthest = offset;
   for (let failures = 0; ; ) {
     // A step is repeated whole. The server skips what it has.
     const rest = steps.filter(({ start, length }) => start + length > offset);
-    const resumeOffset = BigInt(rest[0]?.start ?? digest.size);
-    const content = new PieceReader(piecesOf(open));
+    const resumeOffset = BigInt(rest[0]?.start ?? size);
+    const read = stepsToRead(rest, upload);
+    const content = new PieceReader(readRuns(upload, read));
     try {
-      const requests = requestsOf({ ...header, ...(resumption && { resumeOffset }) }, rest, content, onSent);
+      const requests = requestsOf(
+        { ...header, ...(resumption && { resumeOffset }) },
+        rest,
+        new Set(read),
+        content,
+        onSent,
+      );
       const result = await resultOf(streamed((options) => service.assemble(requests, options), signal));
       onReused?.(copiedBytes);
       return result;
@@ -104,21 +117,27 @@ export async function resultOf<Result>(responses: AsyncIterable<{ result?: Resul
   return last;
 }
 
+/** Content that cannot seek is read in step with the messages, so that the server never waits for a long skip. */
+function stepsToRead(steps: readonly Step[], { openRange }: DeltaUpload): Step[] {
+  const isSent = ({ baseStart }: Step) => baseStart === undefined;
+  return openRange ? steps.filter(isSent) : steps.slice(0, steps.findLastIndex(isSent) + 1);
+}
+
 async function* requestsOf(
   header: Header,
-  all: readonly DeltaStep[],
+  all: readonly Step[],
+  isRead: ReadonlySet<Step>,
   content: PieceReader,
   onSent: DeltaUpload['onSent'],
 ): AsyncGenerator<Request> {
   yield { header };
-  const lastSent = all.findLast(({ baseStart }) => baseStart === undefined)?.start ?? -1;
-  if (lastSent >= 0) for await (const _skipped of content.take(all[0]!.start));
   for (const steps of inMessages(all)) {
     const pieces: Uint8Array[] = [];
-    for (const { start, length, baseStart } of steps) {
-      if (start > lastSent) break;
+    for (const step of steps) {
+      if (!isRead.has(step)) continue;
       // The source may reuse its buffer, so the pieces are copied.
-      for await (const piece of content.take(length)) if (baseStart === undefined) pieces.push(new Uint8Array(piece));
+      for await (const piece of content.take(step.length))
+        if (step.baseStart === undefined) pieces.push(new Uint8Array(piece));
     }
     const data = concatBytes(pieces);
     yield { steps: steps.map(encodeStep), data };
@@ -126,8 +145,8 @@ async function* requestsOf(
   }
 }
 
-function* inMessages(all: readonly DeltaStep[]): Generator<DeltaStep[]> {
-  let steps: DeltaStep[] = [];
+function* inMessages(all: readonly Step[]): Generator<Step[]> {
+  let steps: Step[] = [];
   let dataBytes = 0;
   for (const step of all) {
     steps.push(step);
@@ -143,8 +162,35 @@ function* inMessages(all: readonly DeltaStep[]): Generator<DeltaStep[]> {
   if (steps.length > 0) yield steps;
 }
 
-function encodeStep({ length, baseStart }: DeltaStep) {
-  return { length: BigInt(length), ...(baseStart !== undefined && { baseStart: BigInt(baseStart) }) };
+function encodeStep({ length, baseStart, reusesChunks }: Step) {
+  return {
+    length: BigInt(length),
+    reusesChunks: reusesChunks ?? false,
+    ...(baseStart !== undefined && { baseStart: BigInt(baseStart) }),
+  };
+}
+
+/** Yields the bytes of ascending runs of the content. It skips what lies between them, by seeking if it can. */
+export async function* readRuns(
+  { open, openRange, signal }: Pick<DeltaUpload, 'open' | 'openRange' | 'signal'>,
+  runs: readonly Pick<Step, 'start' | 'length'>[],
+): AsyncGenerator<Uint8Array> {
+  const endOf = (index: number) => runs[index]!.start + runs[index]!.length;
+  for (let first = 0, next = 1; first < runs.length; first = next++) {
+    while (next < runs.length && (!openRange || runs[next]!.start - endOf(next - 1) < seekBytesMin)) next++;
+    const from = openRange ? runs[first]!.start : 0;
+    const content = new PieceReader(piecesOf(openRange ? () => openRange(from, endOf(next - 1)) : open));
+    try {
+      let at = from;
+      for (const { start, length } of runs.slice(first, next)) {
+        for await (const _skipped of content.take(start - at)) await yieldTurn(signal);
+        yield* content.take(length);
+        at = start + length;
+      }
+    } finally {
+      await content.close();
+    }
+  }
 }
 
 /** Slices bytes in memory, so that no consumer blocks the event loop for long. */

@@ -4,7 +4,7 @@
 // enough to contain a whole window, however far the content has shifted. A shared region that spans a run is therefore
 // always found, and smaller regions are found in proportion to their bytes. Both sides stop at the first common chunk.
 
-import { throwIfCanceled, unlessCanceled, yieldTurn } from '../../base/async/interruptible.js';
+import { throwIfCanceled, unlessCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import { averageChunkBytes, ChunkList, listChunks } from '../../format/delta/chunk-list.js';
@@ -12,10 +12,14 @@ import { PieceReader } from '../../format/delta/piece-reader.js';
 import { called } from '../transport/called.js';
 import type { DeltaUpload, StoredContent } from '../transport/delta-calls.js';
 import { type DeltaServiceClient, encodeContent } from './compare-chunks.js';
-import { piecesOf } from './delta-upload.js';
+import { readRuns } from './delta-upload.js';
 
-/** The least number of runs in the sample of local content. */
+/** The number of runs in the sample of local content. */
 const sampleRunsCount = 32;
+/** Content that can seek has fewer, if they would have more than one of its bytes in this many. */
+const sampleRatioMin = 12;
+
+export type SampledUpload = Pick<DeltaUpload, 'bases' | 'open' | 'openRange' | 'signal'>;
 
 interface Sampling {
   readonly size: number;
@@ -29,8 +33,9 @@ interface Sampling {
 export async function looksUnrelated(
   service: Pick<DeltaServiceClient, 'listChunks'>,
   size: number,
-  { bases, open, signal }: Pick<DeltaUpload, 'bases' | 'open' | 'signal'>,
+  upload: SampledUpload,
 ): Promise<boolean> {
+  const { bases, signal } = upload;
   const averageBytes = averageChunkBytes(size);
   const windowBytes = transferLimits.sampleWindowChunksCount * averageBytes;
   // With this stride, both sides list about the same number of bytes.
@@ -39,7 +44,7 @@ export async function looksUnrelated(
   const either = AbortSignal.any(signal === undefined ? [ended.signal] : [ended.signal, signal]);
   const sampling = { size, averageBytes, windowBytes, strideBytes, signal: either };
   const [local, stored] = [new Set<number>(), new Set<number>()];
-  const collect = async (lists: AsyncIterable<ChunkList>, own: Set<number>, other: Set<number>) => {
+  const collect = async (lists: AsyncIterable<ChunkList> | ChunkList[], own: Set<number>, other: Set<number>) => {
     for await (const list of lists) {
       for (let index = 0; index < list.count; index++) {
         const key = list.lengthOf(index) * 2 ** 32 + list.keyOf(index);
@@ -48,11 +53,17 @@ export async function looksUnrelated(
       }
     }
   };
-  const sides = Promise.all([
-    collect(localRuns(open, sampling), local, stored),
-    ...bases.map((base) => collect(storedWindows(service, base, sampling), stored, local)),
-  ]);
-  const isUnrelated = await unlessCanceled(sides, either).then(
+  const runs = localRuns(upload, sampling);
+  const compare = async () => {
+    // Similar content mostly matches in its first run. The server should not read on while the client waits for its disk.
+    const first = await runs.next();
+    await collect(first.done ? [] : [first.value], local, stored);
+    await Promise.all([
+      collect(runs, local, stored),
+      ...bases.map((base) => collect(storedWindows(service, base, sampling), stored, local)),
+    ]);
+  };
+  const isUnrelated = await unlessCanceled(compare(), either).then(
     () => !either.aborted,
     () => false,
   );
@@ -62,16 +73,16 @@ export async function looksUnrelated(
 }
 
 /** The runs start at multiples of the stride, so that content that has not shifted is cut as on the server. */
-async function* localRuns(open: DeltaUpload['open'], sampling: Sampling): AsyncGenerator<ChunkList> {
+async function* localRuns(upload: SampledUpload, sampling: Sampling): AsyncGenerator<ChunkList> {
   const { size, windowBytes, strideBytes, signal } = sampling;
   const runBytes = strideBytes + windowBytes;
-  const spacing = strideBytes * Math.max(2, Math.floor(size / sampleRunsCount / strideBytes));
-  const content = new PieceReader(piecesOf(open));
+  const count = Math.min(sampleRunsCount, upload.openRange ? Math.floor(size / sampleRatioMin / runBytes) : Infinity);
+  const spacing = strideBytes * Math.max(2, Math.floor(size / count / strideBytes));
+  const runs = [];
+  for (let start = 0; start + runBytes <= size; start += spacing) runs.push({ start, length: runBytes });
+  const content = new PieceReader(readRuns({ ...upload, signal }, runs));
   try {
-    for (let start = 0; start + runBytes <= size; start += spacing) {
-      if (start > 0) for await (const _skipped of content.take(spacing - runBytes)) await yieldTurn(signal);
-      yield await listChunks(content.take(runBytes), sampling);
-    }
+    for (const { length } of runs) yield await listChunks(content.take(length), sampling);
   } finally {
     await content.close();
   }

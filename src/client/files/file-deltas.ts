@@ -8,7 +8,7 @@ import { mib } from '../../base/units.js';
 import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
 import { negotiate } from '../blobs/negotiate.js';
 import { ReadHold } from '../blobs/read-hold.js';
-import { type ContentInput, sourceArgument } from '../content-argument.js';
+import { sourceArgument } from '../content-argument.js';
 import type { DeltaClient } from '../delta/delta-client.js';
 import { orFallBack } from '../delta/fall-back.js';
 import type { ClientTransport } from '../node-transport.js';
@@ -17,9 +17,22 @@ import { baseArgument, type StoredContent } from '../transport/delta-calls.js';
 import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
 import type { StoredChunk, UploadedFile } from './file-shapes.js';
 import { type FileCalls, filePath, query } from './http-call.js';
+import type { ReadFrom } from './resumable-session.js';
 
 /** From this size, a file upload checks whether the server has the content as a blob. */
 const copiedFileBytesMin = mib;
+/** It skips that check for larger content outside memory, whose hash would take a read of its own. */
+export const hashedFileBytesMax = 16 * mib;
+
+export interface DeltaSource {
+  readonly size: number;
+  readonly read: ReadFrom;
+  readonly isInMemory?: boolean;
+  /** Whether only another read can show that the content has not changed since the upload began. */
+  readonly mayHaveChanged?: () => Promise<boolean>;
+  /** Reads the local file, if `read` returns a copy of it. */
+  readonly readOriginal?: ReadFrom;
+}
 
 export interface FileDeltasDeps {
   readonly addresses: readonly string[];
@@ -53,13 +66,16 @@ export class FileDeltas {
   /** Returns undefined if the caller must upload the whole content. */
   upload(
     name: string,
-    size: number,
-    open: () => ContentInput,
+    { size, read, readOriginal = read, isInMemory, mayHaveChanged }: DeltaSource,
     { like, contentType, ifExists, copiesMin, onReused, signal: callerSignal }: UploadFileOptions,
   ): Promise<UploadedFile | undefined> {
     const given = like === undefined ? [] : [baseArgument(like)];
     return this.deps.calls.pending.run(callerSignal, async (signal) => {
-      const source = () => sourceArgument(open(), 'content');
+      const open = () => sourceArgument(read(0), 'content');
+      const openRange = (start: number, end: number) => sourceArgument(read(start, end), 'content');
+      const reopenIfChanged = async () =>
+        (await mayHaveChanged?.()) ? sourceArgument(readOriginal(0), 'content') : undefined;
+      const isHashed = size <= hashedFileBytesMax || (isInMemory && read(0) instanceof Uint8Array);
       const failIfExists = ifExists === 'fail';
       const findBases = async () => {
         const latest = await orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal);
@@ -68,17 +84,17 @@ export class FileDeltas {
         const isUseless =
           bases.length === 0 ||
           (failIfExists && latest !== undefined) ||
-          (await (await this.client()).looksUnrelated(size, { bases, open: source, signal }));
+          (await (await this.client()).looksUnrelated(size, { bases, open, openRange, signal }));
         return { latest, bases: isUseless ? [] : bases };
       };
       const [{ latest, bases }, equalBlob] = await Promise.all([
         findBases(),
-        orFallBack(this.#findEqualBlob(size, source, signal), signal),
+        isHashed ? orFallBack(this.#findEqualBlob(size, open, signal), signal) : undefined,
       ]);
       if ((bases.length === 0 && equalBlob === undefined) || (failIfExists && latest !== undefined)) return undefined;
       const stored = await (await this.client()).uploadFile(
         { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob },
-        { bases, open: source, copiesMin, onReused, signal },
+        { bases, open, openRange, reopenIfChanged, copiesMin, onReused, signal },
       );
       return stored && this.#describe(stored.fileId, stored.version, signal);
     });

@@ -69,6 +69,8 @@ export interface SessionState {
   readonly file_size: number;
   /** The number of durable bytes, which is the offset of the next part. */
   readonly uploaded_size: number;
+  /** In the response to a part: the CRC-32 of its bytes. Undefined from older servers. */
+  readonly part_crc32?: number;
   readonly chunk_size: number | null;
   readonly created_at: string;
   readonly expires_at: string;

@@ -11,10 +11,11 @@ import { type ContentInput, piecesArgument, sourceArgument } from '../content-ar
 import { fileChunks } from '../local/file-chunks.js';
 import { pathArgument } from '../local/path-argument.js';
 import { withSpooled } from '../local/spool.js';
+import { watchAttributes } from '../local/watch-attributes.js';
 import type { PendingCalls } from '../pending-calls.js';
 import type { BasicFileClient, SessionOptions, UploadFileOptions } from './basic-file-client.js';
 import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
-import type { FileDeltas } from './file-deltas.js';
+import { type DeltaSource, type FileDeltas, hashedFileBytesMax } from './file-deltas.js';
 import type { UploadedFile } from './file-shapes.js';
 import { firstBytes, type ReadFrom, type ResumableSession } from './resumable-session.js';
 import { type ResumableUpload, resumableUpload } from './resumable-upload.js';
@@ -37,10 +38,7 @@ export interface FileUploadsDeps {
   onChange(fileId: string): void;
 }
 
-interface Rereadable extends Pick<ResumableUpload, 'takesOver'> {
-  readonly size: number;
-  readonly read: ReadFrom;
-  readonly isInMemory?: boolean;
+interface Rereadable extends DeltaSource, Pick<ResumableUpload, 'takesOver'> {
   /** Set if `read` is the caller's, which may fetch the content. The upload then does not read it again to verify. */
   readonly isCostly?: boolean;
 }
@@ -52,7 +50,9 @@ export class FileUploads {
   async upload(name: string, content: ContentInput | URL, options: UploadFileOptions): Promise<UploadedFile> {
     if (content instanceof URL) return this.uploadPath(name, pathArgument(content, 'content'), options);
     if (content instanceof Blob) {
-      const source = { size: content.size, read: (start: number) => content.slice(start), isInMemory: true };
+      const read: ReadFrom = (start, end) => content.slice(start, end);
+      // Reading a Blob fails if its file has changed.
+      const source = { size: content.size, read, isInMemory: true, mayHaveChanged: async () => false };
       return this.#uploadSized(name, source, { contentType: content.type || undefined, ...options });
     }
     const source = sourceArgument(content, 'content');
@@ -66,7 +66,19 @@ export class FileUploads {
 
   async uploadPath(name: string, path: string, options: UploadFileOptions): Promise<UploadedFile> {
     const { size } = await ordinaryFile(path);
-    return this.#uploadSized(name, { size, read: (start) => fileChunks(path, size, start) }, options);
+    const read: ReadFrom = (start, end = size) => fileChunks(path, end, start);
+    if (size <= protocolLimits.smallFileBytesMax) return this.#uploadSized(name, { size, read }, options);
+    const source = await this.deps.pending.run(options.signal, (signal) =>
+      unlessCanceled(this.#largeFile(path, size, read), signal),
+    );
+    return this.resumable(name, source, options);
+  }
+
+  /** A file that is hashed before it is sent is read only once, into memory. */
+  async #largeFile(path: string, size: number, read: ReadFrom): Promise<Rereadable> {
+    const file = { size, read, mayHaveChanged: await watchAttributes(path) };
+    if (this.deps.deltas === undefined || size > hashedFileBytesMax) return file;
+    return { ...file, read: inMemory(await gather(read(0), size)).read, readOriginal: read };
   }
 
   async #uploadSized(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile> {
@@ -124,7 +136,7 @@ export class FileUploads {
       create: (copyOf) => this.#createSession(name, size, { ...options, copyOf }, own),
       send: async (session) => {
         await own(async () => session);
-        if (!source.isCostly) session.verifyAgainst(read);
+        if (!source.isCostly) session.verifyAgainst(source.readOriginal ?? read, source.mayHaveChanged);
         if (!isInMemory || session.uploadedSize > 0) options.onProgress?.(session.uploadedSize);
         // Gzip needs each part in memory.
         if (usesGzip) return files.resume(session, read(session.uploadedSize), options);
@@ -147,17 +159,13 @@ export class FileUploads {
   }
 
   /** Resolves to undefined if the whole content must be uploaded. */
-  async #uploadDelta(
-    name: string,
-    { size, read }: Rereadable,
-    options: UploadFileOptions,
-  ): Promise<UploadedFile | undefined> {
+  async #uploadDelta(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile | undefined> {
     // A delta carries no other condition than `fail`.
     if (options.ifMatch !== undefined || !['version', 'fail'].includes(options.ifExists ?? 'version')) return undefined;
-    const stored = await this.deps.deltas?.upload(name, size, () => read(0), options);
+    const stored = await this.deps.deltas?.upload(name, source, options);
     if (stored === undefined) return undefined;
     this.deps.onChange(stored.file_id);
-    options.onProgress?.(size);
+    options.onProgress?.(source.size);
     return stored;
   }
 }

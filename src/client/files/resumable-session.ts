@@ -2,6 +2,7 @@
 // uploaded bytes match some content, so that it can resume another process's upload, and verify its own.
 
 import { createHash } from 'node:crypto';
+import { crc32 } from 'node:zlib';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -12,14 +13,14 @@ import type { UploadFileOptions } from './basic-file-client.js';
 import type { SessionState, UploadedFile } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
 import type { MatchOptions } from './if-match.js';
-import { octets, UploadSession, type UploadSessionDeps } from './upload-session.js';
+import { octets, type PutCall, UploadSession, type UploadSessionDeps } from './upload-session.js';
 
 /** For rereadable content, parts double up to this size (proxies limit it too) while each is faster than this. */
 const filePartBytesMax = 256 * mib;
 const filePartMilliseconds = 4000;
 
-/** Returns the content from offset `start` onwards. */
-export type ReadFrom = (start: number) => ContentInput;
+/** Returns the content from offset `start` onwards. If there is an `end`, the bytes from there on are not needed. */
+export type ReadFrom = (start: number, end?: number) => ContentInput;
 
 export interface ResumableSessionDeps extends UploadSessionDeps {
   readonly calls: HttpCaller;
@@ -29,7 +30,9 @@ export interface ResumableSessionDeps extends UploadSessionDeps {
 export class ResumableSession extends UploadSession {
   readonly #calls: HttpCaller;
   readonly #clock: ResumableSessionDeps['clock'];
-  #expected: ReadFrom | undefined;
+  #expected: { readonly read: ReadFrom; mayHaveChanged(): Promise<boolean> } | undefined;
+  /** The server is known to have received this many bytes as they were read. */
+  #confirmedBytes = 0;
 
   constructor(deps: ResumableSessionDeps, state: SessionState) {
     super(deps, state);
@@ -61,16 +64,33 @@ export class ResumableSession extends UploadSession {
 
   #sendFrom(read: ReadFrom, length: number, signal: AbortSignal | undefined): Promise<void> {
     const first = this.uploadedSize;
-    return this.sendPart(
-      length,
-      (start, end, call) =>
-        this.#calls.data<SessionState>({
-          ...call,
-          headers: { ...octets, 'content-length': end - start },
-          body: () => firstBytes(piecesArgument(read(first + start), 'the result of read()'), end - start),
-        }),
-      signal,
-    );
+    const put = async (start: number, end: number, call: PutCall) => {
+      let checksum = 0;
+      async function* body(): AsyncGenerator<Uint8Array> {
+        checksum = 0;
+        for await (const piece of firstBytes(
+          piecesArgument(read(first + start, first + end), 'the result of read()'),
+          end - start,
+        )) {
+          if (piece.length > 0) checksum = crc32(piece, checksum);
+          yield piece;
+        }
+      }
+      const headers = { ...octets, 'content-length': end - start };
+      const response = await this.#calls.data<SessionState>({ ...call, headers, body });
+      this.#confirm(checksum, response);
+      return response;
+    };
+    return this.sendPart(length, put, signal);
+  }
+
+  protected override onAccepted(part: Uint8Array, response: SessionState): void {
+    if (this.#expected !== undefined) this.#confirm(crc32(part), response);
+  }
+
+  #confirm(checksum: number, { part_crc32, uploaded_size }: SessionState): void {
+    const isConfirmed = part_crc32 === checksum && this.#confirmedBytes === this.uploadedSize;
+    this.#confirmedBytes = isConfirmed ? uploaded_size : 0;
   }
 
   /**
@@ -85,13 +105,20 @@ export class ResumableSession extends UploadSession {
     return size === this.uploadedSize && sender === this.state.sender;
   }
 
-  /** Makes `complete` abort the upload, and throw `digest_mismatch`, if the server has received other bytes than these. */
-  verifyAgainst(read: ReadFrom): void {
-    this.#expected = read;
+  /**
+   * Makes `complete` abort the upload, and throw `digest_mismatch`, if the server has received other bytes than these. It
+   * reads them again, unless they cannot have changed and the server has confirmed the checksum of every further part. A
+   * caller that passes `mayHaveChanged` must have compared the bytes that the session has already.
+   */
+  verifyAgainst(read: ReadFrom, mayHaveChanged = async () => true): void {
+    this.#expected = { read, mayHaveChanged };
+    this.#confirmedBytes = this.uploadedSize;
   }
 
   override async complete(signal?: AbortSignal, options?: MatchOptions): Promise<UploadedFile> {
-    if (this.#expected !== undefined && (await this.#differsFrom(this.#expected(0), signal))) {
+    const expected = this.#expected;
+    const isInDoubt = expected && (this.#confirmedBytes < this.fileSize || (await expected.mayHaveChanged()));
+    if (isInDoubt && (await this.#differsFrom(expected.read(0), signal))) {
       await this.abort().catch(() => {});
       throw new CairnError('digest_mismatch', 'the content changed during the upload, or was damaged on its way');
     }

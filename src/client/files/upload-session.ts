@@ -121,12 +121,20 @@ export class UploadSession {
       at += part.length;
       const put = async (start: number, end: number, call: PutCall) => {
         const sent = { body: part.subarray(start, end), headers: octets };
-        return calls.data<SessionState>({ ...call, ...(prepare === undefined ? sent : await prepare(sent)) });
+        const state = await calls.data<SessionState>({
+          ...call,
+          ...(prepare === undefined ? sent : await prepare(sent)),
+        });
+        this.onAccepted?.(sent.body, state);
+        return state;
       };
       await this.sendPart(part.length, put, signal);
       onProgress?.(this.uploadedSize);
     }
   }
+
+  /** Called with each part of `uploadChunk` and its response, before `state` changes. */
+  protected onAccepted?(part: Uint8Array, response: SessionState): void;
 
   protected nextPartBytes(readyBytes: number, isPaced: boolean): number {
     const allowedBytes = Math.min(readyBytes, this.#state.chunk_size ?? readyBytes, this.#partBytesMax);

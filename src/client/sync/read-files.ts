@@ -9,8 +9,8 @@ import { clientLimits } from '../../base/limits/client.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { BlobPacker } from '../blobs/blob-pack.js';
+import { type FileStats, fileStats, sameStats, statFile } from '../local/file-stats.js';
 import { hashFile } from '../local/hash-file.js';
-import { type FileStats, fileStats, sameStats, statFile } from './file-stats.js';
 import { fileMarks, type ReadResult, type ReadTask } from './read-result.js';
 
 const smallBytesMax = commandLimits.hashTaskFileBytesMax;

@@ -14,8 +14,8 @@ import { gib } from '../../base/units.js';
 import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
 import { cacheDirectory } from '../local/cache-directory.js';
+import type { FileStats } from '../local/file-stats.js';
 import { replacePrivateFile } from '../local/private-file.js';
-import type { FileStats } from './file-stats.js';
 import type { WalkedEntry } from './walk.js';
 
 /** Largest file in which `sync` caches the state of unchanged files: about five million entries. */

@@ -3,8 +3,8 @@
 
 import { hashesEqual } from '../../base/digest.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
+import type { FileStats } from '../local/file-stats.js';
 import { treeTimeOf } from '../local/file-time.js';
-import type { FileStats } from './file-stats.js';
 import type { StatCache, StatCacheEntry } from './stat-cache.js';
 import type { FileToRead } from './sync-reader.js';
 

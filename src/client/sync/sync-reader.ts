@@ -10,8 +10,8 @@ import { CairnError } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { ownFile } from '../../base/node/own-file.js';
 import { unreadable } from '../local/file-chunks.js';
+import type { FileStats } from '../local/file-stats.js';
 import { InlineBudget, sizeOf } from '../local/inline-budget.js';
-import type { FileStats } from './file-stats.js';
 import { readFiles } from './read-files.js';
 import { fileMarks, type ReadResult, type ReadTask } from './read-result.js';
 

@@ -23,15 +23,15 @@ import {
 import type { DirectoryClient } from '../directory-client.js';
 import { copyFile, type TemporaryFile } from '../local/copy-file.js';
 import { fileChunks, unreadable } from '../local/file-chunks.js';
+import { statFile } from '../local/file-stats.js';
 import { treeTimeOf } from '../local/file-time.js';
+import { ReliableTimes } from '../local/reliable-times.js';
 import { readSmallFile } from '../local/small-file.js';
 import type { ReuseOptions } from '../transport/delta-calls.js';
 import { replicationCodes } from '../transport/error-codes.js';
 import { inRunsOf } from '../transport/wire.js';
 import { refuseMisreadExcludes } from './check-excludes.js';
-import { statFile } from './file-stats.js';
 import { isGone, keptEntries } from './kept-entries.js';
-import { ReliableTimes } from './reliable-times.js';
 import { StatCache, writeStatCache } from './stat-cache.js';
 import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
 import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';

@@ -22,6 +22,10 @@ export interface DeltaUpload extends ReuseOptions {
   readonly bases: readonly StoredContent[];
   /** Opens the content from the start. Called more than once. */
   open(): BlobSource | Promise<BlobSource>;
+  /** Opens the content from `start`, if it can seek. The result may continue beyond `end`. */
+  readonly openRange?: ((start: number, end: number) => BlobSource) | undefined;
+  /** Opens a local file again, unless its attributes show that it has not changed since the upload began. */
+  readonly reopenIfChanged?: (() => Promise<BlobSource | undefined>) | undefined;
   readonly copiesMin?: number | undefined;
   readonly onSent?: ((bytes: number) => void) | undefined;
   readonly signal?: AbortSignal | undefined;

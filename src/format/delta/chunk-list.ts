@@ -9,7 +9,7 @@ import { fileLimits } from '../../base/limits/file.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
-import { StreamCutter } from '../chunk/cutter.js';
+import { type Cutter, StreamCutter } from '../chunk/cutter.js';
 import { FastCdcCutter, fastCdcSizes } from '../chunk/fastcdc.js';
 
 const lengthBytes = 4;
@@ -28,7 +28,7 @@ export class ChunkList {
     if (rows.length % rowBytes !== 0) throw damagedContent('a chunk list ends inside a row');
     this.count = rows.length / rowBytes;
     this.#view = new DataView(rows.buffer, rows.byteOffset, rows.length);
-    const { max } = fastCdcSizes(protocolLimits.cdcAverageBytesMax);
+    const max = transferLimits.listedChunkBytesMax;
     for (let index = 0; index < this.count; index++) {
       const length = this.lengthOf(index);
       if (length === 0 || length > max) throw damagedContent(`a chunk list has a chunk of ${length} bytes`);
@@ -43,6 +43,11 @@ export class ChunkList {
   /** 32 bits of a chunk's hash, for hash tables. */
   keyOf(index: number): number {
     return this.#view.getUint32(index * rowBytes + lengthBytes, true);
+  }
+
+  /** A list of stored chunks has a hash of zeros for one that the server has lost. */
+  isLost(index: number): boolean {
+    return this.rows.subarray(index * rowBytes + lengthBytes, (index + 1) * rowBytes).every((byte) => byte === 0);
   }
 
   isSameChunk(index: number, other: ChunkList, otherIndex: number): boolean {
@@ -83,42 +88,86 @@ export async function listChunks(
   pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   { averageBytes, signal, isEnough }: ListChunksOptions,
 ): Promise<ChunkList> {
-  const sizes = fastCdcSizes(averageBytes);
-  const cutter = new StreamCutter(new FastCdcCutter(sizes));
-  /** The start of a chunk that continues in the next slice. */
-  const open = new Uint8Array(sizes.max);
-  let openBytes = 0;
-  const append = (bytes: Uint8Array) => {
-    open.set(bytes, openBytes);
-    openBytes += bytes.length;
-    return open.subarray(0, openBytes);
-  };
-  const packed: Uint8Array[] = [];
+  const lister = new ChunkLister(averageBytes);
   let readBytes = 0;
   for await (const piece of pieces) {
     for (let at = 0; at < piece.length; at += fileLimits.uploadSliceBytes) {
       const slice = piece.subarray(at, at + fileLimits.uploadSliceBytes);
-      const rows: Uint8Array[] = [];
-      for (const { bytes, ends } of cutter.push(slice)) {
-        const chunk = ends && openBytes === 0 ? bytes : append(bytes);
-        if (!ends) continue;
-        rows.push(rowOf(chunk));
-        openBytes = 0;
-      }
-      if (rows.length > 0) packed.push(concatBytes(rows));
+      lister.push(slice);
       readBytes += slice.length;
-      if (isEnough?.(readBytes)) return new ChunkList(concatBytes(packed));
+      if (isEnough?.(readBytes)) return lister.completeChunks();
       await yieldTurn(signal);
     }
   }
-  const last = append(cutter.rest());
-  if (last.length > 0) packed.push(rowOf(last));
-  return new ChunkList(concatBytes(packed));
+  return lister.finish();
+}
+
+/** Builds the chunk list of bytes that arrive in pieces. */
+export class ChunkLister {
+  readonly #chunks: WholeChunks;
+  readonly #packed: Uint8Array[] = [];
+
+  constructor(averageBytes: number) {
+    const sizes = fastCdcSizes(averageBytes);
+    this.#chunks = new WholeChunks(new FastCdcCutter(sizes), sizes.max);
+  }
+
+  push(bytes: Uint8Array): void {
+    const rows = Array.from(this.#chunks.push(bytes), rowOf);
+    if (rows.length > 0) this.#packed.push(concatBytes(rows));
+  }
+
+  completeChunks(): ChunkList {
+    return new ChunkList(concatBytes(this.#packed));
+  }
+
+  finish(): ChunkList {
+    this.#packed.push(...this.#chunks.finish().map(rowOf));
+    return this.completeChunks();
+  }
+}
+
+/** Cuts bytes that arrive in pieces. A chunk is valid until the next is requested. */
+export class WholeChunks {
+  readonly #cutter: StreamCutter;
+  /** The start of a chunk that continues in the next piece. */
+  readonly #open: Uint8Array;
+  #openBytes = 0;
+
+  constructor(cutter: Cutter, chunkBytesMax: number) {
+    this.#cutter = new StreamCutter(cutter);
+    this.#open = new Uint8Array(chunkBytesMax);
+  }
+
+  *push(piece: Uint8Array): Generator<Uint8Array> {
+    for (const { bytes, ends } of this.#cutter.push(piece)) {
+      const chunk = ends && this.#openBytes === 0 ? bytes : this.#append(bytes);
+      if (!ends) continue;
+      this.#openBytes = 0;
+      yield chunk;
+    }
+  }
+
+  /** Returns the last chunk, if one is open. */
+  finish(): Uint8Array[] {
+    const last = this.#append(this.#cutter.rest());
+    return last.length > 0 ? [last] : [];
+  }
+
+  #append(bytes: Uint8Array): Uint8Array {
+    this.#open.set(bytes, this.#openBytes);
+    this.#openBytes += bytes.length;
+    return this.#open.subarray(0, this.#openBytes);
+  }
 }
 
 function rowOf(chunk: Uint8Array): Uint8Array {
+  return encodeRow(chunk.length, hashBytes(chunk));
+}
+
+export function encodeRow(length: number, hash: Uint8Array): Uint8Array {
   const row = new Uint8Array(rowBytes);
-  for (let i = 0; i < lengthBytes; i++) row[i] = chunk.length >>> (8 * i);
-  row.set(hashBytes(chunk).subarray(0, rowBytes - lengthBytes), lengthBytes);
+  for (let i = 0; i < lengthBytes; i++) row[i] = length >>> (8 * i);
+  row.set(hash.subarray(0, rowBytes - lengthBytes), lengthBytes);
   return row;
 }

@@ -2,17 +2,28 @@
 // receiver copies what its base has, and the rest is transferred. A plan always stays within the limits of Assemble.
 
 import { transferLimits } from '../../base/limits/transfer.js';
+import type { ByteRange } from '../../base/range.js';
+import { mib } from '../../base/units.js';
 import type { ChunkList } from './chunk-list.js';
 
-/** Consecutive chunks of the target. */
-export interface DeltaStep {
-  /** The index of the first chunk in the target's list. */
-  readonly chunk: number;
+/** Stored chunks are merged into steps of up to this size. Each step costs the server a walk of the manifest. */
+const reusedStepBytesMax = 256 * mib;
+
+/** The next bytes of the target. */
+export interface Step {
   /** The offset in the target. */
   readonly start: number;
   readonly length: number;
   /** The offset of the same bytes in the base; undefined if they must be transferred. */
   readonly baseStart: number | undefined;
+  /** The bytes are whole stored chunks of the base. */
+  readonly reusesChunks?: true;
+}
+
+/** Consecutive chunks of the target. */
+export interface DeltaStep extends Step {
+  /** The index of the first chunk in the target's list. */
+  readonly chunk: number;
 }
 
 export interface Delta {
@@ -31,7 +42,7 @@ export function planDelta(base: ChunkList, target: ChunkList): Delta {
     const mayCopy = copiedBytes + length <= transferLimits.deltaCopyFactorMax * base.bytes;
     found = mayCopy ? index.find(target, chunk, found === undefined ? 0 : found + 1) : undefined;
     if (found !== undefined) copiedBytes += length;
-    append(steps, { chunk, start, length, baseStart: found === undefined ? undefined : index.startOf(found) });
+    appendStep(steps, { chunk, start, length, baseStart: found === undefined ? undefined : index.startOf(found) });
   }
   return { steps, copiedBytes };
 }
@@ -42,33 +53,39 @@ export function isWorthADelta(reusedBytes: number, targetBytes: number): boolean
 }
 
 /** Extends the last step if the new one continues it. */
-function append(steps: DeltaStep[], step: DeltaStep): void {
+export function appendStep<S extends Step>(steps: S[], step: S): void {
   const last = steps.at(-1);
   const continues =
     last !== undefined &&
-    last.length + step.length <= transferLimits.deltaStepBytesMax &&
+    last.reusesChunks === step.reusesChunks &&
+    last.length + step.length <= (step.reusesChunks ? reusedStepBytesMax : transferLimits.deltaStepBytesMax) &&
     step.baseStart === (last.baseStart === undefined ? undefined : last.baseStart + last.length);
   if (continues) steps[steps.length - 1] = { ...last, length: last.length + step.length };
   else steps.push(step);
 }
 
 /** An open-addressing hash table of the base's distinct chunks, in typed arrays. */
-class BaseIndex {
+export class BaseIndex {
   /** A chunk's index plus one, or 0 for a free slot. */
   readonly #slots: Uint32Array;
   readonly #starts: Float64Array;
 
-  constructor(private readonly base: ChunkList) {
+  /** `ranges` are the parts of the base that the list covers, if it does not cover all. */
+  constructor(
+    private readonly base: ChunkList,
+    ranges: readonly ByteRange[] = [],
+  ) {
     this.#slots = new Uint32Array(2 * base.count + 1);
     this.#starts = new Float64Array(base.count);
-    for (let chunk = 0, start = 0; chunk < base.count; start += base.lengthOf(chunk++)) {
+    for (let chunk = 0, range = 0, start = ranges[0]?.start ?? 0; chunk < base.count; start += base.lengthOf(chunk++)) {
+      if (start === ranges[range]?.end) start = ranges[++range]!.start;
       this.#starts[chunk] = start;
       this.#slots[this.#slotOf(base, chunk)] ||= chunk + 1;
     }
   }
 
   /** Returns the index of an equal chunk. Trying `preferred` first keeps a run of identical chunks in one copy. */
-  find(list: ChunkList, chunk: number, preferred: number): number | undefined {
+  find(list: ChunkList, chunk: number, preferred = Infinity): number | undefined {
     if (preferred < this.base.count && this.base.isSameChunk(preferred, list, chunk)) return preferred;
     const entry = this.#slots[this.#slotOf(list, chunk)]!;
     return entry === 0 ? undefined : entry - 1;

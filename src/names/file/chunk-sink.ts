@@ -30,6 +30,8 @@ export interface ChunkSink {
 }
 
 export abstract class StoringSink implements ChunkSink {
+  /** The size of the chunks that were listed without their bytes. They do not make an upload wait for its turn. */
+  protected reusedBytes = 0;
   #spill: ChunkSpill | undefined;
 
   constructor(
@@ -41,7 +43,7 @@ export abstract class StoringSink implements ChunkSink {
   protected abstract openSpill(): Promise<ChunkSpill>;
 
   async write(batch: ChunkBatch): Promise<void> {
-    const offset = this.builder.bytes;
+    const offset = this.builder.bytes - this.reusedBytes;
     const missing = await this.#listAndFindMissing(batch);
     if (missing.length > 0) await this.turn?.take(offset, batch.bytes.length);
     await allDone(this.#startWrites(missing));

@@ -1,7 +1,7 @@
 // Checks that all blobs of a file are still stored. Since the upload wrote them, one may have been deleted, or its
 // replicas may have been lost.
 
-import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
+import { type BlobHash, type Digest, formatHash, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { blobPieces } from '../../base/store/blob-pieces.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
@@ -36,11 +36,13 @@ export async function hasAllChunks(store: Store, root: BlobHash, signal?: AbortS
   return true;
 }
 
-async function storeAgain(store: Store, hash: BlobHash): Promise<void> {
+/** Rewrites a blob that has too few replicas. Throws `conflict` if it has no intact one. */
+export async function storeAgain(store: Store, hash: BlobHash): Promise<Digest> {
   try {
     const copy = await store.open(hash);
     if (copy === undefined) throw deleted(hash);
     await store.write(blobPieces(copy), { expect: copy.digest, collectable: true }).finally(() => copy.close());
+    return copy.digest;
   } catch (error) {
     // Treat a damaged blob as missing.
     throw errorCode(error) === 'corrupt' ? deleted(hash) : error;

@@ -2,9 +2,12 @@
 // in the name's quotas.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
+import { damagedContent } from '../../base/errors.js';
 import { type QuotaReservation, rowCost, type WriteRules } from '../../base/names/namespace.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
-import { ManifestBuilder } from '../../format/chunk/manifest-builder.js';
+import { type Chunk, formatChunkId } from '../../format/chunk/chunk.js';
+import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
+import { sumOf } from '../../format/chunk/manifest-node.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { Referrer } from '../../store/gc/root.js';
 import { type ChunkBatch, type ChunkSink, StoringSink } from './chunk-sink.js';
@@ -14,6 +17,7 @@ import type { FileInfo, StoredFile } from './file-info.js';
 import { builderReferrer } from './file-roots.js';
 import { firstChunksOfNew } from './list-chunks.js';
 import { withMinReplicas } from './min-replicas-store.js';
+import { storeAgain } from './missing-chunks.js';
 import type { UploadTurns } from './upload-turns.js';
 import type { NewVersion } from './version-adder.js';
 import type { NoOptions, VersionOptions } from './version-options.js';
@@ -111,9 +115,26 @@ export class PendingVersion extends StoringSink implements VersionSink {
     await super.spill(bytes);
   }
 
-  async commit(last: ChunkBatch): Promise<StoredFile> {
+  /** Takes chunks that are stored already. Throws `conflict` if one is missing, or known to be damaged. */
+  async reuse(chunks: readonly Chunk[]): Promise<void> {
+    const length = sumOf(chunks, ({ digest }) => digest.size);
+    await this.#admit({ length });
+    this.reusedBytes += length;
+    for (const chunk of chunks) await this.builder.add(chunk);
+    const hashes = chunks.map(({ digest }) => digest.hash);
+    const found = await this.store.stat(hashes, { intent: 'hold', precedesWrite: true });
+    for (const [index, { digest }] of chunks.entries()) {
+      const { size } = found[index] ?? (await storeAgain(this.store, digest.hash));
+      // A client can store any bytes as a manifest.
+      if (size !== digest.size) throw damagedContent(`chunk ${formatChunkId(digest)} does not have its listed size`);
+    }
+  }
+
+  /** Adds no version if `verify` throws. */
+  async commit(last: ChunkBatch, verify?: (manifest: Manifest) => Promise<void>): Promise<StoredFile> {
     await this.#admit(last.bytes);
     const manifest = await this.finish(last);
+    if (verify) await verify(manifest);
     // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
     const chunks = await firstChunksOfNew(this.store, manifest, this.builder);
     throwIfCanceled(this.options.signal);
@@ -133,7 +154,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
     return new StoreSpill(this.store);
   }
 
-  async #admit({ length }: Uint8Array): Promise<void> {
+  async #admit({ length }: { readonly length: number }): Promise<void> {
     if (!this.#isChecked) await this.#checkFirst();
     this.#receivedBytes += length;
     await this.#reserve(this.#receivedBytes);

@@ -6,7 +6,7 @@ import { CheckoutRecord } from '../../../src/client/checkout/checkout-record.js'
 import type { SafeDirectory } from '../../../src/client/checkout/safe-directory.js';
 import { TrustedFiles } from '../../../src/client/checkout/trusted-files.js';
 import type { DirectoryClient } from '../../../src/client/directory-client.js';
-import { ReliableTimes } from '../../../src/client/sync/reliable-times.js';
+import { ReliableTimes } from '../../../src/client/local/reliable-times.js';
 import type { FileItem } from '../../../src/format/tree/tree-item.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { withDirectory } from '../../support/local-store.js';

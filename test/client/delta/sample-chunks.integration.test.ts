@@ -1,4 +1,3 @@
-import { createCipheriv } from 'node:crypto';
 import { createClient } from '@connectrpc/connect';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { ChunkLists } from '../../../src/api/rpc/delta/chunk-lists.js';
@@ -10,12 +9,10 @@ import { transportOver } from '../../../src/client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport } from '../../../src/client/node-transport.js';
 import type { StoredContent } from '../../../src/client/transport/delta-calls.js';
 import { DeltaService } from '../../../src/gen/cairn/v1/delta_service_pb.js';
+import { noise } from '../../support/edits.js';
 import { serve, WatchedStore } from '../../support/served.js';
 
 const mib = 2 ** 20;
-/** The seeded generator of the tests is too slow for this many bytes. */
-const noise = (seed: number, length: number) =>
-  createCipheriv('aes-128-ctr', Buffer.alloc(16, seed), Buffer.alloc(16)).update(Buffer.alloc(length));
 const stored = noise(1, 32 * mib);
 const other = noise(2, stored.length);
 

@@ -15,7 +15,7 @@ import { fromBinary } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { clientLimits } from '../../../src/base/limits/client.js';
 import { envelopeHeadBytes } from '../../../src/base/network/envelope.js';
-import { statFile } from '../../../src/client/sync/file-stats.js';
+import { statFile } from '../../../src/client/local/file-stats.js';
 import { readFiles } from '../../../src/client/sync/read-files.js';
 import { fileMarks, type ReadResult } from '../../../src/client/sync/read-result.js';
 import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';

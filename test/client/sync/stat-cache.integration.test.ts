@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { FileStats } from '../../../src/client/sync/file-stats.js';
+import type { FileStats } from '../../../src/client/local/file-stats.js';
 import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../../../src/client/sync/stat-cache.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';

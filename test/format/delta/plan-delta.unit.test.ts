@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { deltaCopyBytesMin } from '../../../src/api/rpc/delta/assemble.js';
 import { transferLimits } from '../../../src/base/limits/transfer.js';
 import { listChunks } from '../../../src/format/delta/chunk-list.js';
 import { planDelta } from '../../../src/format/delta/plan-delta.js';
@@ -24,7 +23,8 @@ itRandom('rebuilds the target within the limits of the server, and sends no chun
   for (const [i, { chunk, length, baseStart }] of steps.entries()) {
     expect(targetList.matches(chunk, pieces[i]!)).toBe(true);
     expect(length).toBeLessThanOrEqual(transferLimits.deltaStepBytesMax);
-    if (baseStart !== undefined && i < steps.length - 1) expect(length).toBeGreaterThanOrEqual(deltaCopyBytesMin);
+    if (baseStart !== undefined && i < steps.length - 1)
+      expect(length).toBeGreaterThanOrEqual(transferLimits.deltaCopyBytesMin);
   }
   const copies = steps.filter(({ baseStart }) => baseStart !== undefined);
   expect(copies.reduce((sum, { length }) => sum + length, 0)).toBe(copiedBytes);

@@ -3,7 +3,9 @@ package files
 import (
 	"bytes"
 	"compress/gzip"
+	"hash/crc32"
 	"io"
+	"sync/atomic"
 )
 
 // section is a range of seekable content, which can be reread from any offset.
@@ -61,6 +63,18 @@ func (r *exactReader) Read(buffer []byte) (int, error) {
 	if err == io.EOF && r.left > 0 {
 		err = ErrInvalidParameter.withMessage("the content ended %d bytes early", r.left)
 	}
+	return count, err
+}
+
+// checksumReader computes the CRC-32 of what it has read. The HTTP transport reads in a goroutine of its own.
+type checksumReader struct {
+	content  io.Reader
+	checksum atomic.Uint32
+}
+
+func (r *checksumReader) Read(buffer []byte) (int, error) {
+	count, err := r.content.Read(buffer)
+	r.checksum.Store(crc32.Update(r.checksum.Load(), crc32.IEEETable, buffer[:count]))
 	return count, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/filestamp"
 )
 
 // UploadOptions configure UploadFrom.
@@ -107,6 +108,7 @@ func (c *Client) uploadInSession(
 	ctx context.Context, fileName string, whole section, options UploadOptions,
 ) (string, error) {
 	resumes := options.Resume || whole.size > bridge.SmallFileBytesMax
+	mayHaveChanged := filestamp.Watch(whole.content)
 	for attempt := 1; ; attempt++ {
 		// The last attempt uses a new session, to avoid racing with other processes.
 		isLast := !resumes || attempt == resumedUploadsMax
@@ -122,7 +124,7 @@ func (c *Client) uploadInSession(
 		if err != nil {
 			return "", err
 		}
-		fileID, err := session.uploadMissing(whole, options.IfMatch)
+		fileID, err := session.uploadMissing(whole, mayHaveChanged, options.IfMatch)
 		// Another process may have resumed or ended the same session.
 		if err == nil || isLast || !isConflict(err) && !errors.Is(err, ErrFileNotFound) {
 			return fileID, err
@@ -161,8 +163,9 @@ func (o UploadOptions) acceptsType(ofSession optionalText) bool {
 	return o.Resume
 }
 
-// uploadMissing uploads the rest of the file, verifies all of it, and completes the session.
-func (s *UploadSession) uploadMissing(whole section, ifMatch string) (string, error) {
+// uploadMissing uploads the rest of a file whose beginning has been compared, verifies it, and completes the session.
+func (s *UploadSession) uploadMissing(whole section, mayHaveChanged func() bool, ifMatch string) (string, error) {
+	s.confirmedBytes = s.UploadedSize
 	most := whole.size
 	if s.compression {
 		most = partBytes
@@ -174,8 +177,10 @@ func (s *UploadSession) uploadMissing(whole section, ifMatch string) (string, er
 			return "", err
 		}
 	}
-	if err := s.verify(whole); err != nil {
-		return "", err
+	if s.confirmedBytes < whole.size || mayHaveChanged() {
+		if err := s.verify(whole); err != nil {
+			return "", err
+		}
 	}
 	return s.finish(ifMatch)
 }

@@ -35,6 +35,8 @@ type UploadSession struct {
 	owner string
 	// acceptedBytes is the largest part that has arrived, and partLimit the largest that a proxy may take.
 	acceptedBytes, partLimit int64
+	// confirmedBytes is how many bytes the server is known to have received as they were read.
+	confirmedBytes int64
 }
 
 type sessionState struct {
@@ -49,6 +51,8 @@ type sessionState struct {
 	ContentType optionalText `json:"content_type"`
 	// CopiedFrom is omitted by servers before 0.7.0, which cannot copy sessions.
 	CopiedFrom optionalText `json:"copied_from"`
+	// PartCRC32 is in the response to a part, since 0.7.0.
+	PartCRC32 *uint32 `json:"part_crc32"`
 }
 
 // optionalText distinguishes null, which leaves the text empty, from a missing field.
@@ -396,17 +400,23 @@ func (s *UploadSession) put(part section, start, end int64) error {
 	if s.state.Sender != nil {
 		query.Set("after", *s.state.Sender)
 	}
+	var sent *checksumReader
+	open := func() (io.Reader, error) {
+		content, err := part.open(start, end)
+		sent = &checksumReader{content: content}
+		return sent, err
+	}
 	put := call{
 		method: http.MethodPut,
 		path:   pathOf(query, "uploads", s.UploadID),
 		header: http.Header{"Content-Type": {"application/octet-stream"}},
-		open:   func() (io.Reader, error) { return part.open(start, end) },
+		open:   open,
 		size:   end - start,
 		// A retry must first fetch the server's offset.
 		isOnce: true,
 	}
 	if s.compression {
-		content, err := part.open(start, end)
+		content, err := open()
 		if err != nil {
 			return err
 		}
@@ -422,6 +432,11 @@ func (s *UploadSession) put(part section, start, end int64) error {
 	var state sessionState
 	if _, err := s.calls.data(s.ctx, put, &state); err != nil {
 		return err
+	}
+	if s.confirmedBytes == s.UploadedSize && state.PartCRC32 != nil && *state.PartCRC32 == sent.checksum.Load() {
+		s.confirmedBytes = state.UploadedSize
+	} else {
+		s.confirmedBytes = 0
 	}
 	s.learn(state)
 	return nil

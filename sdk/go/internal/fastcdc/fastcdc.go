@@ -33,19 +33,30 @@ var gear = func() (table [256]uint64) {
 
 // NewScanner returns a scanner whose tokens are the chunks of the content.
 func NewScanner(content io.Reader, average int) *bufio.Scanner {
+	return newScanner(content, 4*average, func(data []byte) int { return Cut(data, average) })
+}
+
+// NewFixedScanner is NewScanner for chunks of one size.
+func NewFixedScanner(content io.Reader, size int) *bufio.Scanner {
+	return newScanner(content, size, func(data []byte) int { return min(len(data), size) })
+}
+
+func newScanner(content io.Reader, longest int, cut func([]byte) int) *bufio.Scanner {
 	scanner := bufio.NewScanner(content)
-	scanner.Buffer(make([]byte, 16*average), 16*average)
+	scanner.Buffer(make([]byte, 4*longest), 4*longest)
 	scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if len(data) == 0 || len(data) < 4*average && !atEOF {
+		if len(data) == 0 || len(data) < longest && !atEOF {
 			return 0, nil, nil
 		}
-		length := cut(data[:min(len(data), 4*average)], average)
+		length := cut(data)
 		return length, data[:length], nil
 	})
 	return scanner
 }
 
-func cut(data []byte, average int) int {
+// Cut returns the length of the first chunk. The data must have four times the average, unless the content ends with it.
+func Cut(data []byte, average int) int {
+	data = data[:min(len(data), 4*average)]
 	exponent := bits.TrailingZeros(uint(average))
 	mask, hash := masks[exponent+2], uint64(0)
 	// An unpaired last byte is not tested.

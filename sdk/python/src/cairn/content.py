@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol, Union
 
 from .arguments import check_bytes, wrong_argument
 from .errors import InvalidParameter
+from .file_stamp import Stamp, reliable_stamp, stamp_of
 from .limits import COMPRESS_BYTES_MIN, PART_BYTES, PIECE_BYTES
 from .wire import Body, Wire
 
@@ -31,6 +32,7 @@ class Part(Protocol):
 class BytesPart:
     def __init__(self, content: bytes | bytearray | memoryview) -> None:
         self._bytes = check_bytes(content, "content")
+        self._is_mutable = not isinstance(content, bytes)
         self.size = len(self._bytes)
 
     async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
@@ -38,6 +40,13 @@ class BytesPart:
             yield bytes(self._bytes[at : min(end, at + PIECE_BYTES)])
 
     def rewind(self) -> None: ...
+
+    def seek_end(self) -> None: ...
+
+    async def watch(self) -> None: ...
+
+    def may_have_changed(self) -> bool:
+        return self._is_mutable
 
     def compressed(self, start: int, end: int) -> bytes | None:
         """Returns the gzip encoding, or None if that is not smaller."""
@@ -53,6 +62,7 @@ class FilePart:
     def __init__(self, file: BinaryIO, wire: Wire) -> None:
         self._file = file
         self._wire = wire
+        self._stamp: Stamp | None = None
         self._begin = file.tell()
         self.size = file.seek(0, 2) - self._begin
         file.seek(self._begin)
@@ -60,6 +70,17 @@ class FilePart:
     def rewind(self) -> None:
         """Restores the file's original position."""
         self._file.seek(self._begin)
+
+    def seek_end(self) -> None:
+        self._file.seek(self._begin + self.size)
+
+    async def watch(self) -> None:
+        """Notes the file's attributes, before its first read."""
+        self._stamp = await self._wire.offload(lambda: reliable_stamp(self._file))
+
+    def may_have_changed(self) -> bool:
+        """Whether only another read can show that the file has not changed since `watch`."""
+        return self._stamp is None or self._stamp != stamp_of(self._file)
 
     async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
         self._file.seek(self._begin + start)

@@ -112,6 +112,22 @@ DELTA_RATIO_MAX = 8
 DELTA_COPY_FACTOR_MAX = 4
 """The server's limit on all copies together, as a multiple of the size of the base."""
 
+DELTA_COPY_BYTES_MIN = 4 * KIB
+DELTA_RANGES_MAX = 1024
+STORED_CHUNKS_MAX = 2**22
+"""The server's limits on a copy that does not end the content, on the ranges of a call, and on a file's chunk list."""
+
+SAMPLED_BYTES_MIN = 64 * MIB
+SAMPLE_WINDOW_CHUNKS = 8
+SAMPLE_RUNS = 32
+SAMPLE_RATIO_MIN = 12
+"""Large content is first compared by a sample: this many runs, but at most one byte in this many."""
+
+FILE_TIME_TICK_SECONDS = 0.1
+COARSE_FILE_TIME_TICK_SECONDS = 2.0
+WRITEBACK_SECONDS = 70.0
+"""A write may leave a file's times unchanged for a tick after the last, or through a memory mapping until its writeback."""
+
 DELTA_DATA_BYTES_MAX = MIB
 DELTA_COPY_BYTES_MAX = 64 * MIB
 """The new bytes, or the copied bytes, of one message."""

@@ -9,11 +9,10 @@ from itertools import count
 from typing import Any
 
 from .arguments import check_text
-from .blobs.delta import try_delta
-from .blobs.write import digest_of
 from .calls import Calls, path_of
 from .content import WholePart
 from .errors import FileNotFound, PermissionDenied
+from .file_delta import try_file_delta
 from .formats.digest import hash_of
 from .formats.protobuf import field
 from .limits import CURSOR_PAGE, LIST_PAGE, SMALL_BYTES_MAX
@@ -89,7 +88,7 @@ async def upload_changes(calls: Calls, name: str, content: WholePart, content_ty
         return None
     idempotency_key = field(5, uuid.uuid4().hex)
     target = field(5, field(1, name) + field(2, content_type) + field(4, latest["version"]) + idempotency_key)
-    result = await try_delta(calls, content, await digest_of(content), field(2, hash_of(latest["manifest"])), target)
+    result = await try_file_delta(calls, content, field(2, hash_of(latest["manifest"])), target)
     if result is None:
         content.rewind()
         return None

@@ -10,12 +10,13 @@ from __future__ import annotations
 import hashlib
 import time
 import uuid
+import zlib
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 from typing import Any
 
 from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
-from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of, whole_part
+from .content import BytesPart, Content, Part, WholePart, gathered, pieces_of, whole_part
 from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
 from .if_match import cannot_match, match_header
 from .limits import (
@@ -28,6 +29,7 @@ from .limits import (
     STANDSTILLS_MAX,
 )
 from .per_process import PerProcess
+from .wire import Body
 
 
 class AsyncUploadSession:
@@ -42,6 +44,8 @@ class AsyncUploadSession:
         # The largest part that has arrived, and the largest that a proxy may take.
         self._accepted_bytes = 0
         self._part_bytes_max = PART_BYTES_MAX
+        # The server is known to have received this many bytes as they were read.
+        self._confirmed_bytes = 0
 
     @property
     def upload_id(self) -> str:
@@ -93,7 +97,8 @@ class AsyncUploadSession:
             await self._send(part, self.uploaded_size)
 
     async def upload_missing(self, whole: Part) -> None:
-        """Uploads the remaining bytes, given the whole file."""
+        """Uploads the remaining bytes, given the whole file. The caller has compared the earlier ones."""
+        self._confirmed_bytes = self.uploaded_size
         if not self._compression:
             await self._send(whole, 0)
             return
@@ -137,8 +142,10 @@ class AsyncUploadSession:
         await self.refresh()
         return size == self.uploaded_size and bool(self._state.get("sender") == sender)
 
-    async def verify(self, whole: Part) -> None:
+    async def verify(self, whole: WholePart) -> None:
         """Aborts the upload, and raises `InvalidParameter`, if the server has received other bytes than these."""
+        if self._confirmed_bytes == whole.size and not whole.may_have_changed():
+            return
         try:
             if await self._compare(whole) is not None:
                 return
@@ -225,14 +232,27 @@ class AsyncUploadSession:
             after=self._state.get("sender"),
         )
         headers = {"content-type": "application/octet-stream"}
-        body = body_of_part(part, start, end)
+        checksum = 0
+
+        async def checksummed() -> AsyncGenerator[bytes, None]:
+            nonlocal checksum
+            checksum = 0
+            async for piece in part.pieces(start, end):
+                checksum = zlib.crc32(piece, checksum)
+                yield piece
+
+        body = Body(end - start, checksummed)
         if self._compression and isinstance(part, BytesPart):
             shorter = part.compressed(start, end)
             if shorter is not None:
                 headers["content-encoding"] = "gzip"
                 body = body_of(shorter)
+                # gzip ends with the CRC-32 and the size of its content.
+                checksum = int.from_bytes(shorter[-8:-4], "little")
         # Not retried here, because a retry must first fetch the server's offset.
         state: dict[str, Any] = await self._calls.data("PUT", path, headers=headers, body=body, is_repeatable=False)
+        is_confirmed = state.get("part_crc32") == checksum and self._confirmed_bytes == self.uploaded_size
+        self._confirmed_bytes = state["uploaded_size"] if is_confirmed else 0
         return state
 
 

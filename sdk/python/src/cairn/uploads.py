@@ -43,7 +43,14 @@ class Uploads:
             return await self._upload_stream(new, content, size)
         if size not in (None, whole.size):
             raise wrong_argument("size", f"is {size}, but the content has {whole.size} bytes")
+        file_id = await self._upload_whole(new, whole, resume, delta)
+        whole.seek_end()
+        return file_id
+
+    async def _upload_whole(self, new: NewVersion, whole: WholePart, resume: bool | None, delta: bool | None) -> str:
         is_large = whole.size > SMALL_FILE_BYTES_MAX
+        if is_large:
+            await whole.watch()
         # A delta carries no condition.
         if (is_large if delta is None else delta) and new.if_exists == "version" and new.if_match is None:
             file_id = await upload_changes(self._calls, new.name, whole, new.content_type)

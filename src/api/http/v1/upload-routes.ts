@@ -3,6 +3,7 @@
 
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
+import { crc32 } from '../../../base/node/crc32.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { CreateUploadOptions, UploadSessions } from '../../../names/file/session/upload-sessions.js';
@@ -81,6 +82,9 @@ export const uploadSession = Type.Object(
     copied_from: Type.Union([Type.String(), Type.Null()], {
       description: 'The upload with whose bytes this one began',
     }),
+    part_crc32: Type.Optional(
+      Type.Integer({ minimum: 0, description: 'In the response to a part: the CRC-32 of its bytes, after decoding' }),
+    ),
   },
   { $id: 'UploadSession' },
 );
@@ -250,7 +254,15 @@ export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute 
           signal: exchange.signal,
           when: whenUpload(checkTag),
         };
-        return sessionData(await uploads.append(session.uploadId, offset, part(), options));
+        let checksum = 0;
+        async function* checksummed(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+          for await (const piece of pieces) {
+            checksum = crc32(piece, checksum);
+            yield piece;
+          }
+        }
+        const appended = await uploads.append(session.uploadId, offset, checksummed(part()), options);
+        return { part_crc32: checksum, ...sessionData(appended) };
       });
     },
   });

@@ -7,7 +7,6 @@ import { CairnError } from '../../../base/errors.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
 import { checkExpected } from '../../../base/store/expected-blob.js';
-import { kib } from '../../../base/units.js';
 import { PieceReader } from '../../../format/delta/piece-reader.js';
 import type {
   AssembleRequest,
@@ -17,6 +16,7 @@ import type {
 import { createHasher } from '../../../lib/blake3/hasher.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import type { UploadOptions } from '../../../names/file/pending-version.js';
+import type { FilePiece } from '../../../names/file/upload-changes.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import { writerOf } from '../../auth/writers.js';
@@ -24,13 +24,11 @@ import { fromDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
 import { untilAborted } from '../call/until-aborted.js';
+import { storedChunks } from './stored-chunks.js';
 import { appendRange, type ContentDeps, findContent, type StoredContent } from './stored-content.js';
 
-/** Shortest copy that does not end the content: the shortest transfer chunk. Each copy costs at least a block's read. */
-export const deltaCopyBytesMin = 4 * kib;
-
 export interface AssembleDeps extends ContentDeps, UploadDeps {
-  readonly files: Pick<FileService, 'upload'>;
+  readonly files: Pick<FileService, 'upload' | 'uploadChanges' | 'chunking' | 'hold'>;
 }
 
 type Assembled = Partial<Pick<AssembleResponse_Result, 'keptUntilMs' | 'copies' | 'fileId' | 'version'>>;
@@ -44,15 +42,21 @@ export async function assemble(
   const messages = untilAborted(requests, signal);
   const header = headerOf((await messages.next()).value);
   if (header.file !== undefined) authorizeName(principal, 'write', header.file.name);
-  const digest = fromDigestMessage(header.digest);
+  const { chunksDigest } = header;
+  if (chunksDigest !== undefined && (header.file === undefined || header.digest !== undefined)) {
+    throw invalid('chunks_digest is allowed only for a file, and in place of digest');
+  }
+  const digest = fromDigestMessage(chunksDigest ?? header.digest);
   refuseOversized(digest);
   const { file, asPart, resumeOffset } = header;
   if (file !== undefined && resumeOffset !== undefined) throw invalid('resume_offset is not allowed for a file');
   const start = Number(resumeOffset ?? 0);
-  const content = assembled(messages, await findContent(deps, header.base, signal), digest, start);
+  const base = await findContent(deps, header.base, signal);
+  const check = new StepCheck(base.size, digest, start);
+  const content = () => assembled<never>(messages, base, check, refuseReuse);
   const copiesMin = header.copiesMin || undefined;
   if (file === undefined) {
-    const { keptUntilMs, copies } = await writeUpload(deps, digest, content, {
+    const { keptUntilMs, copies } = await writeUpload(deps, digest, content(), {
       signal,
       copiesMin,
       quota: quotaOfCaller(principal),
@@ -61,7 +65,7 @@ export async function assemble(
     });
     return { keptUntilMs, copies };
   }
-  const { fileId, version } = await deps.files.upload(file.name, verified(content, digest), {
+  const options = {
     signal,
     copiesMin,
     expectedSize: digest.size,
@@ -72,8 +76,19 @@ export async function assemble(
     idempotencyKey: file.idempotencyKey || undefined,
     when: undefined,
     expectedSha256: undefined,
-  } satisfies Required<UploadOptions>);
+  } satisfies Required<UploadOptions>;
+  const { manifest } = base;
+  const reuse = manifest ? (range: ByteRange) => storedChunks(deps.store, manifest, range) : refuseReuse;
+  const endHold = manifest && deps.files.hold(manifest.root);
+  const storing = chunksDigest
+    ? deps.files.uploadChanges(file.name, assembled<FilePiece>(messages, base, check, reuse), digest, options)
+    : deps.files.upload(file.name, verified(content(), digest), options);
+  const { fileId, version } = await storing.finally(endHold);
   return { fileId, version: BigInt(version) };
+}
+
+function refuseReuse(): never {
+  throw invalid('reuses_chunks requires chunks_digest, and a manifest as the base');
 }
 
 function headerOf(first: AssembleRequest | undefined): AssembleRequest_Header {
@@ -82,19 +97,19 @@ function headerOf(first: AssembleRequest | undefined): AssembleRequest_Header {
 }
 
 /** Runs the steps of all messages. */
-async function* assembled(
+async function* assembled<Reused>(
   messages: AsyncIterable<AssembleRequest>,
   base: StoredContent,
-  digest: Digest,
-  start: number,
-): AsyncGenerator<Uint8Array> {
-  const check = new StepCheck(base.size, digest, start);
+  check: StepCheck,
+  reuse: (range: ByteRange) => AsyncIterable<Reused>,
+): AsyncGenerator<Uint8Array | Reused> {
   for await (const message of messages) {
     const copied = new PieceReader(base.read(check.copiesOf(message)));
     try {
       let dataAt = 0;
-      for (const { length, baseStart } of message.steps) {
-        if (baseStart !== undefined) yield* copied.take(Number(length));
+      for (const { length, baseStart, reusesChunks } of message.steps) {
+        if (reusesChunks) yield* reuse(resolveRange(base.size, baseStart!, length));
+        else if (baseStart !== undefined) yield* copied.take(Number(length));
         else {
           yield message.data.subarray(dataAt, dataAt + Number(length));
           dataAt += Number(length);
@@ -119,17 +134,19 @@ class StepCheck {
     this.#contentBytes = start;
   }
 
-  /** Returns the ranges of the base that the message copies. */
+  /** Returns the ranges of the base that must be read for the message. */
   copiesOf({ header, steps, data }: AssembleRequest): ByteRange[] {
     if (header !== undefined || steps.length === 0) throw invalid('every later message must have steps and no header');
     refuseTooMany(steps.length, transferLimits.deltaStepsCountMax, 'steps');
     const copies: ByteRange[] = [];
     let dataBytes = 0;
-    for (const { length, baseStart } of steps) {
+    for (const { length, baseStart, reusesChunks } of steps) {
+      if (reusesChunks && baseStart === undefined) throw invalid('reuses_chunks requires base_start');
       if (length === 0n) throw invalid('a step must not be empty');
       this.#contentBytes += Number(length);
       refuseExcess(this.digest, this.#contentBytes);
       if (baseStart === undefined) dataBytes += Number(length);
+      else if (reusesChunks) this.#copy(baseStart, length);
       else appendRange(copies, this.#copy(baseStart, length));
     }
     if (dataBytes !== data.length) throw invalid(`the steps take ${dataBytes} bytes of data, not ${data.length}`);
@@ -137,7 +154,7 @@ class StepCheck {
   }
 
   #copy(start: bigint, length: bigint): ByteRange {
-    const { deltaCopyFactorMax } = transferLimits;
+    const { deltaCopyBytesMin, deltaCopyFactorMax } = transferLimits;
     const range = resolveRange(this.baseBytes, start, length);
     if (length < deltaCopyBytesMin && this.#contentBytes < this.digest.size) {
       throw invalid(`only the last step may copy fewer than ${deltaCopyBytesMin} bytes`);

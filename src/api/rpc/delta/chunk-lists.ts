@@ -10,11 +10,13 @@ import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import { type BoundedMap, boundedMap } from '../../../base/memory/bounded-map.js';
+import type { ByteRange } from '../../../base/range.js';
 import { mib } from '../../../base/units.js';
 import { listChunks } from '../../../format/delta/chunk-list.js';
 import type { StoredContent } from './stored-content.js';
 
-/** Windows per page of a base's sample. */
+/** Windows per page of a base's sample. Pages start short and double, since a client stops at the first common chunk. */
+const samplePageWindowsCountFirst = 4;
 const samplePageWindowsCountMax = 64;
 /** A page of a chunk list ends after this much content, or after this long. */
 const chunkListPageBytes = 64 * mib;
@@ -51,9 +53,15 @@ export class ChunkLists {
   /** Returns the rows of the chunks from `start` on. Throws `timeout` if not even one could be read in time. */
   async page(request: PageRequest): Promise<Uint8Array> {
     const key = `${request.averageBytes} ${request.start} ${request.content.key}`;
+    const rest = [{ start: request.start, end: request.content.size }];
     // Another call may compute the page while this one waits.
-    const compute = async () => this.#pages.get(key) ?? this.#remember(key, await this.#compute(request));
+    const compute = async () => this.#pages.get(key) ?? this.#remember(key, await this.#compute(request, rest));
     return this.#pages.get(key) ?? this.#computing.run(compute);
+  }
+
+  /** Like `page`, for ranges that are each chunked by themselves. The result is not cached. */
+  ranges(request: PageRequest, ranges: readonly ByteRange[]): Promise<Uint8Array> {
+    return this.#computing.run(() => this.#compute(request, ranges));
   }
 
   /** Returns the rows of the windows from `start` on, and the start of the next window. Samples are not cached. */
@@ -64,7 +72,11 @@ export class ChunkLists {
     }
     return this.#computing.run(async () => {
       const deadline = this.clock.monotonic() + chunkListPageMilliseconds;
-      const windowsCountMax = Math.min(samplePageWindowsCountMax, chunkListPageBytes / windowBytes);
+      const windowsCountMax = Math.min(
+        samplePageWindowsCountFirst + start / strideBytes,
+        samplePageWindowsCountMax,
+        chunkListPageBytes / windowBytes,
+      );
       const windows: Uint8Array[] = [];
       let at = start;
       while (at < content.size && windows.length < windowsCountMax && this.clock.monotonic() <= deadline) {
@@ -76,16 +88,21 @@ export class ChunkLists {
     });
   }
 
-  async #compute({ content, averageBytes, start, signal }: PageRequest): Promise<Uint8Array> {
+  async #compute({ content, averageBytes, signal }: PageRequest, ranges: readonly ByteRange[]): Promise<Uint8Array> {
     throwIfCanceled(signal);
-    const { size } = content;
     const deadline = this.clock.monotonic() + chunkListPageMilliseconds;
-    const isEnough = (bytes: number) =>
-      start + bytes < size && (bytes >= chunkListPageBytes || this.clock.monotonic() > deadline);
-    const pieces = content.read([{ start, end: size }], { recycles: true });
-    const { rows } = await listChunks(pieces, { averageBytes, signal, isEnough });
-    if (rows.length === 0 && start < size) throw new CairnError('timeout', 'reading the content takes too long');
-    return rows;
+    const lists: Uint8Array[] = [];
+    let listedBytes = 0;
+    const isFull = (bytes: number) => listedBytes + bytes >= chunkListPageBytes || this.clock.monotonic() > deadline;
+    for (const range of ranges.filter(({ start, end }) => start < end)) {
+      const isEnough = (bytes: number) => range.start + bytes < range.end && isFull(bytes);
+      const list = await listChunks(content.read([range], { recycles: true }), { averageBytes, signal, isEnough });
+      lists.push(list.rows);
+      listedBytes += list.bytes;
+      if (listedBytes === 0) throw new CairnError('timeout', 'reading the content takes too long');
+      if (range.start + list.bytes < range.end || isFull(0)) break;
+    }
+    return concatBytes(lists);
   }
 
   #remember(key: string, rows: Uint8Array): Uint8Array {

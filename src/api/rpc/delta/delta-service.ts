@@ -16,17 +16,28 @@ import { untilDone } from '../call/until-done.js';
 import { type AssembleDeps, assemble } from './assemble.js';
 import { ChunkLists } from './chunk-lists.js';
 import { type PromoteDeps, promote } from './promote.js';
+import { encodeChunking, storedPage } from './stored-chunks.js';
 import { appendRange, findContent } from './stored-content.js';
 
 export function deltaService(deps: AssembleDeps & PromoteDeps): ServiceImpl<typeof DeltaService> {
   const { clock } = deps;
   const lists = new ChunkLists(clock);
   return {
-    async listChunks({ content: message, averageBytes, start: first, strideBytes }, { signal }) {
-      checkAverage(averageBytes);
+    async listChunks({ content: message, averageBytes, start: first, strideBytes, ranges }, { signal }) {
+      const isStored = averageBytes === 0 && strideBytes === 0n && ranges.length === 0;
+      if (!isStored) checkAverage(averageBytes);
+      if (ranges.length > 0 && (first !== 0n || strideBytes !== 0n)) {
+        throw new CairnError('invalid_argument', 'ranges are not allowed with start or stride_bytes');
+      }
       const content = await findContent(deps, message, signal);
       const { start } = resolveRange(content.size, first, undefined);
       const [request, sizeBytes] = [{ content, averageBytes, start, signal }, BigInt(content.size)];
+      if (isStored) {
+        const chunking = encodeChunking(deps.files.chunking);
+        const chunks = content.manifest ? await storedPage(deps.store, content.manifest, start) : new Uint8Array(0);
+        return { chunks, sizeBytes, chunking };
+      }
+      if (ranges.length > 0) return { chunks: await lists.ranges(request, rangesOf(ranges, content.size)), sizeBytes };
       if (strideBytes === 0n) return { chunks: await lists.page(request), sizeBytes };
       const { rows, nextStart } = await lists.sample(request, Number(strideBytes));
       return { chunks: rows, sizeBytes, nextStart: BigInt(nextStart) };
@@ -34,7 +45,7 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): ServiceImpl<type
 
     async *readRanges(request, { signal }) {
       const content = await findContent(deps, request.content, signal);
-      for await (const piece of content.read(rangesOf(request, content.size))) {
+      for await (const piece of content.read(rangesOf(request.ranges, content.size))) {
         for (let start = 0; start < piece.length; start += callLimits.downloadMessageBytesMax) {
           yield { data: piece.subarray(start, start + callLimits.downloadMessageBytesMax) };
         }
@@ -66,7 +77,7 @@ function checkAverage(averageBytes: number): void {
 }
 
 /** The order keeps one call from reading more than the content. */
-function rangesOf({ ranges }: ReadRangesRequest, size: number): ByteRange[] {
+function rangesOf(ranges: ReadRangesRequest['ranges'], size: number): ByteRange[] {
   refuseTooMany(ranges.length, transferLimits.deltaStepsCountMax, 'ranges');
   const resolved: ByteRange[] = [];
   for (const { start, length } of ranges) {

@@ -6,6 +6,7 @@ import { type BlobHash, formatHash, hashKey, toDigest, toHash } from '../../../b
 import { CairnError } from '../../../base/errors.js';
 import { BufferScope } from '../../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../../base/range.js';
+import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { loadManifestNode } from '../../../format/chunk/manifest-reader.js';
 import type { StoredContent as ContentMessage } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { readFile } from '../../../names/file/read-file.js';
@@ -20,6 +21,8 @@ export interface StoredContent {
   /** Equal keys imply equal bytes. */
   readonly key: string;
   readonly size: number;
+  /** Undefined for a blob. */
+  readonly manifest?: Manifest | undefined;
   /**
    * Yields the ranges, which must be within the content. Releases its resources as soon as the call is canceled. With
    * `recycles`, each piece is valid only until the next is requested.
@@ -45,6 +48,7 @@ export async function findContent(
   return {
     key: `${kind.case} ${hashKey(hash)}`,
     size: source.size,
+    manifest: source.manifest,
     async *read(ranges, options) {
       for await (const piece of source.read(ranges, options)) {
         yield piece;
@@ -86,6 +90,7 @@ async function fileSource({ store, budget, clock }: ContentDeps, root: BlobHash,
   }
   return {
     size: bytes,
+    manifest,
     read(ranges, { recycles } = {}) {
       const pieces = read(ranges, recycles);
       const next = async () => (await pieces.next()).value;

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/delta_service.proto.
  */
 export const file_cairn_v1_delta_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9kZWx0YV9zZXJ2aWNlLnByb3RvEghjYWlybi52MSI7Cg1TdG9yZWRDb250ZW50Eg4KBGJsb2IYASABKAxIABISCghtYW5pZmVzdBgCIAEoDEgAQgYKBGtpbmQieQoRTGlzdENodW5rc1JlcXVlc3QSKAoHY29udGVudBgBIAEoCzIXLmNhaXJuLnYxLlN0b3JlZENvbnRlbnQSFQoNYXZlcmFnZV9ieXRlcxgCIAEoDRINCgVzdGFydBgDIAEoBBIUCgxzdHJpZGVfYnl0ZXMYBCABKAQiTAoSTGlzdENodW5rc1Jlc3BvbnNlEg4KBmNodW5rcxgBIAEoDBISCgpzaXplX2J5dGVzGAIgASgEEhIKCm5leHRfc3RhcnQYAyABKAQimAEKEVJlYWRSYW5nZXNSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EjEKBnJhbmdlcxgCIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlGiYKBVJhbmdlEg0KBXN0YXJ0GAEgASgEEg4KBmxlbmd0aBgCIAEoBCIiChJSZWFkUmFuZ2VzUmVzcG9uc2USDAoEZGF0YRgBIAEoDCKmBAoPQXNzZW1ibGVSZXF1ZXN0EjAKBmhlYWRlchgBIAEoCzIgLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdC5IZWFkZXISLQoFc3RlcHMYAiADKAsyHi5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QuU3RlcBIMCgRkYXRhGAMgASgMGtgBCgZIZWFkZXISJgoGZGlnZXN0GAEgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EiUKBGJhc2UYAiABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50Eg8KB2FzX3BhcnQYAyABKAgSEgoKY29waWVzX21pbhgEIAEoDRIsCgRmaWxlGAUgASgLMh4uY2Fpcm4udjEuQXNzZW1ibGVSZXF1ZXN0LkZpbGUSGgoNcmVzdW1lX29mZnNldBgGIAEoBEgAiAEBQhAKDl9yZXN1bWVfb2Zmc2V0GogBCgRGaWxlEgwKBG5hbWUYASABKAkSGQoMY29udGVudF90eXBlGAIgASgJSACIAQESFgoOZmFpbF9pZl9leGlzdHMYAyABKAgSFQoNa25vd25fdmVyc2lvbhgEIAEoBBIXCg9pZGVtcG90ZW5jeV9rZXkYBSABKAlCDwoNX2NvbnRlbnRfdHlwZRo+CgRTdGVwEg4KBmxlbmd0aBgBIAEoBBIXCgpiYXNlX3N0YXJ0GAIgASgESACIAQFCDQoLX2Jhc2Vfc3RhcnQimAEKEEFzc2VtYmxlUmVzcG9uc2USMQoGcmVzdWx0GAEgASgLMiEuY2Fpcm4udjEuQXNzZW1ibGVSZXNwb25zZS5SZXN1bHQaUQoGUmVzdWx0EhUKDWtlcHRfdW50aWxfbXMYASABKAMSDgoGY29waWVzGAIgASgNEg8KB2ZpbGVfaWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoBCJNCg5Qcm9tb3RlUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhIKCmNvcGllc19taW4YAiABKA0idgoPUHJvbW90ZVJlc3BvbnNlEjAKBnJlc3VsdBgBIAEoCzIgLmNhaXJuLnYxLlByb21vdGVSZXNwb25zZS5SZXN1bHQaMQoGUmVzdWx0EicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QyqwIKDERlbHRhU2VydmljZRJHCgpMaXN0Q2h1bmtzEhsuY2Fpcm4udjEuTGlzdENodW5rc1JlcXVlc3QaHC5jYWlybi52MS5MaXN0Q2h1bmtzUmVzcG9uc2USSQoKUmVhZFJhbmdlcxIbLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVhZFJhbmdlc1Jlc3BvbnNlMAESRQoIQXNzZW1ibGUSGS5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QaGi5jYWlybi52MS5Bc3NlbWJsZVJlc3BvbnNlKAEwARJACgdQcm9tb3RlEhguY2Fpcm4udjEuUHJvbW90ZVJlcXVlc3QaGS5jYWlybi52MS5Qcm9tb3RlUmVzcG9uc2UwAUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
+  fileDesc("ChxjYWlybi92MS9kZWx0YV9zZXJ2aWNlLnByb3RvEghjYWlybi52MSI7Cg1TdG9yZWRDb250ZW50Eg4KBGJsb2IYASABKAxIABISCghtYW5pZmVzdBgCIAEoDEgAQgYKBGtpbmQirAEKEUxpc3RDaHVua3NSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EhUKDWF2ZXJhZ2VfYnl0ZXMYAiABKA0SDQoFc3RhcnQYAyABKAQSFAoMc3RyaWRlX2J5dGVzGAQgASgEEjEKBnJhbmdlcxgFIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlIogBChJMaXN0Q2h1bmtzUmVzcG9uc2USDgoGY2h1bmtzGAEgASgMEhIKCnNpemVfYnl0ZXMYAiABKAQSEgoKbmV4dF9zdGFydBgDIAEoBBIXCg1hdmVyYWdlX2J5dGVzGAQgASgNSAASFQoLZml4ZWRfYnl0ZXMYBSABKA1IAEIKCghjaHVua2luZyKYAQoRUmVhZFJhbmdlc1JlcXVlc3QSKAoHY29udGVudBgBIAEoCzIXLmNhaXJuLnYxLlN0b3JlZENvbnRlbnQSMQoGcmFuZ2VzGAIgAygLMiEuY2Fpcm4udjEuUmVhZFJhbmdlc1JlcXVlc3QuUmFuZ2UaJgoFUmFuZ2USDQoFc3RhcnQYASABKAQSDgoGbGVuZ3RoGAIgASgEIiIKElJlYWRSYW5nZXNSZXNwb25zZRIMCgRkYXRhGAEgASgMIuwECg9Bc3NlbWJsZVJlcXVlc3QSMAoGaGVhZGVyGAEgASgLMiAuY2Fpcm4udjEuQXNzZW1ibGVSZXF1ZXN0LkhlYWRlchItCgVzdGVwcxgCIAMoCzIeLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdC5TdGVwEgwKBGRhdGEYAyABKAwahwIKBkhlYWRlchImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSJQoEYmFzZRgCIAEoCzIXLmNhaXJuLnYxLlN0b3JlZENvbnRlbnQSDwoHYXNfcGFydBgDIAEoCBISCgpjb3BpZXNfbWluGAQgASgNEiwKBGZpbGUYBSABKAsyHi5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QuRmlsZRIaCg1yZXN1bWVfb2Zmc2V0GAYgASgESACIAQESLQoNY2h1bmtzX2RpZ2VzdBgHIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdEIQCg5fcmVzdW1lX29mZnNldBqIAQoERmlsZRIMCgRuYW1lGAEgASgJEhkKDGNvbnRlbnRfdHlwZRgCIAEoCUgAiAEBEhYKDmZhaWxfaWZfZXhpc3RzGAMgASgIEhUKDWtub3duX3ZlcnNpb24YBCABKAQSFwoPaWRlbXBvdGVuY3lfa2V5GAUgASgJQg8KDV9jb250ZW50X3R5cGUaVQoEU3RlcBIOCgZsZW5ndGgYASABKAQSFwoKYmFzZV9zdGFydBgCIAEoBEgAiAEBEhUKDXJldXNlc19jaHVua3MYAyABKAhCDQoLX2Jhc2Vfc3RhcnQimAEKEEFzc2VtYmxlUmVzcG9uc2USMQoGcmVzdWx0GAEgASgLMiEuY2Fpcm4udjEuQXNzZW1ibGVSZXNwb25zZS5SZXN1bHQaUQoGUmVzdWx0EhUKDWtlcHRfdW50aWxfbXMYASABKAMSDgoGY29waWVzGAIgASgNEg8KB2ZpbGVfaWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoBCJNCg5Qcm9tb3RlUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhIKCmNvcGllc19taW4YAiABKA0idgoPUHJvbW90ZVJlc3BvbnNlEjAKBnJlc3VsdBgBIAEoCzIgLmNhaXJuLnYxLlByb21vdGVSZXNwb25zZS5SZXN1bHQaMQoGUmVzdWx0EicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QyqwIKDERlbHRhU2VydmljZRJHCgpMaXN0Q2h1bmtzEhsuY2Fpcm4udjEuTGlzdENodW5rc1JlcXVlc3QaHC5jYWlybi52MS5MaXN0Q2h1bmtzUmVzcG9uc2USSQoKUmVhZFJhbmdlcxIbLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVhZFJhbmdlc1Jlc3BvbnNlMAESRQoIQXNzZW1ibGUSGS5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QaGi5jYWlybi52MS5Bc3NlbWJsZVJlc3BvbnNlKAEwARJACgdQcm9tb3RlEhguY2Fpcm4udjEuUHJvbW90ZVJlcXVlc3QaGS5jYWlybi52MS5Qcm9tb3RlUmVzcG9uc2UwAUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
 
 /**
  * Bytes that the server stores.
@@ -62,6 +62,10 @@ export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
    * The average chunk size of FastCDC 2020, with the parameters of the Remote Execution API: a power of two from
    * 16 KiB to 1 MiB.
    *
+   * 0 lists the stored chunks of a file from its manifest, and none for a blob. A chunk that is missing or known to be
+   * damaged has a hash of zeros. FAILED_PRECONDITION if the server's or the file's chunks are too small or too large
+   * for a list. Servers before 0.7.0 fail with INVALID_ARGUMENT.
+   *
    * @generated from field: uint32 average_bytes = 2;
    */
   averageBytes: number;
@@ -81,6 +85,15 @@ export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
    * @generated from field: uint64 stride_bytes = 4;
    */
   strideBytes: bigint;
+
+  /**
+   * Lists these ranges, with the limits of ReadRanges. Each is chunked by itself, unless it touches the one before. The
+   * page may end after any chunk. Not allowed with `start`, for a sample, or for stored chunks. Servers before
+   * 0.7.0 ignore it.
+   *
+   * @generated from field: repeated cairn.v1.ReadRangesRequest.Range ranges = 5;
+   */
+  ranges: ReadRangesRequest_Range[];
 };
 
 /**
@@ -96,7 +109,7 @@ export const ListChunksRequestSchema: GenMessage<ListChunksRequest> = /*@__PURE_
 export type ListChunksResponse = Message<"cairn.v1.ListChunksResponse"> & {
   /**
    * 20 bytes for each chunk, in order: its length (32 bits, little-endian) and the first 16 bytes of its BLAKE3 hash.
-   * A page covers up to about 64 MiB. It is empty only if `start` is the end of the content.
+   * A page covers up to about 64 MiB, or 4,096 stored chunks. It is empty only if nothing is left to list.
    *
    * @generated from field: bytes chunks = 1;
    */
@@ -115,6 +128,29 @@ export type ListChunksResponse = Message<"cairn.v1.ListChunksResponse"> & {
    * @generated from field: uint64 next_start = 3;
    */
   nextStart: bigint;
+
+  /**
+   * With stored chunks: how the server cuts a new file.
+   *
+   * @generated from oneof cairn.v1.ListChunksResponse.chunking
+   */
+  chunking: {
+    /**
+     * The average size of FastCDC, from 16 KiB to 1 MiB.
+     *
+     * @generated from field: uint32 average_bytes = 4;
+     */
+    value: number;
+    case: "averageBytes";
+  } | {
+    /**
+     * A fixed size, from 16 KiB to 4 MiB.
+     *
+     * @generated from field: uint32 fixed_bytes = 5;
+     */
+    value: number;
+    case: "fixedBytes";
+  } | { case: undefined; value?: undefined };
 };
 
 /**
@@ -227,7 +263,7 @@ export const AssembleRequestSchema: GenMessage<AssembleRequest> = /*@__PURE__*/
  */
 export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> & {
   /**
-   * The hash and size of the whole new content, also if it is a file.
+   * The hash and size of the whole new content, also if it is a file. To check it, the server reads all that it copies.
    *
    * @generated from field: zako.v1.digest.Digest digest = 1;
    */
@@ -267,6 +303,14 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
    * @generated from field: optional uint64 resume_offset = 6;
    */
   resumeOffset?: bigint | undefined;
+
+  /**
+   * For a file, in place of `digest`: its size, and the BLAKE3 hash of the concatenated 32-byte BLAKE3 hashes of its
+   * chunks, cut as ListChunksResponse says.
+   *
+   * @generated from field: zako.v1.digest.Digest chunks_digest = 7;
+   */
+  chunksDigest?: Digest | undefined;
 };
 
 /**
@@ -341,6 +385,14 @@ export type AssembleRequest_Step = Message<"cairn.v1.AssembleRequest.Step"> & {
    * @generated from field: optional uint64 base_start = 2;
    */
   baseStart?: bigint | undefined;
+
+  /**
+   * The copy consists of whole stored chunks of the base, which become chunks of the new file without being read.
+   * Requires `chunks_digest`, and a manifest as the base.
+   *
+   * @generated from field: bool reuses_chunks = 3;
+   */
+  reusesChunks: boolean;
 };
 
 /**
@@ -477,6 +529,9 @@ export const PromoteResponse_ResultSchema: GenMessage<PromoteResponse_Result> = 
  * To upload, a client lists the chunks of a similar blob or file (the base), compares them with the chunks of its own
  * content, and calls Assemble. To download, it lists the chunks of the wanted content, compares them with those of a
  * local file, and reads the rest with ReadRanges. These chunks exist only for the comparison: they are not blobs.
+ *
+ * For a new version of a file, a client first compares the chunks in which the base is stored, and lists the smaller
+ * chunks only where those differ. The server then reads no other part of the base.
  *
  * @generated from service cairn.v1.DeltaService
  */

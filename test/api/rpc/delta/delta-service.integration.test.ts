@@ -7,6 +7,7 @@ import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { connect, FileClient, parseHash } from '../../../../src/client/client.js';
 import { codeOfCall } from '../../../../src/client/transport/error-codes.js';
 import { encodeDigest } from '../../../../src/client/transport/wire.js';
+import { defaultChunking } from '../../../../src/format/chunk/chunking.js';
 import { type AssembleRequestSchema, DeltaService } from '../../../../src/gen/cairn/v1/delta_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { allProtocols } from '../../../conformance/wire-protocols.js';
@@ -141,7 +142,9 @@ describe('Assemble', () => {
 
   it('ends a call whose client stalls between messages', async ({ onTestFinished }) => {
     const clock = new ManualClock();
-    const server = await startRpcServer({ store, clock, delta: { files: { upload: () => expect.unreachable() } } });
+    const unused = () => expect.unreachable();
+    const noFiles = { upload: unused, uploadChanges: unused, hold: unused, chunking: defaultChunking };
+    const server = await startRpcServer({ store, clock, delta: { files: noFiles } });
     const connection = grpc.connect(server.baseUrl);
     onTestFinished(() => server.stop().then(connection.close));
     async function* stalled() {

@@ -6,21 +6,17 @@ The server verifies the digest of the result, so neither a wrong chunk list nor 
 
 from __future__ import annotations
 
-import struct
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
-from functools import partial
 
 from .. import limits
 from ..calls import Calls
 from ..content import Part
 from ..errors import CairnError, StorageError
-from ..formats.chunks import Chunker
 from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import Message, field
-from ..rpc import send_stream, unary
-
-_CHUNK_ROW = struct.Struct("<I16s")
+from ..rpc import send_stream
+from .chunk_lists import Row, average_for, list_base, local_rows, looks_unrelated
 
 
 @dataclass
@@ -29,21 +25,56 @@ class Step:
 
     length: int
     base_start: int | None = None
+    reuses_chunks: bool = False
+
+
+class Plan:
+    """Collects the steps for content of `size` bytes. It copies up to `budget` bytes of the chunks in `offsets`."""
+
+    def __init__(self, size: int, offsets: dict[Row, int], budget: int) -> None:
+        self.steps: list[Step] = []
+        self._left = size
+        self._offsets = offsets
+        self._budget = budget
+
+    def add_chunk(self, row: Row) -> None:
+        length = row[0]
+        may_copy = min(limits.DELTA_COPY_BYTES_MIN, self._left) <= length <= self._budget
+        offset = self._offsets.get(row) if may_copy else None
+        if offset is not None:
+            self._budget -= length
+        self.add(Step(length, offset))
+
+    def add(self, step: Step) -> None:
+        self._left -= step.length
+        if self.steps and _continues(self.steps[-1], step):
+            self.steps[-1].length += step.length
+        else:
+            self.steps.append(step)
+
+    def has_copies(self) -> bool:
+        return any(step.base_start is not None for step in self.steps)
 
 
 async def try_delta(calls: Calls, content: Part, digest: Digest, base: bytes, target: bytes) -> Message | None:
     """Returns None if the caller must upload everything, which either succeeds or raises the real error."""
     try:
-        steps = await _plan(calls, content, base)
-        if all(step.base_start is None for step in steps):
+        if await looks_unrelated(calls, content, base):
             return None
-        return await assemble(calls, content, digest, base, target, steps)
+        plan = await plan_delta(calls, content, base)
+        return await assemble(calls, content, digest, base, target, plan.steps) if plan.has_copies() else None
     except CairnError:
         return None
 
 
 async def assemble(
-    calls: Calls, content: Part, digest: Digest, base: bytes, target: bytes, steps: Sequence[Step], offset: int = 0
+    calls: Calls,
+    content: Part,
+    digest: Digest | None,
+    base: bytes,
+    target: bytes,
+    steps: Sequence[Step],
+    offset: int = 0,
 ) -> Message:
     """
     `base` is an encoded StoredContent, and `target` has the header's further fields. The steps start at `offset` of the
@@ -51,12 +82,12 @@ async def assemble(
     """
 
     async def messages() -> AsyncGenerator[bytes, None]:
-        yield field(1, field(1, encode_digest(digest)) + field(2, base) + target)
+        yield field(1, field(1, None if digest is None else encode_digest(digest)) + field(2, base) + target)
         end = offset
         for step in steps:
             start, end = end, end + step.length
             if step.base_start is not None:
-                yield field(2, field(1, step.length) + field(2, step.base_start))
+                yield field(2, field(1, step.length) + field(2, step.base_start) + field(3, step.reuses_chunks or None))
                 continue
             for at in range(start, end, limits.DELTA_DATA_BYTES_MAX):
                 stop = min(end, at + limits.DELTA_DATA_BYTES_MAX)
@@ -70,52 +101,16 @@ async def assemble(
     return response.message(1)
 
 
-async def _plan(calls: Calls, content: Part, base: bytes) -> list[Step]:
-    average = limits.DELTA_CHUNK_BYTES_MIN
-    while average < limits.DELTA_CHUNK_BYTES_MAX and content.size > average * limits.DELTA_CHUNKS_MAX:
-        average *= 2
-    offsets, base_size = await _stored_chunks(calls, base, average, content.size * limits.DELTA_RATIO_MAX)
-    budget = base_size * limits.DELTA_COPY_FACTOR_MAX
-    steps: list[Step] = []
-    async for chunk in _local_chunks(calls, content, average):
-        offset = offsets.get((chunk.size, chunk.hash[:16])) if chunk.size <= budget else None
-        if offset is not None:
-            budget -= chunk.size
-        if steps and _continues(steps[-1], offset):
-            steps[-1].length += chunk.size
-        else:
-            steps.append(Step(chunk.size, offset))
-    return steps
+async def plan_delta(calls: Calls, content: Part, base: bytes) -> Plan:
+    offsets, base_size = await list_base(calls, base, average_for(content.size), content.size * limits.DELTA_RATIO_MAX)
+    plan = Plan(content.size, offsets, base_size * limits.DELTA_COPY_FACTOR_MAX)
+    async for row in local_rows(calls, content, 0, content.size):
+        plan.add_chunk(row)
+    return plan
 
 
-def _continues(step: Step, offset: int | None) -> bool:
-    if step.base_start is None:
-        return offset is None
-    return offset == step.base_start + step.length and step.length < limits.DELTA_COPY_BYTES_MAX
-
-
-async def _local_chunks(calls: Calls, content: Part, average: int) -> AsyncGenerator[Digest, None]:
-    chunker = Chunker(average)
-    async for piece in content.pieces(0, content.size):
-        for chunk in await calls.wire.offload(partial(chunker.feed, piece)):
-            yield chunk
-    for chunk in chunker.finish():
-        yield chunk
-
-
-async def _stored_chunks(calls: Calls, base: bytes, average: int, end: int) -> tuple[dict[tuple[int, bytes], int], int]:
-    """Returns the chunks' offsets by their lengths and short hashes, and how many bytes they cover."""
-    offsets: dict[tuple[int, bytes], int] = {}
-    at = 0
-    while at < end:
-        page = await unary(calls, "DeltaService/ListChunks", field(1, base), field(2, average), field(3, at))
-        rows, end = page.data(1), min(end, page.integer(2))
-        if not rows or len(rows) % _CHUNK_ROW.size:
-            break
-        for length, short_hash in _CHUNK_ROW.iter_unpack(rows):
-            offsets.setdefault((length, short_hash), at)
-            at += length
-            if length < average // 4:
-                # Only the last chunk is this short. Stopping bounds the list, whatever the server sends.
-                return offsets, at
-    return offsets, at
+def _continues(last: Step, step: Step) -> bool:
+    if last.base_start is None:
+        return step.base_start is None
+    is_alike = last.reuses_chunks == step.reuses_chunks
+    return is_alike and step.base_start == last.base_start + last.length and last.length < limits.DELTA_COPY_BYTES_MAX

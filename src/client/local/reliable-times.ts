@@ -5,7 +5,7 @@
 import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import type { Clock } from '../../base/clock.js';
-import type { FileStats } from './file-stats.js';
+import type { FileStats } from '../local/file-stats.js';
 
 const flushMillisecondsMax = 2000;
 /** Timestamps are trusted only if a file is read this long after its last change, so that a new one shows. */

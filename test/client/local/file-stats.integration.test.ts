@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { type FileStats, sameStats, statFile } from '../../../src/client/sync/file-stats.js';
+import { type FileStats, sameStats, statFile } from '../../../src/client/local/file-stats.js';
 
 let directory: string;
 

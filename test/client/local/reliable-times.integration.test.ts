@@ -2,8 +2,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { FileStats } from '../../../src/client/sync/file-stats.js';
-import { ReliableTimes, writeDelay } from '../../../src/client/sync/reliable-times.js';
+import type { FileStats } from '../../../src/client/local/file-stats.js';
+import { ReliableTimes, writeDelay } from '../../../src/client/local/reliable-times.js';
 
 const startedAt = 1_700_000_000_000;
 const second = 1000;

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { sameStats, statFile } from '../../../src/client/sync/file-stats.js';
-import { ReliableTimes, writeDelay } from '../../../src/client/sync/reliable-times.js';
+import { sameStats, statFile } from '../../../src/client/local/file-stats.js';
+import { ReliableTimes, writeDelay } from '../../../src/client/local/reliable-times.js';
 import { describeWith } from '../../support/shared.js';
 
 const second = 1000;

@@ -1,0 +1,181 @@
+// Uploads a version of a file as its changes, planned in one pass over the content. A chunk that the base has stored is
+// reused. Each run of other chunks, a gap, is cut into transfer chunks, which are compared with those of the base's
+// unused chunks alone.
+
+package cairn
+
+import (
+	"context"
+	"io"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/fastcdc"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/filestamp"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
+	"lukechampine.com/blake3"
+)
+
+// storedChunks are those of a base.
+type storedChunks struct {
+	rows   []chunkRow
+	starts []int64
+	// indexes has the first of equal chunks.
+	indexes map[chunkRow]int
+	size    int64
+	// One of these says how the server cuts a new file.
+	average, fixed int64
+}
+
+// tryFileDelta is like tryDelta, for a file whose base is a manifest.
+func (s *Store) tryFileDelta(
+	ctx context.Context, content *io.SectionReader, base, target wire.Message,
+) (result wire.Fields, isStored bool) {
+	size, header := content.Size(), target.Bytes(2, base)
+	if s.looksUnrelated(ctx, content, size, base) {
+		return nil, false
+	}
+	stored, isListed := s.listStored(ctx, base)
+	if !isListed {
+		if plan, isWorthwhile := s.planDelta(ctx, content, size, base); isWorthwhile {
+			if digest, err := sumAll(ctx, content); err == nil {
+				return s.sendDelta(ctx, content, header.Bytes(1, digest.encode()), plan.steps)
+			}
+		}
+		return nil, false
+	}
+	mayHaveChanged := filestamp.Watch(content)
+	compared := comparison{stored: stored, average: averageFor(size), budget: stored.size * deltaCopyFactorMax}
+	digest := stored.hashChunks(ctx, content, compared.add)
+	plan := compared.plan(size, s.listRanges(ctx, base, compared.average, compared.rangesToList()))
+	if !plan.isWorthwhile() || mayHaveChanged() && digest != stored.hashChunks(ctx, content, func([]byte, chunkRow) {}) {
+		return nil, false
+	}
+	return s.sendDelta(ctx, content, header.Bytes(7, digest.encode()), plan.steps)
+}
+
+// listStored fails if the server is too old to list stored chunks, or their sizes do not allow it.
+func (s *Store) listStored(ctx context.Context, base wire.Message) (stored storedChunks, isListed bool) {
+	stored.indexes = map[chunkRow]int{}
+	for len(stored.rows) <= storedChunksMax {
+		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(3, stored.size))
+		if err != nil || len(rows) == 0 {
+			break
+		}
+		for _, row := range rows {
+			if _, isKnown := stored.indexes[row]; !isKnown {
+				stored.indexes[row] = len(stored.rows)
+			}
+			stored.rows, stored.starts = append(stored.rows, row), append(stored.starts, stored.size)
+			stored.size += row.length()
+		}
+		if stored.size >= page.Int(2) {
+			stored.average, stored.fixed = page.Int(4), page.Int(5)
+			return stored, stored.hasValidChunking()
+		}
+	}
+	return stored, false
+}
+
+func (s storedChunks) hasValidChunking() bool {
+	if s.fixed != 0 {
+		return s.fixed >= fastcdc.AverageMin && s.fixed <= 4*fastcdc.AverageMax
+	}
+	return s.average >= fastcdc.AverageMin && s.average <= fastcdc.AverageMax && s.average&(s.average-1) == 0
+}
+
+// hashChunks cuts the content as the server does. It returns the size that it could read, with the hash of the chunks'
+// hashes.
+func (s storedChunks) hashChunks(ctx context.Context, content *io.SectionReader, onChunk func([]byte, chunkRow)) Digest {
+	newScanner, chunkSize := fastcdc.NewScanner, s.average
+	if s.fixed != 0 {
+		newScanner, chunkSize = fastcdc.NewFixedScanner, s.fixed
+	}
+	chunks := newScanner(cancelableReader{ctx, io.NewSectionReader(content, 0, content.Size())}, int(chunkSize))
+	hasher, size := blake3.New(len(Hash{}), nil), int64(0)
+	for chunks.Scan() {
+		chunk := Sum(chunks.Bytes())
+		// Writes to a hash cannot fail.
+		_, _ = hasher.Write(chunk.Hash[:])
+		size += chunk.Size
+		onChunk(chunks.Bytes(), rowOf(chunk))
+	}
+	return Digest{Hash(hasher.Sum(nil)), size}
+}
+
+type comparison struct {
+	stored                   storedChunks
+	average, budget, gapSize int64
+	parts                    []comparedChunk
+	// gap has the bytes of the current gap that are not cut yet.
+	gap  []byte
+	next int
+}
+
+// comparedChunk is a transfer chunk of a gap, or a chunk that the base has stored at baseStart.
+type comparedChunk struct {
+	row       chunkRow
+	isStored  bool
+	baseStart int64
+}
+
+func (c *comparison) add(chunk []byte, row chunkRow) {
+	index, isStored := c.stored.indexes[row]
+	if !isStored || row.length() > c.budget {
+		c.gap = append(c.gap, chunk...)
+		c.gapSize += row.length()
+		c.cutGap(4 * int(c.average))
+		return
+	}
+	// Preferring the next chunk keeps a run of identical chunks in one step.
+	if c.next < len(c.stored.rows) && c.stored.rows[c.next] == row {
+		index = c.next
+	}
+	c.cutGap(1)
+	c.parts = append(c.parts, comparedChunk{row, true, c.stored.starts[index]})
+	c.budget -= row.length()
+	c.next = index + 1
+}
+
+func (c *comparison) cutGap(restMin int) {
+	rest := c.gap
+	for len(rest) >= restMin {
+		length := fastcdc.Cut(rest, int(c.average))
+		c.parts = append(c.parts, comparedChunk{row: rowOf(Sum(rest[:length]))})
+		rest = rest[length:]
+	}
+	c.gap = append(c.gap[:0], rest...)
+}
+
+// rangesToList returns the intact parts of the base that are not reused, up to a multiple of the size of the gaps.
+func (c *comparison) rangesToList() (ranges []byteRange) {
+	isUsed := make([]bool, len(c.stored.rows))
+	for _, part := range c.parts {
+		if part.isStored {
+			isUsed[c.stored.indexes[part.row]] = true
+		}
+	}
+	left := c.gapSize * deltaRatioMax
+	for index, row := range c.stored.rows {
+		if left <= 0 || isUsed[c.stored.indexes[row]] || row.isLost() {
+			continue
+		}
+		if start := c.stored.starts[index]; len(ranges) == 0 || ranges[len(ranges)-1].end != start {
+			ranges = append(ranges, byteRange{start, start})
+		}
+		ranges[len(ranges)-1].end += row.length()
+		left -= row.length()
+	}
+	return ranges
+}
+
+func (c *comparison) plan(size int64, offsets map[chunkRow]int64) deltaPlan {
+	c.cutGap(1)
+	plan := deltaPlan{size: size, budget: c.budget, offsets: offsets}
+	for _, part := range c.parts {
+		if part.isStored {
+			plan.add(step{length: part.row.length(), baseStart: part.baseStart, isCopy: true, reusesChunks: true})
+		} else {
+			plan.addChunk(part.row)
+		}
+	}
+	return plan
+}

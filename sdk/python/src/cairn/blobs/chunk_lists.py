@@ -1,0 +1,110 @@
+"""The transfer chunks by which a delta compares local content with a stored base, which is an encoded StoredContent."""
+
+from __future__ import annotations
+
+import math
+import struct
+from collections import deque
+from collections.abc import AsyncGenerator, Iterable
+from functools import partial
+from itertools import islice
+
+from .. import limits
+from ..calls import Calls
+from ..content import Part
+from ..formats.chunks import Chunker
+from ..formats.digest import Digest
+from ..formats.protobuf import Message, field
+from ..rpc import unary
+
+Row = tuple[int, bytes]
+"""A chunk's length, and the first 16 bytes of its hash."""
+
+_ROW = struct.Struct("<I16s")
+
+
+def row_of(chunk: Digest) -> Row:
+    return chunk.size, chunk.hash[:16]
+
+
+def average_for(size: int) -> int:
+    average = limits.DELTA_CHUNK_BYTES_MIN
+    while average < limits.DELTA_CHUNK_BYTES_MAX and size > average * limits.DELTA_CHUNKS_MAX:
+        average *= 2
+    return average
+
+
+async def list_page(calls: Calls, base: bytes, *fields: bytes) -> tuple[list[Row], Message]:
+    page = await unary(calls, "DeltaService/ListChunks", field(1, base), *fields)
+    rows = page.data(1)
+    return [] if len(rows) % _ROW.size else list(_ROW.iter_unpack(rows)), page
+
+
+async def local_rows(calls: Calls, content: Part, start: int, end: int) -> AsyncGenerator[Row, None]:
+    chunker = Chunker(average_for(content.size))
+    async for piece in content.pieces(start, end):
+        for chunk in await calls.wire.offload(partial(chunker.feed, piece)):
+            yield row_of(chunk)
+    for chunk in chunker.finish():
+        yield row_of(chunk)
+
+
+async def list_base(calls: Calls, base: bytes, average: int, end: int) -> tuple[dict[Row, int], int]:
+    """Returns the chunks' offsets, and how many bytes they cover."""
+    offsets: dict[Row, int] = {}
+    at = 0
+    while at < end:
+        rows, page = await list_page(calls, base, field(2, average), field(3, at))
+        end = min(end, page.integer(2)) if rows else at
+        for row in rows:
+            offsets.setdefault(row, at)
+            at += row[0]
+            if row[0] < average // 4:
+                # Only the last chunk is this short. Stopping bounds the list, whatever the server sends.
+                return offsets, at
+    return offsets, at
+
+
+async def list_ranges(calls: Calls, base: bytes, average: int, ranges: Iterable[range]) -> dict[Row, int]:
+    """Returns the offsets of the chunks of ascending ranges that do not touch."""
+    offsets: dict[Row, int] = {}
+    left = deque(ranges)
+    while left:
+        asked = (field(5, field(1, one.start) + field(2, len(one))) for one in islice(left, limits.DELTA_RANGES_MAX))
+        rows, _ = await list_page(calls, base, field(2, average), *asked)
+        if not rows:
+            break
+        for row in rows:
+            # This bounds the list, whatever the server sends.
+            if not left or row[0] < min(average // 4, len(left[0])):
+                return offsets
+            offsets.setdefault(row, left[0].start)
+            if rest := left.popleft()[row[0] :]:
+                left.appendleft(rest)
+    return offsets
+
+
+async def looks_unrelated(calls: Calls, content: Part, base: bytes) -> bool:
+    """
+    Whether samples of large content and of the base have no chunk in common.
+
+    The server lists a window at every stride. Each local run contains a whole window, however far it has shifted.
+    """
+    if content.size < limits.SAMPLED_BYTES_MIN:
+        return False
+    average = average_for(content.size)
+    window = limits.SAMPLE_WINDOW_CHUNKS * average
+    stride = window * math.ceil(math.sqrt(content.size / window / limits.SAMPLE_RUNS))
+    run = stride + window
+    runs = min(limits.SAMPLE_RUNS, content.size // limits.SAMPLE_RATIO_MIN // run)
+    local: set[Row] = set()
+    for start in range(0, content.size - run + 1, content.size // runs // stride * stride):
+        local.update([row async for row in local_rows(calls, content, start, start + run)])
+    at, end = 0, content.size * limits.DELTA_RATIO_MAX
+    while at < end:
+        rows, page = await list_page(calls, base, field(2, average), field(3, at), field(4, stride))
+        # Servers before 0.5.0 ignore the stride.
+        if page.integer(3) < at + stride or not local.isdisjoint(rows):
+            return False
+        at, end = page.integer(3), min(end, page.integer(2))
+    return True

@@ -1,0 +1,65 @@
+// The chunks in which a file is stored, as a delta lists and reuses them. Only the manifest is read.
+
+import { concatBytes } from '../../../base/bytes.js';
+import { hashLength, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import { transferLimits } from '../../../base/limits/transfer.js';
+import type { ByteRange } from '../../../base/range.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
+import type { Chunking } from '../../../format/chunk/chunking.js';
+import type { Manifest } from '../../../format/chunk/manifest-builder.js';
+import { ManifestReader, type PlacedChunk } from '../../../format/chunk/manifest-reader.js';
+import { encodeRow } from '../../../format/delta/chunk-list.js';
+import type { ListChunksResponse } from '../../../gen/cairn/v1/delta_service_pb.js';
+
+const storedPageChunksCountMax = 4096;
+const noHash = toHash(new Uint8Array(hashLength));
+
+/** Throws `failed_precondition` for chunks that a delta cannot compare. */
+export function encodeChunking(chunking: Chunking): ListChunksResponse['chunking'] {
+  const value = chunking.kind === 'fixed' ? chunking.chunkBytes : chunking.averageBytes;
+  if (value < transferLimits.deltaChunkBytesMin || value > transferLimits.listedChunkBytesMax) {
+    throw unlistable(`the server cuts chunks of ${value} bytes`);
+  }
+  return { case: chunking.kind === 'fixed' ? 'fixedBytes' : 'averageBytes', value };
+}
+
+/** Returns the rows of the chunks from `start` on. A chunk that the store lacks has a hash of zeros. */
+export async function storedPage(store: BlobStore, manifest: Manifest, start: number): Promise<Uint8Array> {
+  const { bytes: end, chunkCount } = manifest;
+  if (chunkCount > transferLimits.storedChunksCountMax) throw unlistable(`the file has ${chunkCount} chunks`);
+  const rows: Uint8Array[] = [];
+  for await (const chunks of storedChunks(store, manifest, { start, end })) {
+    const found = await store.stat(chunks.map(({ digest }) => digest.hash));
+    for (const [index, { digest }] of chunks.entries()) {
+      const { size } = digest;
+      if (size > transferLimits.listedChunkBytesMax) throw unlistable(`the file has a chunk of ${size} bytes`);
+      rows.push(encodeRow(size, found[index]?.size === size ? digest.hash : noHash));
+    }
+    if (rows.length >= storedPageChunksCountMax) break;
+  }
+  return concatBytes(rows);
+}
+
+/** Yields the chunks of a range in batches. Throws `invalid_argument` if the range splits a chunk. */
+export async function* storedChunks(
+  store: BlobStore,
+  manifest: Manifest,
+  range: ByteRange,
+): AsyncGenerator<PlacedChunk[]> {
+  let batch: PlacedChunk[] = [];
+  for await (const chunk of new ManifestReader(store, manifest).chunksIn(range)) {
+    if (chunk.offset < range.start || chunk.offset + chunk.digest.size > range.end) {
+      throw new CairnError('invalid_argument', `bytes ${range.start} to ${range.end} are not whole stored chunks`);
+    }
+    if (batch.push(chunk) < protocolLimits.manifestRowsCountMax) continue;
+    yield batch;
+    batch = [];
+  }
+  if (batch.length > 0) yield batch;
+}
+
+function unlistable(reason: string): CairnError {
+  return new CairnError('failed_precondition', `stored chunks cannot be listed, because ${reason}`);
+}

@@ -1,0 +1,152 @@
+// Plans the upload of a file from the stored chunks of its bases, so that the server reads a base only where it differs.
+
+import { yieldTurn } from '../../base/async/interruptible.js';
+import { concatBytes } from '../../base/bytes.js';
+import { type Digest, hashesEqual, toDigest } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { transferLimits } from '../../base/limits/transfer.js';
+import type { ByteRange } from '../../base/range.js';
+import { type Chunking, createCutter } from '../../format/chunk/chunking.js';
+import { averageChunkBytes, ChunkList, WholeChunks } from '../../format/delta/chunk-list.js';
+import { FileComparison } from '../../format/delta/file-comparison.js';
+import { isWorthADelta } from '../../format/delta/plan-delta.js';
+import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
+import { called } from '../transport/called.js';
+import type { DeltaUpload, StoredContent } from '../transport/delta-calls.js';
+import { type DeltaServiceClient, encodeContent } from './compare-chunks.js';
+import { type PlannedUpload, piecesOf } from './delta-upload.js';
+import { orFallBack } from './fall-back.js';
+
+/** A plan that sends at most this share of the content is not worth the server's reading of another base. */
+const goodPlanShareMax = 0.02;
+
+export interface StoredBase {
+  readonly base: StoredContent;
+  readonly size: number;
+  readonly chunks: ChunkList;
+  /** How the server cuts a new file. */
+  readonly chunking: Chunking;
+}
+
+/** Throws if the server is too old for such a list, or cannot make one of this base. */
+export async function listStoredChunks(
+  service: DeltaServiceClient,
+  base: StoredContent,
+  signal: AbortSignal | undefined,
+): Promise<StoredBase> {
+  const pages: Uint8Array[] = [];
+  for (let start = 0, count = 0; count <= transferLimits.storedChunksCountMax; ) {
+    const call = service.listChunks({ content: encodeContent(base), start: BigInt(start) }, signal && { signal });
+    const { chunks, sizeBytes, chunking } = await called(call, signal);
+    if (chunking.case === undefined) break;
+    const page = new ChunkList(chunks);
+    pages.push(chunks);
+    start += page.bytes;
+    count += page.count;
+    if (page.count > 0 && start < sizeBytes) continue;
+    return {
+      base,
+      size: Number(sizeBytes),
+      chunks: new ChunkList(concatBytes(pages)),
+      chunking:
+        chunking.case === 'fixedBytes'
+          ? { kind: 'fixed', chunkBytes: chunking.value }
+          : { kind: 'fastcdc', averageBytes: chunking.value },
+    };
+  }
+  throw impossibleList();
+}
+
+/** Returns undefined if no base shares enough with the content, or the content changes while it is read. */
+export async function planFile(
+  service: DeltaServiceClient,
+  size: number,
+  bases: readonly StoredBase[],
+  upload: DeltaUpload,
+): Promise<{ readonly plan: PlannedUpload; readonly chunksDigest: Digest } | undefined> {
+  const { signal, reopenIfChanged } = upload;
+  const averageBytes = averageChunkBytes(size);
+  const candidates = bases
+    .filter((base) => isWorthADelta(base.size, size))
+    .map(({ base, chunks, size }) => ({ base, comparison: new FileComparison(chunks, size, averageBytes) }));
+  if (candidates.length === 0) return undefined;
+  const { chunking } = bases[0]!;
+  const chunksDigest = await hashChunks(
+    upload,
+    chunking,
+    candidates.map(({ comparison }) => comparison),
+  );
+  if (chunksDigest.size !== size) return undefined;
+  let plan: PlannedUpload | undefined;
+  for (const { base, comparison } of candidates.sort((a, b) => a.comparison.gapBytes - b.comparison.gapBytes)) {
+    const ranges = comparison.rangesToList();
+    // If the server finds damage in those ranges, the stored chunks are still of use.
+    const listed = await orFallBack(listRanges(service, base, ranges, averageBytes, signal), signal);
+    const next = comparison.plan(ranges, listed ?? new ChunkList(new Uint8Array(0)));
+    if (plan === undefined || next.copiedBytes > plan.copiedBytes) plan = { base, ...next };
+    if (size - plan.copiedBytes <= goodPlanShareMax * size) break;
+  }
+  if (plan === undefined || !isWorthADelta(plan.copiedBytes, size)) return undefined;
+  const reopened = await reopenIfChanged?.();
+  const again = reopened ? await hashChunks({ open: () => reopened, signal }, chunking, []) : chunksDigest;
+  return hashesEqual(again.hash, chunksDigest.hash) ? { plan, chunksDigest } : undefined;
+}
+
+/** Reads the content, passes its chunks to the comparisons, and returns its size with the hash of the chunks' hashes. */
+async function hashChunks(
+  { open, signal }: Pick<DeltaUpload, 'open' | 'signal'>,
+  chunking: Chunking,
+  comparisons: readonly FileComparison[],
+): Promise<Digest> {
+  const chunks = new WholeChunks(createCutter(chunking), transferLimits.listedChunkBytesMax);
+  const hasher = createHasher();
+  let size = 0;
+  const add = (chunk: Uint8Array) => {
+    const hash = hashBytes(chunk);
+    hasher.update(hash);
+    size += chunk.length;
+    for (const comparison of comparisons) comparison.add(chunk, hash);
+    return yieldTurn(signal);
+  };
+  try {
+    for await (const piece of piecesOf(open)) for (const chunk of chunks.push(piece)) await add(chunk);
+    for (const chunk of chunks.finish()) await add(chunk);
+  } catch (error) {
+    hasher.discard();
+    throw error;
+  }
+  return toDigest(hasher.digest().hash, size);
+}
+
+async function listRanges(
+  service: DeltaServiceClient,
+  base: StoredContent,
+  all: readonly ByteRange[],
+  averageBytes: number,
+  signal: AbortSignal | undefined,
+): Promise<ChunkList> {
+  const left = all.map((range) => ({ ...range }));
+  const pages: Uint8Array[] = [];
+  for (let first = 0; first < left.length; ) {
+    const ranges = left
+      .slice(first, first + transferLimits.deltaStepsCountMax)
+      .map(({ start, end }) => ({ start: BigInt(start), length: BigInt(end - start) }));
+    const call = service.listChunks({ content: encodeContent(base), averageBytes, ranges }, signal && { signal });
+    const page = new ChunkList((await called(call, signal)).chunks);
+    if (page.count === 0) throw impossibleList();
+    for (let chunk = 0; chunk < page.count; chunk++) {
+      const [range, length] = [left[first], page.lengthOf(chunk)];
+      if (range === undefined) throw impossibleList();
+      range.start += length;
+      if (range.start === range.end) first++;
+      // This bounds the list, whatever the server sends.
+      else if (range.start > range.end || length < averageBytes / 4) throw impossibleList();
+    }
+    pages.push(page.rows);
+  }
+  return new ChunkList(concatBytes(pages));
+}
+
+function impossibleList(): CairnError {
+  return new CairnError('corrupt', 'the server sent an impossible chunk list');
+}

@@ -1,0 +1,98 @@
+// Plans a file's delta in one pass over the target. A chunk that the base has stored is reused. Each run of other chunks, a
+// gap, is cut into transfer chunks, which are then compared with those of the base's unused chunks alone.
+
+import { transferLimits } from '../../base/limits/transfer.js';
+import type { ByteRange } from '../../base/range.js';
+import { ChunkList, ChunkLister, encodeRow } from './chunk-list.js';
+import { appendStep, BaseIndex, type Step } from './plan-delta.js';
+
+/** Call `add` for each chunk of the target, then `rangesToList`, and then `plan`. */
+export class FileComparison {
+  readonly #index: BaseIndex;
+  /** Of equal chunks, only the first is marked. */
+  readonly #isUsed: Uint8Array;
+  /** The target in order: a gap's list, or the index of a stored chunk. */
+  readonly #parts: (ChunkList | number)[] = [];
+  #gap: ChunkLister | undefined;
+  #bytes = 0;
+  #reusedBytes = 0;
+  #next = 0;
+
+  /** `stored` is empty if the base is a blob. */
+  constructor(
+    private readonly stored: ChunkList,
+    private readonly baseBytes: number,
+    private readonly averageBytes: number,
+  ) {
+    this.#index = new BaseIndex(stored);
+    this.#isUsed = new Uint8Array(stored.count);
+  }
+
+  get gapBytes(): number {
+    return this.#bytes - this.#reusedBytes;
+  }
+
+  add(chunk: Uint8Array, hash: Uint8Array): void {
+    const row = new ChunkList(encodeRow(chunk.length, hash));
+    const found = this.#index.find(row, 0, this.#next);
+    this.#bytes += chunk.length;
+    if (found === undefined || !this.#mayCopy(this.#reusedBytes + chunk.length)) {
+      this.#gap ??= new ChunkLister(this.averageBytes);
+      this.#gap.push(chunk);
+      return;
+    }
+    this.#endGap();
+    this.#parts.push(found);
+    this.#isUsed[this.#index.find(row, 0)!] = 1;
+    this.#reusedBytes += chunk.length;
+    this.#next = found + 1;
+  }
+
+  /** The intact parts of the base that the target does not reuse, up to `deltaRatioMax` times the size of the gaps. */
+  rangesToList(): ByteRange[] {
+    const { stored } = this;
+    let leftBytes = this.gapBytes * transferLimits.deltaRatioMax;
+    if (stored.count === 0) return [{ start: 0, end: Math.min(this.baseBytes, leftBytes) }];
+    const ranges: ByteRange[] = [];
+    for (let chunk = 0; chunk < stored.count && leftBytes > 0; chunk++) {
+      if (this.#isUsed[this.#index.find(stored, chunk)!] || stored.isLost(chunk)) continue;
+      const [start, length] = [this.#index.startOf(chunk), stored.lengthOf(chunk)];
+      ranges.push({ start: ranges.at(-1)?.end === start ? ranges.pop()!.start : start, end: start + length });
+      leftBytes -= length;
+    }
+    return ranges;
+  }
+
+  /** `listed` has the transfer chunks of `ranges`. The plan stays within the limits of Assemble. */
+  plan(ranges: readonly ByteRange[], listed: ChunkList): { steps: Step[]; copiedBytes: number } {
+    this.#endGap();
+    const index = new BaseIndex(listed, ranges);
+    const steps: Step[] = [];
+    let [start, next, copiedBytes] = [0, 0, this.#reusedBytes];
+    for (const part of this.#parts) {
+      if (typeof part === 'number') {
+        const length = this.stored.lengthOf(part);
+        appendStep(steps, { start, length, baseStart: this.#index.startOf(part), reusesChunks: true });
+        start += length;
+        continue;
+      }
+      for (let chunk = 0; chunk < part.count; start += part.lengthOf(chunk++)) {
+        const length = part.lengthOf(chunk);
+        const isLongEnough = length >= transferLimits.deltaCopyBytesMin || start + length === this.#bytes;
+        const found = isLongEnough && this.#mayCopy(copiedBytes + length) ? index.find(part, chunk, next) : undefined;
+        if (found !== undefined) [next, copiedBytes] = [found + 1, copiedBytes + length];
+        appendStep(steps, { start, length, baseStart: found === undefined ? undefined : index.startOf(found) });
+      }
+    }
+    return { steps, copiedBytes };
+  }
+
+  #mayCopy(bytes: number): boolean {
+    return bytes <= transferLimits.deltaCopyFactorMax * this.baseBytes;
+  }
+
+  #endGap(): void {
+    if (this.#gap !== undefined) this.#parts.push(this.#gap.finish());
+    this.#gap = undefined;
+  }
+}

@@ -1,0 +1,80 @@
+// The upload of a file that keeps chunks of another. Those go into the new manifest unread, and only the bytes between
+// them are cut and hashed. A hash of the chunks' hashes takes the place of a checksum of the bytes.
+
+import { createHash } from 'node:crypto';
+import { type Digest, toDigest } from '../../base/digest.js';
+import { damagedContent } from '../../base/errors.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import { checkExpected } from '../../base/store/expected-blob.js';
+import { formatChunkId } from '../../format/chunk/chunk.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
+import { openChunk } from '../../format/chunk/read-chunks.js';
+import { createHasher } from '../../lib/blake3/hasher.js';
+import { ChunkWriter, type ChunkWriterDeps } from './chunk-writer.js';
+import type { StoredFile } from './file-info.js';
+import type { PendingVersion } from './pending-version.js';
+
+/** The next bytes of a file, or at least one stored chunk that has them. */
+export type FilePiece = Uint8Array | readonly PlacedChunk[];
+
+interface UploadChangesDeps extends Pick<ChunkWriterDeps, 'chunking' | 'budget'> {
+  readonly store: BlobStore;
+}
+
+/** See `FileService.uploadChanges`. Closes the sink. */
+export async function uploadChanges(
+  { store, chunking, budget }: UploadChangesDeps,
+  sink: PendingVersion,
+  pieces: AsyncIterable<FilePiece>,
+  chunksDigest: Digest,
+): Promise<StoredFile> {
+  let writer = new ChunkWriter({ sink, chunking, budget });
+  let hasReused = false;
+  try {
+    await sink.check(0);
+    for await (const piece of pieces) {
+      if (piece instanceof Uint8Array) {
+        await writer.take(piece);
+        continue;
+      }
+      await sink.write(await writer.finish());
+      await writer.close();
+      writer = new ChunkWriter({ sink, chunking, budget });
+      await sink.reuse(piece);
+      if (!hasReused) await checkListedSha256(store, piece[0]!);
+      hasReused = true;
+    }
+    const verify = async (manifest: Manifest) => checkExpected(chunksDigest, await chunksDigestOf(store, manifest));
+    return await sink.commit(await writer.finish(), verify);
+  } finally {
+    await writer.close();
+    await sink.close();
+  }
+}
+
+/** A spot check. A client that builds manifests may get all their SHA-256 values wrong, which later versions would inherit. */
+async function checkListedSha256(store: BlobStore, chunk: PlacedChunk): Promise<void> {
+  const sha256 = createHash('sha256');
+  const handle = await openChunk(store, chunk);
+  try {
+    for await (const piece of blobPieces(handle)) sha256.update(piece);
+  } finally {
+    await handle.close();
+  }
+  if (!sha256.digest().equals(chunk.sha256)) {
+    throw damagedContent(`chunk ${formatChunkId(chunk.digest)} does not have its listed SHA-256`);
+  }
+}
+
+async function chunksDigestOf(store: BlobStore, manifest: Manifest): Promise<Digest> {
+  const hasher = createHasher();
+  try {
+    for await (const { digest } of new ManifestReader(store, manifest).chunksFrom(0)) hasher.update(digest.hash);
+  } catch (error) {
+    hasher.discard();
+    throw error;
+  }
+  return toDigest(hasher.digest().hash, manifest.bytes);
+}

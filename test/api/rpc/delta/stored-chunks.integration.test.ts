@@ -1,0 +1,149 @@
+import type { MessageInitShape } from '@bufbuild/protobuf';
+import { type ConnectError, createClient } from '@connectrpc/connect';
+import { beforeEach, expect, it } from 'vitest';
+import { kib, mib } from '../../../../src/base/units.js';
+import { FileClient, parseHash } from '../../../../src/client/client.js';
+import { codeOfCall } from '../../../../src/client/transport/error-codes.js';
+import { encodeDigest } from '../../../../src/client/transport/wire.js';
+import type { Chunk } from '../../../../src/format/chunk/chunk.js';
+import { encodeLeaf } from '../../../../src/format/chunk/manifest-node.js';
+import { loadManifestNode } from '../../../../src/format/chunk/manifest-reader.js';
+import { ChunkList } from '../../../../src/format/delta/chunk-list.js';
+import { type AssembleRequestSchema, DeltaService } from '../../../../src/gen/cairn/v1/delta_service_pb.js';
+import { digestBlob, hashBytes } from '../../../../src/lib/blake3/hasher.js';
+import { allProtocols } from '../../../conformance/wire-protocols.js';
+import { runCairn } from '../../../support/cairn-process.js';
+import { noise, randomEdit, smallEdits } from '../../../support/edits.js';
+import { itRandom } from '../../../support/it-random.js';
+import { serve, WatchedStore } from '../../../support/served.js';
+import { all } from '../../../support/trees.js';
+
+type Request = MessageInitShape<typeof AssembleRequestSchema>;
+
+const bytes = noise(1, 2 * mib);
+let store: WatchedStore;
+let url: string;
+let service: ReturnType<typeof createClient<typeof DeltaService>>;
+let files: FileClient;
+let chunks: readonly Chunk[];
+let base: ReturnType<typeof manifestBase>;
+let readBytes: number;
+
+beforeEach(async () => {
+  store = new WatchedStore();
+  const served = await serve(store, { chunking: { kind: 'fastcdc', averageBytes: 64 * kib } });
+  url = served.url;
+  const connection = allProtocols.find(({ name }) => name === 'gRPC, binary, HTTP/2')!.connect(url);
+  service = createClient(DeltaService, connection.transport);
+  files = new FileClient({ addresses: [url] });
+  await files.upload('base', bytes);
+  const root = parseHash((await files.info('base')).manifest!);
+  base = manifestBase(root);
+  ({ chunks } = (await loadManifestNode(store, root)) as { chunks: readonly Chunk[] });
+  readBytes = 0;
+  store.onRead = ({ start, end }) => {
+    readBytes += end - start;
+  };
+  return async () => {
+    files.close();
+    await connection.close();
+    await served.server.close();
+  };
+});
+
+const manifestBase = (value: Uint8Array) => ({ kind: { case: 'manifest' as const, value } });
+const reuse = (start: number, end: number) => ({
+  steps: [{ baseStart: BigInt(start), length: BigInt(end - start), reusesChunks: true }],
+});
+
+/** For a new file with the content of the base. */
+function first(changes: object = {}): Request {
+  const blake3 = hashBytes(Buffer.concat(chunks.map(({ digest }) => digest.hash)));
+  return {
+    header: { base, file: { name: 'new' }, chunksDigest: { blake3, sizeBytes: BigInt(bytes.length) }, ...changes },
+  };
+}
+
+/** Returns the error code. A function runs between two messages. */
+function assemble(...requests: (Request | (() => Promise<void>))[]): Promise<string> {
+  async function* stream() {
+    for (const request of requests) {
+      if (typeof request === 'function') await request();
+      else yield request;
+    }
+  }
+  return all(service.assemble(stream())).then(
+    () => 'ok',
+    ({ code, metadata }: ConnectError) => codeOfCall(code, metadata.get('cairn-error')),
+  );
+}
+
+it.each(Object.entries(smallEdits))('reads only a few chunks for an %s', async (_, edit) => {
+  const { sentBytes } = files.traffic();
+  await files.upload('base', edit(bytes));
+  expect(readBytes).toBeLessThan(bytes.length / 4);
+  expect(files.traffic().sentBytes - sentBytes).toBeLessThan(64 * kib);
+  expect(edit(bytes).equals(await files.download('base'))).toBe(true);
+});
+
+itRandom('gives any edit the manifest of a whole upload', 5, async (random) => {
+  await files.upload('base', bytes);
+  let [edited, reusedBytes] = [bytes, 0];
+  for (let count = random.between(1, 3); count > 0; count--) edited = randomEdit(random, edited);
+  await files.upload('base', edited, {
+    onReused(count) {
+      reusedBytes += count;
+    },
+  });
+  await fetch(`${url}/files/whole`, { method: 'PUT', body: new Uint8Array(edited) });
+  expect(reusedBytes).toBeGreaterThan(0);
+  expect((await files.info('base')).manifest).toBe((await files.info('whole')).manifest);
+});
+
+it('keeps reused chunks from GC, although their file is deleted during the upload', async () => {
+  const boundary = chunks[0]!.digest.size;
+  const { digest: garbage } = await store.write(noise(2, 100), { collectable: true });
+  const collect = async () => {
+    await expect.poll(() => readBytes).toBeGreaterThan(boundary);
+    await fetch(`${url}/files/base`, { method: 'DELETE' });
+    await runCairn(['gc'], { server: url });
+  };
+  expect(await assemble(first(), reuse(0, boundary), collect, reuse(boundary, bytes.length))).toBe('ok');
+  expect([await files.find('base'), ...(await store.stat([garbage.hash]))]).toEqual([undefined, undefined]);
+  expect(bytes.equals(await files.download('new'))).toBe(true);
+});
+
+it('lists a lost chunk without its hash, and refuses to reuse it', async () => {
+  await store.delete([chunks[3]!.digest.hash]);
+  const list = new ChunkList((await service.listChunks({ content: base })).chunks);
+  expect(chunks.filter((_, index) => list.isLost(index))).toEqual([chunks[3]]);
+  expect(await assemble(first(), reuse(0, bytes.length))).toBe('conflict');
+});
+
+it('stores nothing that it cannot verify', async () => {
+  const [whole, digest] = [reuse(0, bytes.length), encodeDigest(digestBlob(bytes))];
+  const forged = async (change: (chunk: Chunk, index: number) => Chunk) => ({
+    base: manifestBase((await store.write(encodeLeaf(chunks.map(change)))).digest.hash),
+  });
+  const resized = (chunk: Chunk, index: number) => ({
+    ...chunk,
+    digest: { ...chunk.digest, size: chunk.digest.size + ([0, 1, -1][index] ?? 0) },
+  });
+  await store.write(bytes);
+  for (const [label, code, changes, body] of [
+    ['another hash', 'digest_mismatch', { chunksDigest: digest }, whole],
+    ['too few chunks', 'digest_mismatch', {}, reuse(0, chunks[0]!.digest.size)],
+    ['a split chunk', 'invalid_argument', {}, reuse(1, bytes.length)],
+    ['no offset', 'invalid_argument', {}, { steps: [{ length: 1n, reusesChunks: true }], data: Uint8Array.of(1) }],
+    ['both digests', 'invalid_argument', { digest }, whole],
+    ['a digest of the bytes', 'invalid_argument', { digest, chunksDigest: undefined }, whole],
+    ['a blob', 'invalid_argument', { file: undefined }, whole],
+    ['a blob as the base', 'invalid_argument', { base: { kind: { case: 'blob', value: digest.blake3 } } }, whole],
+    ['too many replicas', 'failed_precondition', { copiesMin: 2 }, whole],
+    ['wrong sizes in the base', 'corrupt', await forged(resized), whole],
+    ['wrong checksums in the base', 'corrupt', await forged((chunk) => ({ ...chunk, sha256: digest.blake3 })), whole],
+  ] satisfies [string, string, object, Request][]) {
+    expect(await assemble(first(changes), body), label).toBe(code);
+  }
+  expect(await files.find('new')).toBeUndefined();
+});

@@ -1,0 +1,216 @@
+// What the server and each client read for a new version of a large file, and what happens if its data changes meanwhile.
+
+import { readFileSync } from 'node:fs';
+import { open, stat, utimes, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { kib, mib } from '../../src/base/units.js';
+import { FileClient } from '../../src/client/client.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { flipInLog } from '../support/damage-blobs.js';
+import { noise, smallEdits, spliced } from '../support/edits.js';
+import { MemoryObjectStore } from '../support/memory-object-store.js';
+import { MemoryStore } from '../support/memory-store.js';
+import { serve } from '../support/served.js';
+import { describeWith } from '../support/shared.js';
+import { useCluster } from '../support/shared-cluster.js';
+import { suiteDirectory } from '../support/suite-directory.js';
+import { startRecordingProxy } from './recording-proxy.js';
+import { installed } from './toolchains.js';
+import { type Transfer, transferClients } from './transfer-clients.js';
+
+const size = 64 * mib;
+const serverBytesMax = 0.02 * size + 16 * mib;
+const directory = suiteDirectory('file-edits');
+const path = join(directory, 'local');
+let server: CairnServerProcess;
+let seed = 0;
+
+beforeAll(async () => {
+  server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1'], { ownProcess: true });
+});
+
+afterAll(() => server.stop());
+
+/** From files and sockets, including what the children that have ended have read. */
+const readBytesOf = (pid: number | undefined) =>
+  Number(/rchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1]);
+
+function filesAt(url: string): FileClient {
+  const files = new FileClient({ addresses: [url] });
+  onTestFinished(() => files.close());
+  return files;
+}
+
+async function expectContent(url: string, name: string, bytes: Buffer): Promise<void> {
+  expect(bytes.equals(await filesAt(url).download(name))).toBe(true);
+}
+
+/** Waits until the file's times would show another write. */
+async function writeLocal(bytes: Buffer): Promise<void> {
+  await writeFile(path, bytes);
+  await utimes(path, 1000, 1000);
+  await sleep((await stat(path)).ctimeMs % 1000 === 0 ? 2100 : 150);
+}
+
+/** Keeps the size and the time of modification. */
+async function overwriteLocal(at: number): Promise<void> {
+  const file = await open(path, 'r+');
+  await file.write('changed', at).finally(() => file.close());
+  await utimes(path, 1000, 1000);
+}
+
+/** The reads of a resident process would not count as those of this one. */
+const ownCommand: Transfer = async (url, [, name, local]) => {
+  const options = { server: url, ownProcess: true, env: { XDG_CACHE_HOME: join(directory, `cache-${name}`) } };
+  const { code, stderr } = await runCairn(['file', 'put', local, '--name', name, '--json'], options);
+  if (code !== 0) throw new Error(stderr);
+};
+
+for (const { client, needs, prepare } of transferClients.filter(({ client }) => client !== 'browser')) {
+  describeWith(client, needs, installed(needs), () => {
+    let transfer: Transfer;
+
+    beforeAll(async () => {
+      transfer = client === 'command' ? ownCommand : await prepare();
+    });
+
+    async function reads(name: string, bytes: Buffer) {
+      await writeLocal(bytes);
+      const [byClient, byServer] = [readBytesOf(process.pid), readBytesOf(server.child.pid)];
+      await transfer(server.url, ['put', name, path]);
+      return { byClient: readBytesOf(process.pid) - byClient, byServer: readBytesOf(server.child.pid) - byServer };
+    }
+
+    async function sentBytes(url: string, name: string, bytes: Buffer): Promise<number> {
+      await writeLocal(bytes);
+      const proxy = await startCuttingProxy(url);
+      await transfer(proxy.url, ['put', name, path]).finally(proxy.close);
+      await expectContent(url, name, bytes);
+      return proxy.bytesToServer;
+    }
+
+    it('reads its file once or twice, and makes the server read only around an edit', async () => {
+      const small = noise(++seed, 2 * mib);
+      for (const _version of [1, 2]) await reads(`${client}-small`, small);
+      const programBytes = (await reads(`${client}-small`, small)).byClient - small.length;
+      const passes = ({ byClient }: { byClient: number }) => (byClient - programBytes) / size;
+      expect(passes(await reads(client, noise(++seed, size)))).toBeCloseTo(1, 1);
+      let bytes = noise(++seed, size);
+      expect(passes(await reads(client, bytes)), 'unrelated').toBeLessThan(1.15);
+      for (const [label, edit] of Object.entries(smallEdits)) {
+        bytes = edit(bytes);
+        const counted = await reads(client, bytes);
+        expect(counted.byServer, label).toBeLessThan(serverBytesMax);
+        expect(passes(counted), label).toBeLessThan(1.15);
+      }
+      await expectContent(server.url, client, bytes);
+      noise(++seed, size).copy(bytes, mib);
+      expect(passes(await reads(client, bytes)), 'related only in its sample').toBeLessThan(2.1);
+    });
+
+    it.each([
+      { kind: 'fastcdc', averageBytes: 512 * kib },
+      { kind: 'fastcdc', averageBytes: 16 * kib },
+      { kind: 'fixed', chunkBytes: 200_001 },
+      { kind: 'fixed', chunkBytes: 64 * mib },
+    ] as const)('sends little for scattered edits with %o', async (chunking) => {
+      const own = await serve(new MemoryStore(), { chunking });
+      onTestFinished(() => own.server.close());
+      let bytes: Buffer = Buffer.concat([noise(1, 6 * mib), Buffer.alloc(5 * mib)]);
+      await filesAt(own.url).upload('a', bytes);
+      for (const at of [0, mib, 1.25 * mib, 4 * mib]) bytes = spliced(bytes, at, 'edit', 4);
+      expect(await sentBytes(own.url, 'a', spliced(bytes, bytes.length, 'end'))).toBeLessThan(300 * kib);
+    });
+
+    it('sends a chunk again that is known to be damaged, and no other', async () => {
+      const data = join(directory, `damaged-${client}`);
+      const own = await serve(undefined, { data });
+      onTestFinished(() => own.server.close());
+      const [bytes, files] = [noise(1, 8 * mib), filesAt(own.url)];
+      await files.upload('a', bytes);
+      await flipInLog(data, bytes.subarray(4 * mib, 4 * mib + 64));
+      await expect(fetch(`${own.url}/files/a`).then((response) => response.arrayBuffer())).rejects.toThrow();
+      expect(await sentBytes(own.url, 'a', smallEdits.append!(bytes))).toBeLessThan(2 * mib);
+      expect(bytes.equals(await files.download('a', { version: 1 }))).toBe(true);
+    });
+
+    it.each([2 * mib, 17 * mib])('fails if a file of %i bytes changes after it was read', async (length) => {
+      await writeLocal(noise(++seed, length));
+      const fault = { meanwhile: () => overwriteLocal(0) };
+      const { url } = await startRecordingProxy(server.url, (line) => line.startsWith('PUT') && fault);
+      await expect(transfer(url, ['put', 'changes', path])).rejects.toThrow(/digest_mismatch|changed during/);
+      expect(await filesAt(server.url).find('changes')).toBeUndefined();
+    });
+
+    it('fails if an unchanged file is damaged on its way', async () => {
+      await writeLocal(noise(++seed, 2 * mib));
+      // The first part is plain. The server itself would refuse a damaged one that is compressed.
+      const faults = [{ damages: true }];
+      const { url } = await startRecordingProxy(
+        server.url,
+        (line) => line.startsWith('PUT') && (faults.pop() ?? false),
+      );
+      await expect(transfer(url, ['put', 'damaged', path])).rejects.toThrow(/digest_mismatch|changed during/);
+    });
+
+    it('sends no delta of a file that changes while it is compared', async () => {
+      const [name, bytes] = [`${client}-compared`, noise(++seed, 4 * mib)];
+      await filesAt(server.url).upload(name, bytes);
+      await writeLocal(smallEdits.append!(bytes));
+      let listsCount = 0;
+      const { url, requests } = await startRecordingProxy(
+        server.url,
+        (line) => line.endsWith('/ListChunks') && ++listsCount === 2 && { meanwhile: () => overwriteLocal(0) },
+      );
+      // The whole upload that follows either fails too, or reads the new content.
+      const latest = await transfer(url, ['put', name, path]).then(
+        () => readFileSync(path),
+        () => bytes,
+      );
+      expect(listsCount).toBe(2);
+      expect(requests.filter(({ line }) => line.endsWith('/Assemble'))).toEqual([]);
+      await expectContent(server.url, name, latest);
+    });
+  });
+}
+
+async function expectCheapEdits(url: string, readBytes: () => number, copiesMin?: number): Promise<void> {
+  const files = filesAt(url);
+  let bytes = noise(1, size);
+  await files.upload('edited', bytes, { copiesMin });
+  for (const [label, edit] of Object.entries(smallEdits)) {
+    bytes = edit(bytes);
+    const before = readBytes();
+    await files.upload('edited', bytes, { copiesMin });
+    expect(readBytes() - before, label).toBeLessThan(serverBytesMax);
+  }
+  await expectContent(url, 'edited', bytes);
+}
+
+it('reads only around an edit from a bucket and its cache', async () => {
+  let fetchedBytes = 0;
+  const objects = new (class extends MemoryObjectStore {
+    override async get(...args: Parameters<MemoryObjectStore['get']>) {
+      const bytes = await super.get(...args);
+      fetchedBytes += bytes?.length ?? 0;
+      return bytes;
+    }
+  })();
+  const bucket = { url: 's3://test', cacheBytesMax: 16 * mib, objects };
+  const own = await serve(undefined, { data: join(directory, 'bucket'), bucket });
+  onTestFinished(() => own.server.close());
+  await expectCheapEdits(own.url, () => fetchedBytes + readBytesOf(process.pid));
+});
+
+describe('three replicas', () => {
+  const cluster = useCluster();
+
+  it('together read only around an edit', async () => {
+    const { group } = cluster();
+    const readBytes = () => group.pids.reduce((sum, pid) => sum + readBytesOf(pid), 0);
+    await expectCheapEdits(group.urls[0]!, readBytes, 3);
+  });
+});
