@@ -8,6 +8,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { concurrently, type Effort } from './harness.js';
+import { largeFileDeletion, largeFileSeeks, largeFileSegments, largeFilesOnFullDisk } from './large-files/disk.js';
+import { largeFileEdits } from './large-files/edits.js';
 import { type Corpus, fetchedCorpus, smallCorpus, withoutCorpus } from './less-data/corpus.js';
 import { compare, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
@@ -165,6 +167,11 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'file-stores': (directory) => fileStores(oneServer, directory, quick ? 0.05 : 1.5, effort),
   'file-stores-replicated': (directory) => fileStores(threeReplicas, directory, quick ? 0.05 : 1.5, effort),
   'file-growth': (directory) => fileGrowth(directory, quick ? 50 : 20_000, effort),
+  'large-files/edits': (directory) => largeFileEdits(directory, quick ? 24 : 8192),
+  'large-files/seeks': (directory) => largeFileSeeks(directory, quick ? 8 : 256),
+  'large-files/deletion': (directory) => largeFileDeletion(directory, quick ? 4 : 512),
+  'large-files/full-disk': () => (quick ? largeFilesOnFullDisk(64, 2) : largeFilesOnFullDisk(4096, 10)),
+  'large-files/segments': () => largeFileSegments(quick ? 20 : 5000),
   'file-clients': (directory) => fileClients(directory, quick ? 4 : 1024, effort),
   command: (directory) => command(directory, quick ? 4 : 768, quick ? 1 : 10, effort),
   metadata: (directory) => metadata(directory, quick ? 0.02 : 1),
@@ -188,7 +195,7 @@ process.on('exit', () => rmSync(workplace, { recursive: true, force: true, maxRe
 /** Runs a scenario and returns the text to print. */
 async function run(name: string): Promise<string> {
   const directory = join(workplace, name);
-  await mkdir(directory);
+  await mkdir(directory, { recursive: true });
   try {
     const before = loadavg()[0]!;
     const start = performance.now();
@@ -202,7 +209,9 @@ async function run(name: string): Promise<string> {
   }
 }
 
-const names = Object.keys(scenarios).filter((name) => only === undefined || only === name);
+const names = Object.keys(scenarios).filter(
+  (name) => only === undefined || only === name || name.startsWith(`${only}/`),
+);
 if (names.length === 0) throw new Error(`unknown scenario ${only}; choose from ${Object.keys(scenarios).join(', ')}`);
 const texts: string[] = [];
 let printed = 0;

@@ -23,6 +23,8 @@ export interface ServerProcess {
 export interface SpawnOptions {
   /** The default is `cairn`. */
   readonly program?: string;
+  /** A command line that executes Node in its own process. */
+  readonly entry?: readonly string[];
   readonly nodeFlags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -49,7 +51,7 @@ export function spawnCairn(
     '--workers=0',
     ...flags,
   ];
-  return start([...(options.nodeFlags ?? []), options.program ?? cairn, ...args], options.env);
+  return start([...(options.nodeFlags ?? []), options.program ?? cairn, ...args], options);
 }
 
 export function spawnBareServer(file: string): Promise<ServerProcess> {
@@ -93,8 +95,9 @@ async function responds(url: URL): Promise<boolean> {
   }
 }
 
-async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ServerProcess> {
-  const { child, ending } = launch(process.execPath, [...process.execArgv, ...args], env);
+async function start(args: readonly string[], { env, entry = [] }: SpawnOptions = {}): Promise<ServerProcess> {
+  const [program, ...rest] = [...entry, process.execPath, ...process.execArgv, ...args];
+  const { child, ending } = launch(program!, rest, env);
   const url = await readUrl(child);
   if (url === undefined) throw new Error(`the server ended before it was ready, ${await ending}`);
   let count = 0;

@@ -75,15 +75,24 @@ export async function openRestic(directory: string, link: Link): Promise<Tool> {
   };
 }
 
-/** Keeps only the newest version, uncompressed. */
-export async function openRsync(directory: string, link: Link): Promise<Tool> {
+/** Serves the module `data`. Undefined if rsync is not installed. */
+export async function spawnRsyncDaemon(
+  directory: string,
+): Promise<(ServerProcess & { data: string; port: number }) | undefined> {
   const [data, config] = [join(directory, 'data'), join(directory, 'rsyncd.conf')];
   await mkdir(data, { recursive: true });
   const owner = process.getuid?.() === 0 ? 'uid = 0\ngid = 0\n' : '';
   await writeFile(config, `use chroot = no\nreverse lookup = no\n${owner}[data]\npath = ${data}\nread only = no\n`);
-  [link.target] = (await freePorts(1)) as [number];
-  const flags = ['--daemon', '--no-detach', '--address=127.0.0.1', `--port=${link.target}`, `--config=${config}`];
-  const server: ServerProcess = (await spawnPeer('rsync', flags, `rsync://127.0.0.1:${link.target}`))!;
+  const [port] = (await freePorts(1)) as [number];
+  const flags = ['--daemon', '--no-detach', '--address=127.0.0.1', `--port=${port}`, `--config=${config}`];
+  const server = await spawnPeer('rsync', flags, `rsync://127.0.0.1:${port}`);
+  return server && { data, port, ...server };
+}
+
+/** Keeps only the newest version, uncompressed. */
+export async function openRsync(directory: string, link: Link): Promise<Tool> {
+  const { data, port, ...server } = (await spawnRsyncDaemon(directory))!;
+  link.target = port;
   const remote = (name: string) => `rsync://${link.address}/data/${name}/`;
   // Files of two versions may have the same size and time, so compare their contents.
   const rsync = (from: string, to: string) => run('rsync', ['-az', '--checksum', '--delete', from, to]);

@@ -54,6 +54,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     'File',
     'File',
     'File',
+    ...Array(5).fill('Large'),
     'Files',
     'Files',
     ...Array(5).fill('Command'),

@@ -25,6 +25,7 @@ export interface SmallDisk {
   fill(): Promise<void>;
   /** Undoes `fill`. */
   makeSpace(): void;
+  resize(size: string): void;
   makeReadOnly(): void;
   remove(): Promise<void>;
 }
@@ -56,6 +57,7 @@ export async function makeSmallDisk(size: string): Promise<SmallDisk> {
       }
     },
     makeSpace: () => resize(size),
+    resize,
     makeReadOnly: () => change('ro'),
     async remove() {
       holder.stdin!.end();
