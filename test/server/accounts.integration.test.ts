@@ -91,6 +91,13 @@ describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
     expect((await as('anonymous', '/cairn.v1.AccountService/GetUser', rpc)).headers['www-authenticate']).toMatch(want);
   });
 
+  it('offers no Basic after a failed login, for which a browser would open its own dialog', async () => {
+    const body = Buffer.from('{"username":"phantom","password":"wrong horse"}');
+    const rpc = { method: 'POST', body, headers: { 'content-type': 'application/json' } };
+    const { headers } = await as('anonymous', '/cairn.v1.AccountService/Login', rpc);
+    expect(headers['www-authenticate']).toBe('Bearer realm="cairn"');
+  });
+
   it('requires credentials on every route of the file API', async () => {
     const { paths } = JSON.parse((await as('anonymous', '/api/v1/openapi.json')).body.toString()) as {
       paths: Record<string, Record<string, unknown>>;

@@ -5,15 +5,16 @@ import type { IncomingHttpHeaders } from 'node:http';
 
 const basic = 'Basic realm="cairn", charset="UTF-8"';
 const bearer = 'Bearer realm="cairn"';
+const loginPath = /\/cairn\.v1\.AccountService\/(Login|RefreshToken)$/;
 
 /**
  * The `WWW-Authenticate` lines for a rejected request (RFC 9110 section 11.6.1). A request with a token or
- * `X-Requested-With` gets no Basic challenge. Otherwise Basic comes first, on its own line, because Chromium reads only
- * the first scheme of a line, and over HTTP/2 only the first overall.
+ * `X-Requested-With` gets no Basic challenge, and nor does a login. Otherwise Basic comes first, on its own line, because
+ * Chromium reads only the first scheme of a line, and over HTTP/2 only the first overall.
  */
-export function challengeFor(header: (name: string) => unknown): string[] {
+export function challengeFor(header: (name: string) => unknown, path = ''): string[] {
   const hasOwnLogin = header('x-requested-with') !== undefined || /^bearer /i.test(`${header('authorization')}`);
-  return hasOwnLogin ? [bearer] : [basic, bearer];
+  return hasOwnLogin || loginPath.test(path) ? [bearer] : [basic, bearer];
 }
 
 /**

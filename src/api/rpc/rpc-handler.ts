@@ -170,7 +170,7 @@ async function serve(
     const result = await handler({ ...received, body: recordFailure(call, messages) });
     if ('http2' in response) response.hasMetadata = hasMetadata(result.header);
     if (isText) result.header?.set('content-type', textResponseType);
-    if (result.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf));
+    if (result.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf, handler.requestPath));
     if (result.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
     if (protocol && compression) result.header?.set(protocol.encodingHeader, 'zstd');
     const envelopes = result.body && compression === 'all' ? compressedResponse(result.body) : result.body;

@@ -342,7 +342,7 @@ export async function feedUpload(
 export function notReceived(offset: number, receivedBytes: number): CairnError {
   return new CairnError(
     'out_of_range',
-    `the write offset is ${offset}, but the server has only ${receivedBytes} bytes`,
+    `the write offset is ${offset}, but the server has only ${receivedBytes} bytes${receivedBytes === 0 ? '; behind a load balancer, an upload must stay on one node' : ''}`,
   );
 }
 
