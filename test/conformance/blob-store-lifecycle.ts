@@ -5,6 +5,7 @@ import { emptyDigest } from '../../src/base/digest.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { liveUsage } from '../support/live-usage.js';
 import {
   blobOf,
   codeOf,
@@ -169,7 +170,10 @@ function reopenTests(subject: StoreUnderTest): void {
       await expectAbsent(store, ...deleted.map((size) => digestBlob(blobOf(size))));
       expect(await listAll(store)).toEqual(kept.map((size) => hexOf(size)).sort());
       if (subject.usage) {
-        expect(await store.usage()).toEqual({ blobs: kept.length, bytes: kept.reduce((sum, size) => sum + size, 0) });
+        expect(await liveUsage(store)).toEqual({
+          blobs: kept.length,
+          bytes: kept.reduce((sum, size) => sum + size, 0),
+        });
       }
       for (const size of kept) expect((await store.write(blobOf(size))).existed).toBe(true);
     }

@@ -4,6 +4,7 @@ import { expect } from 'vitest';
 import { type BlobHash, emptyDigest, hashHex, toHash } from '../../src/base/digest.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { liveUsage } from '../support/live-usage.js';
 import { blobOf, edgeSizes, itOn, listAll, type StoreUnderTest } from './blob-store-kit.js';
 
 const lowest = toHash(new Uint8Array(32));
@@ -102,7 +103,7 @@ export function listTests(subject: StoreUnderTest): void {
 
   if (!subject.usage) return;
   itOn(subject, 'counts blobs and bytes', async ({ store }) => {
-    expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+    expect(await liveUsage(store)).toEqual({ blobs: 0, bytes: 0 });
     let bytes = 0;
     let blobs = 0;
     for (const size of edgeSizes) {
@@ -110,7 +111,7 @@ export function listTests(subject: StoreUnderTest): void {
       await store.write(blobOf(size));
       bytes += size;
       if (size > 0) blobs++;
-      expect(await store.usage()).toEqual({ blobs, bytes });
+      expect(await liveUsage(store)).toEqual({ blobs, bytes });
     }
     for (const size of edgeSizes) {
       const { hash } = digestBlob(blobOf(size));
@@ -118,10 +119,10 @@ export function listTests(subject: StoreUnderTest): void {
       await store.delete([hash]);
       bytes -= size;
       if (size > 0) blobs--;
-      expect(await store.usage()).toEqual({ blobs, bytes });
+      expect(await liveUsage(store)).toEqual({ blobs, bytes });
     }
     await store.write(blobOf(70_000));
-    expect(await store.usage()).toEqual({ blobs: 1, bytes: 70_000 });
+    expect(await liveUsage(store)).toEqual({ blobs: 1, bytes: 70_000 });
   });
 }
 

@@ -6,6 +6,7 @@ import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobHandle, BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { itRandom } from '../support/it-random.js';
+import { liveUsage } from '../support/live-usage.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
 import {
   blobOf,
@@ -110,7 +111,7 @@ async function expectConsistent(subject: StoreUnderTest, store: BlobStore, sampl
   expect(await listAll(store, 5)).toEqual(there.map(({ digest }) => hashHex(digest.hash)).sort());
   if (subject.usage) {
     const bytes = there.reduce((sum, { digest }) => sum + digest.size, 0);
-    expect(await store.usage()).toEqual({ blobs: there.length, bytes });
+    expect(await liveUsage(store)).toEqual({ blobs: there.length, bytes });
   }
 }
 
@@ -245,7 +246,7 @@ class ModelRun {
     expect(stats.map((stat) => stat?.size)).toEqual(want);
     if (!this.subject.usage) return;
     const bytes = [...this.#model.values()].reduce((sum, { digest }) => sum + digest.size, 0);
-    expect(await this.#store.usage()).toEqual({ blobs: this.#model.size, bytes });
+    expect(await liveUsage(this.#store)).toEqual({ blobs: this.#model.size, bytes });
   }
 
   async #list(): Promise<void> {

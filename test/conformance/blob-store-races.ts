@@ -3,6 +3,7 @@
 import { expect } from 'vitest';
 import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { liveUsage } from '../support/live-usage.js';
 import {
   blobOf,
   codeOf,
@@ -50,7 +51,7 @@ export function raceTests(subject: StoreUnderTest): void {
       if (subject.existedInRaces) expect(first, 'writers that created the blob').toBe(1);
       else expect(first).toBeGreaterThanOrEqual(1);
       await expectBlob(store, digest, bytes);
-      if (subject.usage) expect(await store.usage()).toEqual({ blobs: 1, bytes: size });
+      if (subject.usage) expect(await liveUsage(store)).toEqual({ blobs: 1, bytes: size });
       expect(await listAll(store)).toHaveLength(1);
       await store.delete([digest.hash]);
     }

@@ -7,6 +7,7 @@ import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobStore, NamedBlob } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { coalescedPayloadBytesMax } from '../../src/lib/log/append-batch.js';
+import { liveUsage } from '../support/live-usage.js';
 import {
   blobOf,
   codeOf,
@@ -87,7 +88,7 @@ export function writeManyTests(subject: StoreUnderTest): void {
       else expect(first).toBeGreaterThanOrEqual(1);
       await expectBlob(store, blob.digest, blob.bytes);
     }
-    if (subject.usage) expect(await store.usage()).toEqual({ blobs: 4, bytes: 1000 + large + 40 });
+    if (subject.usage) expect(await liveUsage(store)).toEqual({ blobs: 4, bytes: 1000 + large + 40 });
   });
 
   itOn(subject, 'deduplicates against concurrent writers', async ({ store }) => {

@@ -6,6 +6,7 @@ import { CairnError } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobSource, BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { liveUsage } from '../support/live-usage.js';
 import { randomSplit, seededRandom } from '../support/random.js';
 import {
   blobOf,
@@ -302,5 +303,5 @@ function failureTests(subject: StoreUnderTest): void {
 
 async function expectEmpty(subject: StoreUnderTest, store: BlobStore): Promise<void> {
   expect(await store.list({ limit: 10 })).toEqual([]);
-  if (subject.usage) expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+  if (subject.usage) expect(await liveUsage(store)).toEqual({ blobs: 0, bytes: 0 });
 }

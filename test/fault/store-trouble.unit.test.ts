@@ -14,6 +14,7 @@ import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js'
 import type { BlobRow } from '../../src/store/cas/rows/blob-table.js';
 import { SharedStore } from '../../src/store/cas/shared-store.js';
 import { FaultFileSystem } from '../support/fault-file-system.js';
+import { liveUsage } from '../support/live-usage.js';
 import { openStoreIn } from '../support/local-store.js';
 import { seededRandom } from '../support/random.js';
 import { crashDisk, type Disk, emptyDisk } from './machine.js';
@@ -85,7 +86,7 @@ describe('deleting a large blob', () => {
     expect(largeFiles(disk)).toEqual([]);
     expect((await store.write(bytes)).existed).toBe(false);
     expect(await store.delete([digest.hash])).toEqual([true]);
-    expect(await store.usage()).toEqual({ blobs: 0, bytes: 0 });
+    expect(await liveUsage(store)).toEqual({ blobs: 0, bytes: 0 });
     await store.close();
   });
 
