@@ -1,6 +1,6 @@
 // What the server and each client read for a new version of a large file, and what happens if its data changes meanwhile.
 
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { open, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -108,7 +108,12 @@ for (const { client, needs, prepare } of transferClients.filter(({ client }) => 
       }
       await expectContent(server.url, client, bytes);
       noise(++seed, size).copy(bytes, mib);
-      expect(passes(await reads(client, bytes)), 'related only in its sample').toBeLessThan(2.1);
+      const replaced = await reads(client, bytes);
+      expect(passes(replaced), 'related only in its sample').toBeLessThan(2.1);
+      // The server also reads the upload from its socket.
+      expect(replaced.byServer - size).toBeLessThan(size / 2);
+      for (let at = 0; at < size; at += 256 * kib) bytes.write('edit', at);
+      expect(await sentBytes(server.url, client, bytes), 'edited throughout').toBeLessThan(size / 4);
     });
 
     it.each([
@@ -156,23 +161,26 @@ for (const { client, needs, prepare } of transferClients.filter(({ client }) => 
       await expect(transfer(url, ['put', 'damaged', path])).rejects.toThrow(/digest_mismatch|changed during/);
     });
 
-    it('sends no delta of a file that changes while it is compared', async () => {
-      const [name, bytes] = [`${client}-compared`, noise(++seed, 4 * mib)];
-      await filesAt(server.url).upload(name, bytes);
-      await writeLocal(smallEdits.append!(bytes));
+    it.each([
+      { when: 'it is compared', call: 2, addedBytes: 14 },
+      { when: 'it is compared in vain', call: 2, addedBytes: 17 * mib, keptBytes: 0 },
+      // These deltas exceed the buffers of the connection, so the client is still sending.
+      { when: 'its delta is sent', call: 'Assemble', addedBytes: 20 * mib },
+      { when: 'a delta without stored chunks is sent', call: 'Assemble', addedBytes: 20 * mib, isFixed: true },
+    ])('fails if a file changes while $when', async ({ call, addedBytes, keptBytes, isFixed }) => {
+      const own = await serve(new MemoryStore(), isFixed ? { chunking: { kind: 'fixed', chunkBytes: 64 * mib } } : {});
+      onTestFinished(() => own.server.close());
+      const [bytes, name] = [noise(++seed, 4 * mib), `changed-${seed}`];
+      await filesAt(own.url).upload(name, bytes);
+      await writeLocal(Buffer.concat([bytes.subarray(0, keptBytes), noise(++seed, addedBytes)]));
       let listsCount = 0;
-      const { url, requests } = await startRecordingProxy(
-        server.url,
-        (line) => line.endsWith('/ListChunks') && ++listsCount === 2 && { meanwhile: () => overwriteLocal(0) },
-      );
-      // The whole upload that follows either fails too, or reads the new content.
-      const latest = await transfer(url, ['put', name, path]).then(
-        () => readFileSync(path),
-        () => bytes,
-      );
-      expect(listsCount).toBe(2);
-      expect(requests.filter(({ line }) => line.endsWith('/Assemble'))).toEqual([]);
-      await expectContent(server.url, name, latest);
+      const { url } = await startRecordingProxy(own.url, (line) => {
+        const isDue = line.endsWith('/ListChunks') ? ++listsCount === call : line.endsWith(`/${call}`);
+        if (isDue) writeFileSync(path, 'changed', { flag: 'r+' });
+        return false;
+      });
+      await expect(transfer(url, ['put', name, path])).rejects.toThrow(/digest_mismatch|changed during/);
+      await expectContent(own.url, name, bytes);
     });
   });
 }
@@ -181,6 +189,8 @@ async function expectCheapEdits(url: string, readBytes: () => number, copiesMin?
   const files = filesAt(url);
   let bytes = noise(1, size);
   await files.upload('edited', bytes, { copiesMin });
+  // A bucket's server reads the first upload again to pack it in the background.
+  for (let before = -Infinity; readBytes() - before > mib; await sleep(3000)) before = readBytes();
   for (const [label, edit] of Object.entries(smallEdits)) {
     bytes = edit(bytes);
     const before = readBytes();

@@ -31,34 +31,44 @@ func (s *Store) tryDelta(
 	if s.looksUnrelated(ctx, content, digest.Size, base) {
 		return nil, false
 	}
-	plan, isWorthwhile := s.planDelta(ctx, content, digest.Size, base)
-	if !isWorthwhile {
+	plan, err := s.planDelta(ctx, content, digest.Size, base, io.Discard)
+	if err != nil || !plan.isWorthwhile() {
 		return nil, false
 	}
-	return s.sendDelta(ctx, content, target.Bytes(1, digest.encode()).Bytes(2, base), plan.steps)
+	return s.sendDelta(ctx, content, target.Bytes(1, digest.encode()).Bytes(2, base), plan.steps, func() error { return nil })
 }
 
+// planDelta also writes the content to hasher, which must not fail.
 func (s *Store) planDelta(
-	ctx context.Context, content io.ReaderAt, size int64, base wire.Message,
-) (plan deltaPlan, isWorthwhile bool) {
+	ctx context.Context, content io.ReaderAt, size int64, base wire.Message, hasher io.Writer,
+) (deltaPlan, error) {
 	offsets, baseSize, err := s.listChunks(ctx, base, averageFor(size), size*deltaRatioMax)
 	if err != nil {
-		return plan, false
+		return deltaPlan{}, err
 	}
-	plan = deltaPlan{size: size, budget: baseSize * deltaCopyFactorMax, offsets: offsets}
-	for chunks := scanChunks(ctx, content, 0, size, averageFor(size)); chunks.Scan(); {
+	plan := deltaPlan{size: size, budget: baseSize * deltaCopyFactorMax, offsets: offsets}
+	chunks := scanChunks(ctx, content, 0, size, averageFor(size))
+	for chunks.Scan() {
+		_, _ = hasher.Write(chunks.Bytes())
 		plan.addChunk(rowOf(Sum(chunks.Bytes())))
 	}
-	return plan, plan.isWorthwhile()
+	return plan, chunks.Err()
 }
 
+// sendDelta calls check before the last message, so the server stores nothing if that fails.
 func (s *Store) sendDelta(
-	ctx context.Context, content io.ReaderAt, header wire.Message, steps []step,
+	ctx context.Context, content io.ReaderAt, header wire.Message, steps []step, check func() error,
 ) (result wire.Fields, isStored bool) {
 	result, err := s.streamResult(ctx, "cairn.v1.DeltaService/Assemble", requests{
 		first: wire.Message{}.Bytes(1, header),
 		count: len(steps),
-		build: func(index int) (wire.Message, error) { return steps[index].encode(content) },
+		build: func(index int) (wire.Message, error) {
+			message, err := steps[index].encode(content)
+			if err == nil && index == len(steps)-1 {
+				err = check()
+			}
+			return message, err
+		},
 	})
 	return result, err == nil
 }

@@ -7,7 +7,9 @@ package cairn
 import (
 	"context"
 	"io"
+	"sync"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/fastcdc"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/filestamp"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
@@ -25,31 +27,93 @@ type storedChunks struct {
 	average, fixed int64
 }
 
-// tryFileDelta is like tryDelta, for a file whose base is a manifest.
+// filePlan is the result of the first pass over the content.
+type filePlan struct {
+	deltaPlan
+	digest Digest
+	// header has the digest in its field of Assemble's header.
+	header    wire.Message
+	hashAgain func() (Digest, error)
+}
+
+// tryFileDelta is like tryDelta, for a file whose base is a manifest. It returns no id if the caller must upload
+// everything. It fails if the content changes, because that upload would store the new content at the old size.
 func (s *Store) tryFileDelta(
 	ctx context.Context, content *io.SectionReader, base, target wire.Message,
-) (result wire.Fields, isStored bool) {
-	size, header := content.Size(), target.Bytes(2, base)
-	if s.looksUnrelated(ctx, content, size, base) {
-		return nil, false
-	}
-	stored, isListed := s.listStored(ctx, base)
-	if !isListed {
-		if plan, isWorthwhile := s.planDelta(ctx, content, size, base); isWorthwhile {
-			if digest, err := sumAll(ctx, content); err == nil {
-				return s.sendDelta(ctx, content, header.Bytes(1, digest.encode()), plan.steps)
-			}
-		}
-		return nil, false
+) (fileID string, err error) {
+	if s.looksUnrelated(ctx, content, content.Size(), base) {
+		return "", nil
 	}
 	mayHaveChanged := filestamp.Watch(content)
-	compared := comparison{stored: stored, average: averageFor(size), budget: stored.size * deltaCopyFactorMax}
-	digest := stored.hashChunks(ctx, content, compared.add)
-	plan := compared.plan(size, s.listRanges(ctx, base, compared.average, compared.rangesToList()))
-	if !plan.isWorthwhile() || mayHaveChanged() && digest != stored.hashChunks(ctx, content, func([]byte, chunkRow) {}) {
-		return nil, false
+	plan, err := s.planFile(ctx, content, base, target.Bytes(2, base))
+	if err != nil {
+		return "", nil
 	}
-	return s.sendDelta(ctx, content, header.Bytes(7, digest.encode()), plan.steps)
+	// The server may stop waiting for a check that reads a large file. The check of the next attempt is quick.
+	hashAgain := sync.OnceValues(plan.hashAgain)
+	check := func() error {
+		if !mayHaveChanged() {
+			return nil
+		}
+		digest, err := hashAgain()
+		if err == nil && (digest != plan.digest || digest.Size != content.Size()) {
+			return bridge.NamedError("digest_mismatch", "the content changed during the upload")
+		}
+		return err
+	}
+	if plan.isWorthwhile() {
+		if result, isStored := s.sendDelta(ctx, content, plan.header, plan.steps, check); isStored {
+			return result.Text(3), nil
+		}
+	}
+	return "", check()
+}
+
+// planFile compares the file like a blob if the server lists no stored chunks.
+func (s *Store) planFile(ctx context.Context, content *io.SectionReader, base, header wire.Message) (filePlan, error) {
+	size := content.Size()
+	stored, isListed := s.listStored(ctx, base)
+	if !isListed {
+		hasher := blake3.New(len(Hash{}), nil)
+		plan, err := s.planDelta(ctx, content, size, base, hasher)
+		digest := Digest{Hash(hasher.Sum(nil)), plan.planned}
+		hashAgain := func() (Digest, error) { return SumReader(ctx, io.NewSectionReader(content, 0, size)) }
+		return filePlan{plan, digest, header.Bytes(1, digest.encode()), hashAgain}, err
+	}
+	compared := comparison{stored: stored, average: averageFor(size), budget: stored.size * deltaCopyFactorMax}
+	digest, err := stored.hashChunks(ctx, content, compared.add)
+	if err != nil {
+		return filePlan{}, err
+	}
+	ranges := compared.rangesToList()
+	windows := sampleOf(ranges, compared.average)
+	if !compared.resembles(s.listRanges(ctx, base, compared.average, windows), len(windows)) {
+		ranges = nil
+	}
+	plan := compared.plan(size, s.listRanges(ctx, base, compared.average, ranges))
+	hashAgain := func() (Digest, error) { return stored.hashChunks(ctx, content, func([]byte, chunkRow) {}) }
+	return filePlan{plan, digest, header.Bytes(7, digest.encode()), hashAgain}, nil
+}
+
+// sampleOf spreads windows evenly over the ranges. It returns none if the ranges are too short to need a sample.
+func sampleOf(ranges []byteRange, average int64) (windows []byteRange) {
+	size, window := int64(0), sampleWindowChunks*average
+	for _, one := range ranges {
+		size += one.end - one.start
+	}
+	stride := max(rangeSampleRatioMin*window, size/rangeWindowsMax)
+	if size < rangeWindowsMin*stride {
+		return nil
+	}
+	skipped := stride / 2
+	for _, one := range ranges {
+		at := one.start + skipped
+		for ; at < one.end; at += stride {
+			windows = append(windows, byteRange{at, min(at+window, one.end)})
+		}
+		skipped = at - one.end
+	}
+	return windows
 }
 
 // listStored fails if the server is too old to list stored chunks, or their sizes do not allow it.
@@ -84,7 +148,9 @@ func (s storedChunks) hasValidChunking() bool {
 
 // hashChunks cuts the content as the server does. It returns the size that it could read, with the hash of the chunks'
 // hashes.
-func (s storedChunks) hashChunks(ctx context.Context, content *io.SectionReader, onChunk func([]byte, chunkRow)) Digest {
+func (s storedChunks) hashChunks(
+	ctx context.Context, content *io.SectionReader, onChunk func([]byte, chunkRow),
+) (Digest, error) {
 	newScanner, chunkSize := fastcdc.NewScanner, s.average
 	if s.fixed != 0 {
 		newScanner, chunkSize = fastcdc.NewFixedScanner, s.fixed
@@ -98,7 +164,7 @@ func (s storedChunks) hashChunks(ctx context.Context, content *io.SectionReader,
 		size += chunk.Size
 		onChunk(chunks.Bytes(), rowOf(chunk))
 	}
-	return Digest{Hash(hasher.Sum(nil)), size}
+	return Digest{Hash(hasher.Sum(nil)), size}, chunks.Err()
 }
 
 type comparison struct {
@@ -165,6 +231,17 @@ func (c *comparison) rangesToList() (ranges []byteRange) {
 		left -= row.length()
 	}
 	return ranges
+}
+
+// resembles reports whether the gaps have enough chunks of a sample to justify listing all ranges.
+func (c *comparison) resembles(sample map[chunkRow]int64, windowCount int) bool {
+	matches := map[chunkRow]bool{}
+	for _, part := range c.parts {
+		if _, isShared := sample[part.row]; isShared && !part.isStored {
+			matches[part.row] = true
+		}
+	}
+	return len(matches)*windowsPerMatchMax >= windowCount
 }
 
 func (c *comparison) plan(size int64, offsets map[chunkRow]int64) deltaPlan {

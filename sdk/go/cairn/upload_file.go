@@ -31,7 +31,11 @@ func (c Client) UploadFrom(
 			return "", err
 		}
 		if size := rest.Size(); size > bridge.SmallFileBytesMax && cmp.Or(options.Size, size) == size {
-			if fileID, isStored := c.uploadChanges(ctx, fileName, rest, options); isStored {
+			fileID, err := c.uploadChanges(ctx, fileName, rest, options)
+			if err != nil {
+				return "", err
+			}
+			if fileID != "" {
 				_, err := file.Seek(size, io.SeekCurrent)
 				return fileID, err
 			}
@@ -69,8 +73,8 @@ func (s *Store) UploadFile(
 	}
 	whole := io.NewSectionReader(content, 0, size)
 	if size > smallBlobBytesMax {
-		if fileID, isStored := s.uploadChanges(ctx, fileName, whole, options); isStored {
-			return fileID, nil
+		if fileID, err := s.uploadChanges(ctx, fileName, whole, options); fileID != "" || err != nil {
+			return fileID, err
 		}
 	}
 	return s.files.UploadFrom(ctx, fileName, whole, options)
@@ -95,31 +99,30 @@ func sizeOf(ctx context.Context, content io.ReaderAt) (size int64, err error) {
 	return digest.Size, err
 }
 
-// uploadChanges sends the chunks that the latest version lacks. Like tryDelta, it drops errors.
+// uploadChanges sends the chunks that the latest version lacks. Its results are those of tryFileDelta.
 func (s *Store) uploadChanges(
 	ctx context.Context, fileName string, content *io.SectionReader, options UploadOptions,
-) (fileID string, isStored bool) {
+) (fileID string, err error) {
 	// A delta carries no condition.
 	if options.NoDelta || options.IfMatch != "" || cmp.Or(options.IfExists, IfExistsVersion) != IfExistsVersion {
-		return "", false
+		return "", nil
 	}
 	found, err := s.files.FindFile(ctx, fileName)
 	if err != nil {
-		return "", false
+		return "", nil
 	}
 	latest, err := s.files.GetFileInfo(ctx, found.FileID)
 	if err != nil {
-		return "", false
+		return "", nil
 	}
 	manifest, err := ParseHash(latest.Manifest)
 	if err != nil {
-		return "", false
+		return "", nil
 	}
 	idempotencyKey := make([]byte, 16)
 	// crypto/rand.Read never fails.
 	_, _ = rand.Read(idempotencyKey)
 	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, int64(latest.Version)).
 		Text(5, hex.EncodeToString(idempotencyKey))
-	result, isStored := s.tryFileDelta(ctx, content, wire.Message{}.Bytes(2, manifest[:]), wire.Message{}.Bytes(5, file))
-	return result.Text(3), isStored
+	return s.tryFileDelta(ctx, content, wire.Message{}.Bytes(2, manifest[:]), wire.Message{}.Bytes(5, file))
 }

@@ -26,7 +26,7 @@ export const transferLimits = {
   deltaCopyBytesMin: 4 * kib,
   /** Longest chunk in a chunk list. */
   listedChunkBytesMax: 4 * mib,
-  /** A file with more stored chunks is compared like a blob. */
+  /** A file with more stored chunks is compared like a blob. Also the most that one delta reuses. */
   storedChunksCountMax: 2 ** 22,
   /** All copies of one delta together, as a multiple of the size of its base. */
   deltaCopyFactorMax: 4,

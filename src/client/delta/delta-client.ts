@@ -17,11 +17,12 @@ import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { streamed } from '../transport/called.js';
 import type { DeltaCalls, DeltaUpload } from '../transport/delta-calls.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
+import { changeCheck, digestOf } from './change-check.js';
 import type { DeltaServiceClient } from './compare-chunks.js';
 import { type DeltaDownload, downloadDelta } from './delta-download.js';
 import { piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
-import { listStoredChunks, planFile } from './plan-file.js';
+import { type FilePlan, listStoredChunks, planFile } from './plan-file.js';
 import { looksUnrelated, type SampledUpload } from './sample-chunks.js';
 
 /** From this size, an upload compares samples before it compares whole chunk lists. */
@@ -84,27 +85,33 @@ export class DeltaClient implements DeltaCalls {
     );
   }
 
-  /** Like `uploadBlob`, but stores a file version and returns it, and leaves `looksUnrelated` to the caller. */
-  uploadFile(
+  /**
+   * Like `uploadBlob`, but stores a file version and returns it, and leaves `looksUnrelated` to the caller. Throws
+   * `digest_mismatch` if the content changes, because a whole upload would then store the new content at the old size.
+   */
+  async uploadFile(
     { name, size, contentType, failIfExists, knownVersion, equalBlob }: DeltaFile,
     upload: DeltaUpload,
   ): Promise<{ readonly fileId: string; readonly version: number } | undefined> {
-    const send = async () => {
-      const { plan, ...expected } = equalBlob
-        ? { plan: planCopy(equalBlob), digest: encodeDigest(equalBlob) }
-        : await this.#planFile(size, upload);
-      if (plan === undefined) return undefined;
-      const file = {
-        name,
-        failIfExists,
-        knownVersion: BigInt(knownVersion),
-        idempotencyKey: uniqueName(systemRandom),
-        ...(contentType && { contentType }),
-      };
-      const { fileId, version } = await sendDelta(this.#service, plan, { file, ...expected }, upload);
-      return { fileId, version: Number(version) };
+    const { signal } = upload;
+    const planned = equalBlob
+      ? withDigest(planCopy(equalBlob), equalBlob, signal)
+      : await orFallBack(this.#planFile(size, upload), signal);
+    if (planned === undefined) return undefined;
+    const { plan, digest, digestField } = planned;
+    const check = changeCheck(size, planned, upload);
+    const file = {
+      name,
+      failIfExists,
+      knownVersion: BigInt(knownVersion),
+      idempotencyKey: uniqueName(systemRandom),
+      ...(contentType && { contentType }),
     };
-    return orFallBack(send(), upload.signal);
+    const target = { file, [digestField]: encodeDigest(digest) };
+    const stored = plan && (await orFallBack(sendDelta(this.#service, plan, target, { ...upload, check }), signal));
+    if (stored !== undefined) return { fileId: stored.fileId, version: Number(stored.version) };
+    await check();
+    return undefined;
   }
 
   /** If the server lists no stored chunks, the file is compared like a blob. */
@@ -115,14 +122,14 @@ export class DeltaClient implements DeltaCalls {
     );
     const listed = lists.filter((list) => list !== undefined);
     if (listed.length === 0) return this.#planAndHash(size, upload);
-    const planned = await planFile(this.#service, size, listed, upload);
-    return planned ? { plan: planned.plan, chunksDigest: encodeDigest(planned.chunksDigest) } : { plan: undefined };
+    return planFile(this.#service, size, listed, upload);
   }
 
   /** Hashes the content in the pass that lists its chunks. */
   async #planAndHash(size: number, upload: DeltaUpload) {
     const hasher = createHasher();
     const ended = new AbortController();
+    let isRead = false;
     async function* hashed(): AsyncGenerator<Uint8Array> {
       for await (const piece of piecesOf(upload.open)) {
         // A pass that is no longer needed may still deliver a piece.
@@ -130,10 +137,12 @@ export class DeltaClient implements DeltaCalls {
         hasher.update(piece);
         yield piece;
       }
+      isRead = true;
     }
     try {
       const plan = await planUpload(this.#service, size, { ...upload, open: hashed });
-      return { plan, digest: encodeDigest(hasher.digest()) };
+      const digest = hasher.digest();
+      return isRead ? withDigest(plan, digest, upload.signal) : undefined;
     } catch (error) {
       hasher.discard();
       throw error;
@@ -156,4 +165,8 @@ export class DeltaClient implements DeltaCalls {
     }
     return missing;
   }
+}
+
+function withDigest(plan: FilePlan['plan'], digest: Digest, signal: AbortSignal | undefined): FilePlan {
+  return { plan, digest, digestField: 'digest', repeat: (source) => digestOf(source, signal) };
 }

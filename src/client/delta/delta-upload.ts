@@ -66,12 +66,15 @@ interface Resumption {
   getOffset(): Promise<number>;
 }
 
-/** Calls Assemble, and calls it again if the connection breaks. Attempts that make progress are not counted. */
+/**
+ * Calls Assemble, and calls it again if the connection breaks. Attempts that make progress are not counted. `check` runs
+ * before the last message, so the server stores nothing if it throws.
+ */
 export async function sendDelta(
   service: DeltaServiceClient,
   { base, steps, copiedBytes }: PlannedUpload,
   target: Pick<Header, 'digest' | 'chunksDigest' | 'asPart' | 'file'>,
-  upload: DeltaUpload,
+  upload: DeltaUpload & { readonly check?: () => Promise<void> },
   resumption?: Resumption,
 ): Promise<AssembleResponse_Result> {
   const { copiesMin = 0, onSent, onReused, signal } = upload;
@@ -85,18 +88,22 @@ export async function sendDelta(
     const resumeOffset = BigInt(rest[0]?.start ?? size);
     const read = stepsToRead(rest, upload);
     const content = new PieceReader(readRuns(upload, read));
+    let checking: Promise<void> | undefined;
+    const beforeLast = () => {
+      checking = upload.check?.();
+      return checking;
+    };
     try {
-      const requests = requestsOf(
-        { ...header, ...(resumption && { resumeOffset }) },
-        rest,
-        new Set(read),
-        content,
+      const requests = requestsOf({ ...header, ...(resumption && { resumeOffset }) }, rest, new Set(read), content, {
         onSent,
-      );
+        beforeLast,
+      });
       const result = await resultOf(streamed((options) => service.assemble(requests, options), signal));
       onReused?.(copiedBytes);
       return result;
     } catch (error) {
+      // The server may stop waiting for a check that reads a large file. The next check is quick.
+      await checking;
       if (!isBrokenConnection(toCairnError(error))) throw error;
       offset = (await resumption?.getOffset()) ?? 0;
       failures = offset > furthest ? 0 : failures + 1;
@@ -128,7 +135,7 @@ async function* requestsOf(
   all: readonly Step[],
   isRead: ReadonlySet<Step>,
   content: PieceReader,
-  onSent: DeltaUpload['onSent'],
+  { onSent, beforeLast }: Pick<DeltaUpload, 'onSent'> & { beforeLast(): Promise<void> | undefined },
 ): AsyncGenerator<Request> {
   yield { header };
   for (const steps of inMessages(all)) {
@@ -140,6 +147,7 @@ async function* requestsOf(
         if (step.baseStart === undefined) pieces.push(new Uint8Array(piece));
     }
     const data = concatBytes(pieces);
+    if (steps.at(-1) === all.at(-1)) await beforeLast();
     yield { steps: steps.map(encodeStep), data };
     onSent?.(data.length);
   }

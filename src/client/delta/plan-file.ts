@@ -2,17 +2,18 @@
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { concatBytes } from '../../base/bytes.js';
-import { type Digest, hashesEqual, toDigest } from '../../base/digest.js';
+import { type Digest, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import type { ByteRange } from '../../base/range.js';
 import { type Chunking, createCutter } from '../../format/chunk/chunking.js';
 import { averageChunkBytes, ChunkList, WholeChunks } from '../../format/delta/chunk-list.js';
-import { FileComparison } from '../../format/delta/file-comparison.js';
+import { FileComparison, sampleOf } from '../../format/delta/file-comparison.js';
 import { isWorthADelta } from '../../format/delta/plan-delta.js';
 import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
 import { called } from '../transport/called.js';
 import type { DeltaUpload, StoredContent } from '../transport/delta-calls.js';
+import type { FirstRead } from './change-check.js';
 import { type DeltaServiceClient, encodeContent } from './compare-chunks.js';
 import { type PlannedUpload, piecesOf } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
@@ -26,6 +27,13 @@ export interface StoredBase {
   readonly chunks: ChunkList;
   /** How the server cuts a new file. */
   readonly chunking: Chunking;
+}
+
+export interface FilePlan extends FirstRead {
+  /** Undefined if no base shares enough with the content, or the content does not have its size. */
+  readonly plan: PlannedUpload | undefined;
+  /** The field of Assemble's header that takes the digest. */
+  readonly digestField: 'digest' | 'chunksDigest';
 }
 
 /** Throws if the server is too old for such a list, or cannot make one of this base. */
@@ -57,14 +65,14 @@ export async function listStoredChunks(
   throw impossibleList();
 }
 
-/** Returns undefined if no base shares enough with the content, or the content changes while it is read. */
+/** Returns undefined without reading the content if every base is too small. */
 export async function planFile(
   service: DeltaServiceClient,
   size: number,
   bases: readonly StoredBase[],
   upload: DeltaUpload,
-): Promise<{ readonly plan: PlannedUpload; readonly chunksDigest: Digest } | undefined> {
-  const { signal, reopenIfChanged } = upload;
+): Promise<FilePlan | undefined> {
+  const { signal } = upload;
   const averageBytes = averageChunkBytes(size);
   const candidates = bases
     .filter((base) => isWorthADelta(base.size, size))
@@ -76,20 +84,27 @@ export async function planFile(
     chunking,
     candidates.map(({ comparison }) => comparison),
   );
-  if (chunksDigest.size !== size) return undefined;
+  const unplanned: FilePlan = {
+    plan: undefined,
+    digest: chunksDigest,
+    digestField: 'chunksDigest',
+    repeat: (source) => hashChunks({ open: () => source, signal }, chunking, []),
+  };
+  if (chunksDigest.size !== size) return unplanned;
   let plan: PlannedUpload | undefined;
   for (const { base, comparison } of candidates.sort((a, b) => a.comparison.gapBytes - b.comparison.gapBytes)) {
-    const ranges = comparison.rangesToList();
-    // If the server finds damage in those ranges, the stored chunks are still of use.
-    const listed = await orFallBack(listRanges(service, base, ranges, averageBytes, signal), signal);
-    const next = comparison.plan(ranges, listed ?? new ChunkList(new Uint8Array(0)));
+    // If the server finds damage in the ranges, the stored chunks are still of use.
+    const list = async (ranges: readonly ByteRange[]) =>
+      (await orFallBack(listRanges(service, base, ranges, averageBytes, signal), signal)) ??
+      new ChunkList(new Uint8Array(0));
+    const unused = comparison.rangesToList();
+    const windows = sampleOf(unused, averageBytes);
+    const ranges = windows.length === 0 || comparison.resembles(await list(windows), windows.length) ? unused : [];
+    const next = comparison.plan(ranges, await list(ranges));
     if (plan === undefined || next.copiedBytes > plan.copiedBytes) plan = { base, ...next };
     if (size - plan.copiedBytes <= goodPlanShareMax * size) break;
   }
-  if (plan === undefined || !isWorthADelta(plan.copiedBytes, size)) return undefined;
-  const reopened = await reopenIfChanged?.();
-  const again = reopened ? await hashChunks({ open: () => reopened, signal }, chunking, []) : chunksDigest;
-  return hashesEqual(again.hash, chunksDigest.hash) ? { plan, chunksDigest } : undefined;
+  return plan !== undefined && isWorthADelta(plan.copiedBytes, size) ? { ...unplanned, plan } : unplanned;
 }
 
 /** Reads the content, passes its chunks to the comparisons, and returns its size with the hash of the chunks' hashes. */

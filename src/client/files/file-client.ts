@@ -166,7 +166,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     this.checkUpload(options);
     return this.#uploads.resumable(
       stringArgument(name, 'name'),
-      { size, read: (start) => read(start), isCostly: true, takesOver: true },
+      { size, read: (start) => read(start), isCostly: true, mayHaveChanged: async () => false, takesOver: true },
       { keepOnCancel: true, ...options },
     );
   }

@@ -1,14 +1,14 @@
 // Delta transfers for the file client. They use RPCs on connections of their own, which are opened on first use. If the
 // address serves only HTTP, the transfer falls back like any other that fails.
 
-import { interruptible, unlessCanceled } from '../../base/async/interruptible.js';
+import { unlessCanceled } from '../../base/async/interruptible.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
-import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
 import { negotiate } from '../blobs/negotiate.js';
 import { ReadHold } from '../blobs/read-hold.js';
 import { sourceArgument } from '../content-argument.js';
+import { digestOf } from '../delta/change-check.js';
 import type { DeltaClient } from '../delta/delta-client.js';
 import { orFallBack } from '../delta/fall-back.js';
 import type { ClientTransport } from '../node-transport.js';
@@ -29,7 +29,7 @@ export interface DeltaSource {
   readonly read: ReadFrom;
   readonly isInMemory?: boolean;
   /** Whether only another read can show that the content has not changed since the upload began. */
-  readonly mayHaveChanged?: () => Promise<boolean>;
+  readonly mayHaveChanged: () => Promise<boolean>;
   /** Reads the local file, if `read` returns a copy of it. */
   readonly readOriginal?: ReadFrom;
 }
@@ -74,7 +74,7 @@ export class FileDeltas {
       const open = () => sourceArgument(read(0), 'content');
       const openRange = (start: number, end: number) => sourceArgument(read(start, end), 'content');
       const reopenIfChanged = async () =>
-        (await mayHaveChanged?.()) ? sourceArgument(readOriginal(0), 'content') : undefined;
+        (await mayHaveChanged()) ? sourceArgument(readOriginal(0), 'content') : undefined;
       const isHashed = size <= hashedFileBytesMax || (isInMemory && read(0) instanceof Uint8Array);
       const failIfExists = ifExists === 'fail';
       const findBases = async () => {
@@ -133,18 +133,6 @@ export class FileDeltas {
   close(): void {
     this.#transport?.close();
   }
-}
-
-async function digestOf(source: BlobSource, signal: AbortSignal): Promise<Digest> {
-  if (source instanceof Uint8Array) return digestBlob(source);
-  const hasher = createHasher();
-  try {
-    for await (const piece of interruptible(source, signal)) hasher.update(piece);
-  } catch (error) {
-    hasher.discard();
-    throw error;
-  }
-  return hasher.digest();
 }
 
 function isSame(a: StoredContent, b: StoredContent): boolean {

@@ -23,6 +23,9 @@ import { type ResumableUpload, resumableUpload } from './resumable-upload.js';
 /** Smallest file that is sent as a delta, if the caller asks for one. */
 const deltaFileBytesMin = 4 * kib;
 
+const always = async () => true;
+const never = async () => false;
+
 export interface FileUploadsDeps {
   readonly pending: PendingCalls;
   readonly usesGzip: boolean;
@@ -51,15 +54,18 @@ export class FileUploads {
     if (content instanceof URL) return this.uploadPath(name, pathArgument(content, 'content'), options);
     if (content instanceof Blob) {
       const read: ReadFrom = (start, end) => content.slice(start, end);
-      // Reading a Blob fails if its file has changed.
-      const source = { size: content.size, read, isInMemory: true, mayHaveChanged: async () => false };
+      const source = { size: content.size, read, isInMemory: true, mayHaveChanged: always };
       return this.#uploadSized(name, source, { contentType: content.type || undefined, ...options });
     }
     const source = sourceArgument(content, 'content');
     if (source instanceof Uint8Array) return this.#uploadSized(name, inMemory(source), options);
     return this.deps.pending.run(options.signal, (signal) =>
       withSpooled(source, signal, (whole) =>
-        this.#uploadSized(name, whole instanceof Uint8Array ? inMemory(whole) : whole, { ...options, signal }),
+        this.#uploadSized(
+          name,
+          { ...(whole instanceof Uint8Array ? inMemory(whole) : whole), mayHaveChanged: never },
+          { ...options, signal },
+        ),
       ),
     );
   }
@@ -67,7 +73,8 @@ export class FileUploads {
   async uploadPath(name: string, path: string, options: UploadFileOptions): Promise<UploadedFile> {
     const { size } = await ordinaryFile(path);
     const read: ReadFrom = (start, end = size) => fileChunks(path, end, start);
-    if (size <= protocolLimits.smallFileBytesMax) return this.#uploadSized(name, { size, read }, options);
+    if (size <= protocolLimits.smallFileBytesMax)
+      return this.#uploadSized(name, { size, read, mayHaveChanged: always }, options);
     const source = await this.deps.pending.run(options.signal, (signal) =>
       unlessCanceled(this.#largeFile(path, size, read), signal),
     );
@@ -171,7 +178,7 @@ export class FileUploads {
 }
 
 function inMemory(bytes: Uint8Array): Rereadable {
-  return { size: bytes.length, read: (start) => bytes.subarray(start), isInMemory: true };
+  return { size: bytes.length, read: (start) => bytes.subarray(start), isInMemory: true, mayHaveChanged: always };
 }
 
 async function gather(content: ContentInput, size: number): Promise<Uint8Array> {

@@ -6,6 +6,27 @@ import type { ByteRange } from '../../base/range.js';
 import { ChunkList, ChunkLister, encodeRow } from './chunk-list.js';
 import { appendStep, BaseIndex, type Step } from './plan-delta.js';
 
+/** A sample of ranges has this many windows, and at most one byte in `ratioMin`. */
+const rangeSample = { windowsCountMin: 8, windowsCountMax: 256, ratioMin: 32 };
+/** The ranges are listed if the gaps have one chunk of the sample for this many windows. */
+const windowsPerMatchMax = 8;
+
+/** Returns windows that are spread evenly over the ranges, or none if the ranges are too short to need a sample. */
+export function sampleOf(ranges: readonly ByteRange[], averageBytes: number): ByteRange[] {
+  const bytes = ranges.reduce((sum, { start, end }) => sum + end - start, 0);
+  const windowBytes = transferLimits.sampleWindowChunksCount * averageBytes;
+  const strideBytes = Math.max(rangeSample.ratioMin * windowBytes, Math.floor(bytes / rangeSample.windowsCountMax));
+  if (bytes < rangeSample.windowsCountMin * strideBytes) return [];
+  const windows: ByteRange[] = [];
+  let skippedBytes = Math.floor(strideBytes / 2);
+  for (const { start, end } of ranges) {
+    let at = start + skippedBytes;
+    for (; at < end; at += strideBytes) windows.push({ start: at, end: Math.min(at + windowBytes, end) });
+    skippedBytes = at - end;
+  }
+  return windows;
+}
+
 /** Call `add` for each chunk of the target, then `rangesToList`, and then `plan`. */
 export class FileComparison {
   readonly #index: BaseIndex;
@@ -61,6 +82,18 @@ export class FileComparison {
       leftBytes -= length;
     }
     return ranges;
+  }
+
+  /** Whether the gaps have enough chunks of a sample to justify listing all ranges. */
+  resembles(sample: ChunkList, windowsCount: number): boolean {
+    this.#endGap();
+    const index = new BaseIndex(sample);
+    const matches = new Set<number | undefined>();
+    for (const gap of this.#parts.filter((part) => typeof part !== 'number')) {
+      for (let chunk = 0; chunk < gap.count; chunk++) matches.add(index.find(gap, chunk));
+    }
+    matches.delete(undefined);
+    return matches.size * windowsPerMatchMax >= windowsCount;
   }
 
   /** `listed` has the transfer chunks of `ranges`. The plan stays within the limits of Assemble. */

@@ -99,7 +99,8 @@ export class FileService {
   ): Promise<StoredFile> {
     checkFileName(name);
     checkContentType(options.contentType);
-    return uploadChanges(this.deps, new PendingVersion(this.deps, this.#catalog, name, options), pieces, chunksDigest);
+    const sink = new PendingVersion(this.deps, this.#catalog, name, options);
+    return uploadChanges(this.deps, sink, pieces, chunksDigest, options.signal);
   }
 
   /** How new files are cut. */

@@ -2,6 +2,7 @@
 // them are cut and hashed. A hash of the chunks' hashes takes the place of a checksum of the bytes.
 
 import { createHash } from 'node:crypto';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Digest, toDigest } from '../../base/digest.js';
 import { damagedContent } from '../../base/errors.js';
 import { blobPieces } from '../../base/store/blob-pieces.js';
@@ -29,6 +30,7 @@ export async function uploadChanges(
   sink: PendingVersion,
   pieces: AsyncIterable<FilePiece>,
   chunksDigest: Digest,
+  signal: AbortSignal | undefined,
 ): Promise<StoredFile> {
   let writer = new ChunkWriter({ sink, chunking, budget });
   let hasReused = false;
@@ -46,7 +48,8 @@ export async function uploadChanges(
       if (!hasReused) await checkListedSha256(store, piece[0]!);
       hasReused = true;
     }
-    const verify = async (manifest: Manifest) => checkExpected(chunksDigest, await chunksDigestOf(store, manifest));
+    const verify = async (manifest: Manifest) =>
+      checkExpected(chunksDigest, await chunksDigestOf(store, manifest, signal));
     return await sink.commit(await writer.finish(), verify);
   } finally {
     await writer.close();
@@ -68,10 +71,13 @@ async function checkListedSha256(store: BlobStore, chunk: PlacedChunk): Promise<
   }
 }
 
-async function chunksDigestOf(store: BlobStore, manifest: Manifest): Promise<Digest> {
+async function chunksDigestOf(store: BlobStore, manifest: Manifest, signal: AbortSignal | undefined): Promise<Digest> {
   const hasher = createHasher();
   try {
-    for await (const { digest } of new ManifestReader(store, manifest).chunksFrom(0)) hasher.update(digest.hash);
+    for await (const { digest } of new ManifestReader(store, manifest).chunksFrom(0)) {
+      throwIfCanceled(signal);
+      hasher.update(digest.hash);
+    }
   } catch (error) {
     hasher.discard();
     throw error;

@@ -7,7 +7,8 @@ compared with those of the base's unused chunks alone.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
+from contextlib import suppress
 from functools import partial
 from itertools import accumulate
 
@@ -18,7 +19,7 @@ from .blobs.chunk_lists import Row, average_for, list_page, list_ranges, looks_u
 from .blobs.delta import Plan, Step, assemble, plan_delta
 from .blobs.write import digest_of
 from .calls import Calls
-from .content import WholePart
+from .content import Part, WholePart
 from .errors import CairnError, InvalidParameter, StorageError
 from .formats.chunks import Chunker, Cutter
 from .formats.digest import Digest, encode_digest
@@ -28,36 +29,88 @@ _LOST_HASH = bytes(16)
 
 
 async def try_file_delta(calls: Calls, content: WholePart, base: bytes, target: bytes) -> Message | None:
-    """Like `try_delta`, for a file whose base is a manifest."""
-    try:
-        return None if await looks_unrelated(calls, content, base) else await _upload(calls, content, base, target)
-    except CairnError:
-        return None
+    """
+    Like `try_delta`, for a file whose base is a manifest.
+
+    Raises if the content changes, because a whole upload would then store the new content at the old size.
+    """
+    watched = _WatchedPart(content)
+    with suppress(CairnError):
+        if not await looks_unrelated(calls, content, base):
+            plan, digest_field = await _plan(calls, watched, base)
+            copied = sum(step.length for step in plan.steps if step.base_start is not None)
+            if copied * limits.DELTA_RATIO_MAX >= content.size:
+                return await assemble(calls, content, None, base, target + digest_field, plan.steps, 0, watched.check)
+    await watched.check()
+    return None
 
 
-async def _upload(calls: Calls, content: WholePart, base: bytes, target: bytes) -> Message | None:
+class _WatchedPart:
+    """Hashes one pass over the content, to detect a later change. The server cannot, because most is never sent."""
+
+    def __init__(self, content: WholePart) -> None:
+        self.size = content.size
+        self._content = content
+        self._hasher = blake3()
+        self._is_read = False
+        self._has_changed: bool | None = None
+
+    async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
+        async for piece in self._content.pieces(start, end):
+            self._is_read = True
+            self._hasher.update(piece)
+            yield piece
+
+    def digest(self) -> Digest:
+        return Digest(self._hasher.digest(), self.size)
+
+    async def check(self) -> None:
+        """Reads the content at most once, so a retry is quick if the server has stopped waiting for that."""
+        if self._is_read and self._has_changed is None and self._content.may_have_changed():
+            try:
+                self._has_changed = await digest_of(self._content) != self.digest()
+            except InvalidParameter:
+                # The file was truncated.
+                self._has_changed = True
+        if self._has_changed:
+            mismatch = InvalidParameter("the content changed during the upload")
+            mismatch.error_code = "digest_mismatch"
+            raise mismatch
+
+
+async def _plan(calls: Calls, content: _WatchedPart, base: bytes) -> tuple[Plan, bytes]:
+    """Reads the content once. Also returns the field of the header by which the server verifies the result."""
     try:
         stored, cutter = await _list_stored(calls, base)
     except InvalidParameter:
         # The server is too old to list stored chunks, or their sizes do not allow it.
         plan = await plan_delta(calls, content, base)
-        if not plan.has_copies():
-            return None
-        return await assemble(calls, content, await digest_of(content), base, target, plan.steps)
+        return plan, field(1, encode_digest(content.digest()))
     average = average_for(content.size)
     comparison = _Comparison(stored, average)
     digest = await _hash_chunks(calls, content, cutter, comparison.add)
-    try:
-        offsets = await list_ranges(calls, base, average, comparison.ranges_to_list())
-    except StorageError:
-        # The server has found damage in those ranges. The stored chunks are still of use.
-        offsets = {}
-    plan = comparison.plan(content.size, offsets)
-    if not plan.has_copies():
-        return None
-    if content.may_have_changed() and digest != await _hash_chunks(calls, content, cutter, lambda *_: None):
-        return None
-    return await assemble(calls, content, None, base, target + field(7, encode_digest(digest)), plan.steps)
+    ranges = comparison.ranges_to_list()
+    windows = _sample_of(ranges, average)
+    offsets: dict[Row, int] = {}
+    # If the server finds damage in the ranges, the stored chunks are still of use.
+    with suppress(StorageError):
+        if comparison.resembles(await list_ranges(calls, base, average, windows), len(windows)):
+            offsets = await list_ranges(calls, base, average, ranges)
+    return comparison.plan(content.size, offsets), field(7, encode_digest(digest))
+
+
+def _sample_of(ranges: list[range], average: int) -> list[range]:
+    """Spreads windows evenly over the ranges. Returns none if the ranges are too short to need a sample."""
+    size, window = sum(map(len, ranges)), limits.SAMPLE_WINDOW_CHUNKS * average
+    stride = max(limits.RANGE_SAMPLE_RATIO_MIN * window, size // limits.RANGE_WINDOWS_MAX)
+    if size < limits.RANGE_WINDOWS_MIN * stride:
+        return []
+    windows: list[range] = []
+    skipped = stride // 2
+    for one in ranges:
+        windows += (range(at, min(at + window, one.stop)) for at in one[skipped::stride])
+        skipped = (skipped - len(one)) % stride
+    return windows
 
 
 async def _list_stored(calls: Calls, base: bytes) -> tuple[list[Row], Cutter]:
@@ -77,7 +130,7 @@ async def _list_stored(calls: Calls, base: bytes) -> tuple[list[Row], Cutter]:
 
 
 async def _hash_chunks(
-    calls: Calls, content: WholePart, cutter: Cutter, on_chunk: Callable[[memoryview, Row], None]
+    calls: Calls, content: Part, cutter: Cutter, on_chunk: Callable[[memoryview, Row], None]
 ) -> Digest:
     """Returns the content's size, with the hash of its chunks' hashes."""
     hasher = blake3()
@@ -128,6 +181,10 @@ class _Comparison:
                 ranges.append(range(first, start + row[0]))
                 left -= row[0]
         return ranges
+
+    def resembles(self, sample: dict[Row, int], window_count: int) -> bool:
+        """Whether the gaps have enough chunks of a sample to justify listing all ranges."""
+        return len(sample.keys() & self._parts) * limits.WINDOWS_PER_MATCH_MAX >= window_count
 
     def plan(self, size: int, offsets: dict[Row, int]) -> Plan:
         self._parts += map(row_of, self._gap.finish())

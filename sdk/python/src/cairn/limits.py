@@ -123,6 +123,14 @@ SAMPLE_RUNS = 32
 SAMPLE_RATIO_MIN = 12
 """Large content is first compared by a sample: this many runs, but at most one byte in this many."""
 
+RANGE_WINDOWS_MIN = 8
+RANGE_WINDOWS_MAX = 256
+RANGE_SAMPLE_RATIO_MIN = 32
+"""A sample of a base's unused ranges has this many windows, and at most one byte in this many."""
+
+WINDOWS_PER_MATCH_MAX = 8
+"""The ranges are listed if the content has one chunk of the sample for this many windows."""
+
 FILE_TIME_TICK_SECONDS = 0.1
 COARSE_FILE_TIME_TICK_SECONDS = 2.0
 WRITEBACK_SECONDS = 70.0

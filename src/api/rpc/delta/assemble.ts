@@ -4,6 +4,7 @@
 
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { protocolLimits } from '../../../base/limits/protocol.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
 import { checkExpected } from '../../../base/store/expected-blob.js';
@@ -24,7 +25,7 @@ import { fromDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
 import { untilAborted } from '../call/until-aborted.js';
-import { storedChunks } from './stored-chunks.js';
+import { reusableChunks } from './stored-chunks.js';
 import { appendRange, type ContentDeps, findContent, type StoredContent } from './stored-content.js';
 
 export interface AssembleDeps extends ContentDeps, UploadDeps {
@@ -47,7 +48,7 @@ export async function assemble(
     throw invalid('chunks_digest is allowed only for a file, and in place of digest');
   }
   const digest = fromDigestMessage(chunksDigest ?? header.digest);
-  refuseOversized(digest);
+  if (chunksDigest === undefined) refuseOversized(digest);
   const { file, asPart, resumeOffset } = header;
   if (file !== undefined && resumeOffset !== undefined) throw invalid('resume_offset is not allowed for a file');
   const start = Number(resumeOffset ?? 0);
@@ -78,7 +79,7 @@ export async function assemble(
     expectedSha256: undefined,
   } satisfies Required<UploadOptions>;
   const { manifest } = base;
-  const reuse = manifest ? (range: ByteRange) => storedChunks(deps.store, manifest, range) : refuseReuse;
+  const reuse = manifest ? reusableChunks(deps.store, manifest, signal) : refuseReuse;
   const endHold = manifest && deps.files.hold(manifest.root);
   const storing = chunksDigest
     ? deps.files.uploadChanges(file.name, assembled<FilePiece>(messages, base, check, reuse), digest, options)
@@ -124,6 +125,7 @@ async function* assembled<Reused>(
 /** Validates the messages of one call, in order. */
 class StepCheck {
   #contentBytes: number;
+  #readBytes = 0;
   #copiedBytes = 0;
 
   constructor(
@@ -150,6 +152,13 @@ class StepCheck {
       else appendRange(copies, this.#copy(baseStart, length));
     }
     if (dataBytes !== data.length) throw invalid(`the steps take ${dataBytes} bytes of data, not ${data.length}`);
+    for (const { start, end } of copies) this.#readBytes += end - start;
+    if (this.#readBytes > protocolLimits.blobBytesMax) {
+      throw new CairnError(
+        'too_large',
+        `copies without reuses_chunks must not exceed ${protocolLimits.blobBytesMax} bytes`,
+      );
+    }
     return copies;
   }
 

@@ -1,5 +1,6 @@
 // The chunks in which a file is stored, as a delta lists and reuses them. Only the manifest is read.
 
+import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -42,12 +43,31 @@ export async function storedPage(store: BlobStore, manifest: Manifest, start: nu
   return concatBytes(rows);
 }
 
-/** Yields the chunks of a range in batches. Throws `invalid_argument` if the range splits a chunk. */
-export async function* storedChunks(
+/**
+ * Returns `storedChunks` for the steps of one call, which throws `too_large` beyond `countMax` chunks. The size of the base
+ * is no bound, because a few manifest nodes that repeat their children can list any number of chunks.
+ */
+export function reusableChunks(
   store: BlobStore,
   manifest: Manifest,
-  range: ByteRange,
-): AsyncGenerator<PlacedChunk[]> {
+  signal: AbortSignal,
+  countMax: number = transferLimits.storedChunksCountMax,
+): (range: ByteRange) => AsyncGenerator<PlacedChunk[]> {
+  let count = 0;
+  return async function* (range) {
+    for await (const chunks of storedChunks(store, manifest, range)) {
+      throwIfCanceled(signal);
+      count += chunks.length;
+      if (Math.max(count, manifest.chunkCount) > countMax) {
+        throw new CairnError('too_large', `neither the reused chunks nor those of their base may exceed ${countMax}`);
+      }
+      yield chunks;
+    }
+  };
+}
+
+/** Yields the chunks of a range in batches. Throws `invalid_argument` if the range splits a chunk. */
+async function* storedChunks(store: BlobStore, manifest: Manifest, range: ByteRange): AsyncGenerator<PlacedChunk[]> {
   let batch: PlacedChunk[] = [];
   for await (const chunk of new ManifestReader(store, manifest).chunksIn(range)) {
     if (chunk.offset < range.start || chunk.offset + chunk.digest.size > range.end) {

@@ -1,12 +1,16 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { type ConnectError, createClient } from '@connectrpc/connect';
-import { beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
+import { reusableChunks } from '../../../../src/api/rpc/delta/stored-chunks.js';
 import { kib, mib } from '../../../../src/base/units.js';
 import { FileClient, parseHash } from '../../../../src/client/client.js';
 import { codeOfCall } from '../../../../src/client/transport/error-codes.js';
 import { encodeDigest } from '../../../../src/client/transport/wire.js';
 import type { Chunk } from '../../../../src/format/chunk/chunk.js';
-import { encodeLeaf } from '../../../../src/format/chunk/manifest-node.js';
+import { encodeBranch, encodeLeaf } from '../../../../src/format/chunk/manifest-node.js';
 import { loadManifestNode } from '../../../../src/format/chunk/manifest-reader.js';
 import { ChunkList } from '../../../../src/format/delta/chunk-list.js';
 import { type AssembleRequestSchema, DeltaService } from '../../../../src/gen/cairn/v1/delta_service_pb.js';
@@ -16,11 +20,13 @@ import { runCairn } from '../../../support/cairn-process.js';
 import { noise, randomEdit, smallEdits } from '../../../support/edits.js';
 import { itRandom } from '../../../support/it-random.js';
 import { serve, WatchedStore } from '../../../support/served.js';
+import { suiteDirectory } from '../../../support/suite-directory.js';
 import { all } from '../../../support/trees.js';
 
 type Request = MessageInitShape<typeof AssembleRequestSchema>;
 
 const bytes = noise(1, 2 * mib);
+const directory = suiteDirectory('stored-chunks');
 let store: WatchedStore;
 let url: string;
 let service: ReturnType<typeof createClient<typeof DeltaService>>;
@@ -146,4 +152,62 @@ it('stores nothing that it cannot verify', async () => {
     expect(await assemble(first(changes), body), label).toBe(code);
   }
   expect(await files.find('new')).toBeUndefined();
+});
+
+it('refuses at once to reuse or to read terabytes from a manifest that repeats its children', async () => {
+  const leaf = await store.write(encodeLeaf(Array(512).fill(chunks[0])));
+  let child = { node: leaf.digest.hash, bytes: 512 * chunks[0]!.digest.size, chunkCount: 512 };
+  for (const level of [1, 2]) {
+    const { digest } = await store.write(encodeBranch(level, Array(512).fill(child)));
+    child = { node: digest.hash, bytes: 512 * child.bytes, chunkCount: 512 * child.chunkCount };
+  }
+  const length = BigInt(child.bytes);
+  const header = first({ base: manifestBase(child.node), chunksDigest: { blake3: child.node, sizeBytes: length } });
+  expect(await assemble(header), 'the size alone is allowed').toBe('digest_mismatch');
+  expect(await assemble(header, reuse(0, child.bytes))).toBe('too_large');
+  expect(await assemble(header, { steps: [{ baseStart: 0n, length }] })).toBe('too_large');
+});
+
+it('counts the reused chunks of all steps, and stops when the call is canceled', async () => {
+  const manifest = {
+    root: parseHash((await files.info('base')).manifest!),
+    bytes: bytes.length,
+    chunkCount: chunks.length,
+  };
+  const [call, whole] = [new AbortController(), { start: 0, end: bytes.length }];
+  const chunksIn = reusableChunks(store, manifest, call.signal, chunks.length);
+  await all(chunksIn(whole));
+  await expect(all(chunksIn(whole))).rejects.toMatchObject({ code: 'too_large' });
+  call.abort();
+  await expect(all(chunksIn(whole))).rejects.toMatchObject({ code: 'canceled' });
+});
+
+it('fails if a file that equals a blob changes after it was read', async () => {
+  const path = join(directory, 'equal');
+  writeFileSync(path, bytes);
+  await store.write(bytes);
+  const stat = store.stat.bind(store);
+  vi.spyOn(store, 'stat').mockImplementation((...args) => {
+    writeFileSync(path, 'changed', { flag: 'r+' });
+    return stat(...args);
+  });
+  await expect(files.upload('new', pathToFileURL(path))).rejects.toMatchObject({ code: 'digest_mismatch' });
+  expect(await files.find('new')).toBeUndefined();
+});
+
+it.each(['bytes', 'a Blob'])('fails if the content of %s changes after it was compared', async (kind) => {
+  const edited = smallEdits.append!(bytes);
+  // Like the Blob of a file whose time of modification hides a write.
+  const blob = Object.assign(new Blob([new Uint8Array(edited)]), {
+    slice: (start?: number, end?: number) => new Blob([new Uint8Array(edited.subarray(start, end))]),
+  });
+  const open = store.open.bind(store);
+  vi.spyOn(store, 'open').mockImplementation((...args) => {
+    if (Buffer.from(args[0]).equals(chunks.at(-1)!.digest.hash)) edited.write('changed');
+    return open(...args);
+  });
+  await expect(files.upload('base', kind === 'bytes' ? edited : blob)).rejects.toMatchObject({
+    code: 'digest_mismatch',
+  });
+  expect((await files.info('base')).version).toBe(1);
 });

@@ -6,7 +6,7 @@ The server verifies the digest of the result, so neither a wrong chunk list nor 
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
 from .. import limits
@@ -75,11 +75,16 @@ async def assemble(
     target: bytes,
     steps: Sequence[Step],
     offset: int = 0,
+    check: Callable[[], Awaitable[None]] | None = None,
 ) -> Message:
     """
     `base` is an encoded StoredContent, and `target` has the header's further fields. The steps start at `offset` of the
-    content. Returns the call's result.
+    content. `check` runs before the last message, so the server stores nothing if it raises. Returns the call's result.
     """
+
+    async def check_if_last(end: int) -> None:
+        if check is not None and end == content.size:
+            await check()
 
     async def messages() -> AsyncGenerator[bytes, None]:
         yield field(1, field(1, None if digest is None else encode_digest(digest)) + field(2, base) + target)
@@ -87,11 +92,13 @@ async def assemble(
         for step in steps:
             start, end = end, end + step.length
             if step.base_start is not None:
+                await check_if_last(end)
                 yield field(2, field(1, step.length) + field(2, step.base_start) + field(3, step.reuses_chunks or None))
                 continue
             for at in range(start, end, limits.DELTA_DATA_BYTES_MAX):
                 stop = min(end, at + limits.DELTA_DATA_BYTES_MAX)
                 data = b"".join([piece async for piece in content.pieces(at, stop)])
+                await check_if_last(stop)
                 yield field(2, field(1, len(data))) + field(3, data)
 
     copied = sum(step.length for step in steps if step.base_start is not None)
