@@ -230,7 +230,7 @@ export function addFileCommand(program: Command): void {
   addKeepOptions(
     add('prune', {
       summary: 'delete old versions of files',
-      details: [pruneHelp],
+      details: [pruneHelp, 'Prints "name<tab>version<tab>size<tab>time" for each. A folder needs -r.'],
       examples: [
         'cairn file prune report.pdf --keep-last 10',
         'cairn file prune -r checkpoints --keep-last 3 --dry-run',

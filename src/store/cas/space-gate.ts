@@ -39,6 +39,8 @@ export class SpaceGate implements DiskReclaimer {
   #garbage: GarbageSource | undefined;
   /** When this shortage first found nothing to compact. */
   #shortSince: number | undefined;
+  /** As last measured. */
+  #freeBytes = 0;
   #isClosed = false;
   #creditBytes = creditBytes.least;
   readonly #steps = new SingleFlight<boolean>();
@@ -85,13 +87,15 @@ export class SpaceGate implements DiskReclaimer {
     } catch (err) {
       report('warn', 'freeing space for a write failed', { err });
     }
-    this.#creditBytes = Math.max(this.#creditBytes, creditBytes.least);
+    // On a disk with next to no space, even a small write must look for dead space first.
+    if (this.#freeBytes - bytes > marginBytes.least) this.#creditBytes = Math.max(this.#creditBytes, creditBytes.least);
   }
 
   async #fits(bytes: number): Promise<boolean> {
     const { compactor, reserve } = this.deps;
     if (reserve.isFull) await reserve.refill();
     const { freeBytes } = await reserve.freeSpace();
+    this.#freeBytes = freeBytes;
     const { copiedBytes } = compactor;
     const spareBytes =
       freeBytes - copiedBytes - Math.min(Math.max(copiedBytes, marginBytes.least), marginBytes.most) - bytes;

@@ -41,6 +41,15 @@ it.each([
   expect(disk.free).toBe(free);
 });
 
+it('frees the space of a failed upload for the next small write', async () => {
+  const disk = { free: 2, dead: 0, garbage: 0 };
+  const { gate } = gateOn(disk);
+  await gate.admit(4 * mib);
+  Object.assign(disk, { free: 0, dead: 10 });
+  await gate.admit(5000);
+  expect(disk.free).toBe(10);
+});
+
 it('counts dead space and garbage as capacity', async () => {
   expect(await gateOn({ free: 14, dead: 20, garbage: 30 }).gate.capacityBytes()).toBe(60 * mib);
 });
