@@ -145,7 +145,12 @@ async function onSmallDisk(
 
 /** Closes the server. */
 async function section(title: string, server: ServerProcess, measure: () => Promise<Row[]>): Promise<string> {
-  const rows = await measure().finally(() => server.close());
+  let rows: Row[];
+  try {
+    rows = await measure();
+  } finally {
+    await server.close();
+  }
   const lines = rows.map(([what, value, budget = '']) => `| ${what} | ${formatNumber(value)} | ${budget} |`);
   return [`## Large files: ${title}`, '', '| one run | measured | budget |', '|---|---:|---|', ...lines, ''].join('\n');
 }
