@@ -204,7 +204,6 @@ export class Exchange {
     const always = {
       ...(code === 'unauthenticated' && { 'www-authenticate': challengeFor((name) => this.header(name)) }),
       'cache-control': 'no-store',
-      [errorCodeHeader]: code,
       ...reasonHeaders(error),
     };
     const refusal = callRefusal(this.path, this.header('content-type'), error);
@@ -216,7 +215,13 @@ export class Exchange {
     const described: ErrorBody = hasNumberedErrors(this)
       ? { body: jsonBody(toLumeoError(error, this.clock.now())) }
       : this.describeError(code, publicMessage(error));
-    const allHeaders = { 'content-type': 'application/json', ...described.headers, ...headers, ...always };
+    const allHeaders = {
+      'content-type': 'application/json',
+      ...described.headers,
+      ...headers,
+      [errorCodeHeader]: code,
+      ...always,
+    };
     this.respond(status ?? httpStatus(code), allHeaders, described.body);
   }
 
