@@ -10,6 +10,7 @@ import { clientLimits } from '../../base/limits/client.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import { probeHeader } from '../../base/network/envelope.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
+import { mib } from '../../base/units.js';
 import { frameInto } from '../../lib/zstd/compress-in-steps.js';
 import { frameBytesMax } from '../../lib/zstd/frame-format.js';
 import type { Link } from '../transport/link.js';
@@ -26,18 +27,22 @@ export async function gzipped(sent: SentBody): Promise<SentBody> {
 
 /** Each part costs the server syncs, and on a busy machine, probes may never reach a decision. */
 const probesInRowCountMax = 3;
+/** A busy machine also makes a link look changed, so a session gets further probes only after this many bytes. */
+const probeSpacingBytes = 64 * mib;
 
 /**
  * Returns the function that sizes the parts of one session. Parts are short while the link is probed. Compressed parts stay
  * within what a server decompresses at any ratio.
  */
 export function partSizer(link: Link): (readyBytes: number, wantedBytes?: number) => number {
-  let probesCount = 0;
+  let [probesCount, sentBytes] = [0, 0];
   return (readyBytes, wantedBytes = readyBytes) => {
-    if (!probesParts(link)) probesCount = 0;
-    else if (readyBytes > 2 * transferLimits.linkProbePartBytes && probesCount++ < probesInRowCountMax)
+    if (!probesParts(link) && sentBytes >= probeSpacingBytes) [probesCount, sentBytes] = [0, 0];
+    if (probesParts(link) && readyBytes > 2 * transferLimits.linkProbePartBytes && probesCount++ < probesInRowCountMax)
       return transferLimits.linkProbePartBytes;
-    return link.compressesRequests ? Math.min(wantedBytes, callLimits.decodedBodyBytesFree) : wantedBytes;
+    const bytes = link.compressesRequests ? Math.min(wantedBytes, callLimits.decodedBodyBytesFree) : wantedBytes;
+    sentBytes += bytes;
+    return bytes;
   };
 }
 
