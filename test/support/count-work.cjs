@@ -3,7 +3,7 @@
 
 const fs = require('node:fs');
 const http2 = require('node:http2');
-const { Worker } = require('node:worker_threads');
+const { isMainThread, MessagePort } = require('node:worker_threads');
 const blake = require('@napi-rs/blake-hash');
 const { Level } = require('level');
 
@@ -35,7 +35,9 @@ http2.connect = (...args) => {
   if (`${args[0]}`.includes('127.0.0.1')) record(session, 'request', (headers) => `call ${headers[':path']}`);
   return session;
 };
-record(Worker.prototype, 'postMessage', (messages) => [messages].flat().map(raftLine).join('\n'));
+if (isMainThread) {
+  record(MessagePort.prototype, 'postMessage', (messages) => [messages].flat().map(raftLine).join('\n'));
+}
 require('node:module').syncBuiltinESMExports();
 record(blake, 'blake3UrlSafeBase64', (bytes) => `hash ${bytes.length}`);
 record(blake.Blake3Hasher.prototype, 'update', (bytes) => `hash ${bytes.length}`);
