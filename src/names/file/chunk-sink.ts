@@ -7,7 +7,6 @@ import type { BlobStore, NamedBlob } from '../../base/store/blob-store.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import type { ChunkSpill } from './chunk-spill.js';
-import type { UploadTurn } from './upload-turns.js';
 
 /** Consecutive chunks of a file, and their bytes. */
 export interface ChunkBatch {
@@ -30,23 +29,17 @@ export interface ChunkSink {
 }
 
 export abstract class StoringSink implements ChunkSink {
-  /** The size of the chunks that were listed without their bytes. They do not make an upload wait for its turn. */
-  protected reusedBytes = 0;
   #spill: ChunkSpill | undefined;
 
   constructor(
     protected readonly store: BlobStore,
     protected readonly builder: ManifestBuilder,
-    private readonly turn: UploadTurn | undefined,
   ) {}
 
   protected abstract openSpill(): Promise<ChunkSpill>;
 
   async write(batch: ChunkBatch): Promise<void> {
-    const offset = this.builder.bytes - this.reusedBytes;
-    const missing = await this.#listAndFindMissing(batch);
-    if (missing.length > 0) await this.turn?.take(offset, batch.bytes.length);
-    await allDone(this.#startWrites(missing));
+    await allDone(this.#startWrites(await this.#listAndFindMissing(batch)));
   }
 
   async spill(bytes: Uint8Array): Promise<void> {
@@ -62,7 +55,6 @@ export abstract class StoringSink implements ChunkSink {
 
   /** Stores the last chunks together with the manifest, and resolves when both are durable. */
   finish(last: ChunkBatch): Promise<Manifest> {
-    this.turn?.end();
     return this.writeWith(last, () => this.builder.finish());
   }
 

@@ -18,7 +18,6 @@ import { builderReferrer } from './file-roots.js';
 import { firstChunksOfNew } from './list-chunks.js';
 import { withMinReplicas } from './min-replicas-store.js';
 import { storeAgain } from './missing-chunks.js';
-import type { UploadTurns } from './upload-turns.js';
 import type { NewVersion } from './version-adder.js';
 import type { NoOptions, VersionOptions } from './version-options.js';
 
@@ -45,8 +44,6 @@ export interface PendingVersionDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly rules: WriteRules;
-  /** Undefined unless the chunks of files go into a log. */
-  readonly turns?: UploadTurns | undefined;
   /** Throws during maintenance. */
   readonly refuseWrites: () => void;
 }
@@ -81,7 +78,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
     // `uploadFile` hashes the bytes.
     rest satisfies NoOptions<'expectedSha256'>;
     const store = withMinReplicas(deps.store, copiesMin);
-    super(store, new ManifestBuilder(store), deps.turns?.of(Symbol(name)));
+    super(store, new ManifestBuilder(store));
     const { deletedCount } = deps.retention;
     this.#added = { name, contentType, writer, ifExists, when, deletedCount, skipsIfEqualAfter, idempotencyKey };
     this.#referrer = builderReferrer(store, this.builder);
@@ -119,7 +116,6 @@ export class PendingVersion extends StoringSink implements VersionSink {
   async reuse(chunks: readonly Chunk[]): Promise<void> {
     const length = sumOf(chunks, ({ digest }) => digest.size);
     await this.#admit({ length });
-    this.reusedBytes += length;
     for (const chunk of chunks) await this.builder.add(chunk);
     const hashes = chunks.map(({ digest }) => digest.hash);
     const found = await this.store.stat(hashes, { intent: 'hold', precedesWrite: true });

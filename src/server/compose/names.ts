@@ -13,9 +13,7 @@ import { streamEvent } from '../../api/rpc/events/event-source.js';
 import type { ConversionDeps } from '../../api/trees/conversion-deps.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Listeners } from '../../base/async/listeners.js';
-import { systemClock } from '../../base/clock.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
-import { hasPendingWrites } from '../../base/node/pending-writes.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import { nodeStats } from '../../cluster/node-stats.js';
@@ -27,7 +25,6 @@ import { FileCatalog } from '../../names/file/file-catalog.js';
 import { fileKeys } from '../../names/file/file-rows.js';
 import { FileService } from '../../names/file/file-service.js';
 import { UploadSessions } from '../../names/file/session/upload-sessions.js';
-import { UploadTurns } from '../../names/file/upload-turns.js';
 import { LiveStreams } from '../../names/stream/live-streams.js';
 import { streamKeys } from '../../names/stream/stream-rows.js';
 import { treeNameKeys } from '../../names/tree/tree-name-rows.js';
@@ -84,26 +81,12 @@ export function countingNameChanges(
   };
 }
 
-function uploadTurns(workersCount: number): UploadTurns {
-  return new UploadTurns({
-    // The real load does not follow a simulated clock.
-    clock: systemClock,
-    processorsCount: Math.max(1, workersCount - 1),
-    cpuMilliseconds() {
-      const { user, system } = process.cpuUsage();
-      return (user + system) / 1000;
-    },
-    isDiskBusy: hasPendingWrites,
-  });
-}
-
 export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
   const { nodeView, connections, health, savings, beginHold, refuseWrites, tasks } = deps;
   const staging = await StagingFiles.open(nodeFileSystem, join(config.data, 'staging'));
   const { rules } = deps.namespaces;
   const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
-  const disk = backend.disk?.gate;
   const fileDeps = {
     store,
     retention,
@@ -115,8 +98,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     catalog,
     rules,
     refuseWrites,
-    disk,
-    turns: disk && uploadTurns(config.workers),
+    disk: backend.disk?.gate,
   };
   const [{ changedKeys }, { nameGenerations }] = [deps.metadata, deps.numbers];
   const barrier = changedKeys && nameBarrier(nameGenerations, changedKeys);

@@ -20,8 +20,7 @@ import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadK
 import { StagedTail, TailSpill } from './staged-tail.js';
 import { withWholeSize } from './upload-quota.js';
 
-export interface UploadWriterDeps
-  extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'rules' | 'turns'> {
+export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'rules'> {
   readonly staging: StagingArea;
   /** Whether other nodes, which share the store and the metadata but not the staging area, may resume an upload. */
   readonly isShared: () => boolean;
@@ -81,7 +80,7 @@ export class UploadWriter extends StoringSink {
     builder: ManifestBuilder,
   ) {
     const { store } = deps;
-    super(store, builder, deps.turns?.of(held.row.uploadId));
+    super(store, builder);
     this.#held = held;
     this.#storedCut = builder.bytes;
     const referrer = builderReferrer(store, builder);
