@@ -27,6 +27,7 @@ const storeNoBlob = [
   'ByteStream/QueryWriteStatus',
   'CacheService/CheckEntry',
   'DELETE /api/v1/tus/{upload_id}',
+  'FileService/AbortFileUpload',
   'MKCOL /cache/{namespace}/{key...}',
   'POST /api/v1/uploads/check',
   'POST /lfs/{repository...}/locks',

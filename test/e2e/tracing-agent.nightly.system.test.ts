@@ -40,7 +40,7 @@ it('serves forwarded and direct requests, which the agent traces', async () => {
   onTestFinished(async () => void (await server.stop()));
 
   for (const path of ['/livez', '/healthz', '/metrics', '/', '/api/v1/files']) {
-    expect((await fetch(server.url + path)).status, path).toBe(200);
+    expect((await fetch(server.url + path, { headers: { accept: 'text/html, */*' } })).status, path).toBe(200);
   }
   const content = randomBytes(3_000_000);
   await writeFile(join(cwd, 'a'), content);

@@ -13,6 +13,7 @@ import {
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { CacheService } from '../../src/gen/cairn/v1/cache_service_pb.js';
 import { DeltaService } from '../../src/gen/cairn/v1/delta_service_pb.js';
+import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { StreamRecord_Type, StreamService } from '../../src/gen/cairn/v1/stream_service_pb.js';
 import { TierService } from '../../src/gen/cairn/v1/tier_service_pb.js';
@@ -126,6 +127,27 @@ export const floods: readonly Flood[] = [
   flood('DeltaService/Assemble', (caller, _, bytes) => assemble(caller, bytes)),
   batch('BlobService/BatchWrite', (caller, _, bytes) =>
     caller.rpc(BlobService).batchWrite({ items: piecesOf(bytes).map((data) => ({ digest: ownDigest(data), data })) }),
+  ),
+  flood('BlobService/UploadPart', async (caller, _, bytes) => {
+    for (const data of piecesOf(bytes)) {
+      const offset = BigInt(data.byteOffset - bytes.byteOffset);
+      await caller.rpc(BlobService).uploadPart({ digest: ownDigest(bytes), offset, data });
+    }
+  }),
+
+  // Files by RPC.
+  flood(['FileService/WriteFile', 'FileService/CopyFile'], async (caller, name, data) => {
+    await caller.rpc(FileService).writeFile({ name, data });
+    await caller.rpc(FileService).copyFile({ name, newName: `${name}.copy` });
+  }),
+  flood(
+    ['FileService/CreateFileUpload', 'FileService/UploadFilePart', 'FileService/CompleteFileUpload'],
+    async (caller, name, data) => {
+      const files = caller.rpc(FileService);
+      const { uploadId } = (await files.createFileUpload({ name, size: BigInt(data.length) })).upload!;
+      await files.uploadFilePart({ uploadId, data });
+      await files.completeFileUpload({ uploadId });
+    },
   ),
 
   // Build tools.

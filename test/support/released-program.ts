@@ -1,7 +1,7 @@
 // Compiles a released version's command from this repository's history.
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, symlinkSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from './project-root.js';
@@ -51,6 +51,8 @@ function compileIn(cwd: string, release: Release): void {
   execFileSync(tsc, flags, { cwd, stdio: 'inherit' });
   if (hasTools) execFileSync(tsc, ['-p', 'tools'], { cwd, stdio: 'inherit' });
   if (release === '0.1.0') return;
+  // The bundler looks there for the licenses of some packages.
+  if (hasTools) symlinkSync(join(projectRoot, 'node_modules'), join(cwd, 'node_modules'));
   // From 0.2.0 on the command runs from a bundle. The release's whole build step would also bundle its library.
   const bundler = hasTools ? './dist-tools/build/command.js' : './dist/cli/bundle.js';
   const bundle = `import('${bundler}').then(({ bundleCommand }) => bundleCommand('dist/bundle'))`;

@@ -60,7 +60,7 @@ export function conformanceService(registry: Registry): Implementation {
       ...(timeoutMs !== undefined && { timeoutMs: BigInt(Math.round(timeoutMs)) }),
       requests: requests.map((request) => anyPack(registry.getMessage(request.$typeName)!, request)),
       // The handler passes a GET on as a POST with the same URL.
-      ...(new URL(context.url).searchParams.has('message') && {
+      ...(/[?&]message=/.test(context.url) && {
         connectGetInfo: {
           queryParams: [...new URL(context.url).searchParams].map(([name, value]) => ({ name, value: [value] })),
         },
