@@ -70,7 +70,8 @@ func readAsPath(line, directory string, use localUse) (literals []string, intend
 		if _, err := os.Stat(path + slash); err == nil && (use != sendsLocal || slash == "" || isRealDirectory(path)) {
 			literals = append(literals, name)
 		}
-		if path != fromTop && strings.Contains(line, "/") {
+		// A pattern with "../" never matches, also if it leads back into the directory.
+		if strings.Contains(line, "../") || (path != fromTop && strings.Contains(line, "/")) {
 			intended = compilePatterns([]string{"/" + name + slash})
 		}
 	}

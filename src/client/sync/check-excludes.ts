@@ -82,10 +82,13 @@ function meantBy({ excludes, directory, cwd = '.', checkout }: ExcludesCheck, pa
     // A shell completes a link to a directory with a slash. An upload sends nothing from behind a link.
     return (isDirectory || slash === '' || checkout !== undefined) && !excludes.isExcluded(path, isDirectory);
   });
-  const isShifted = fromShell !== fromTop && inside.includes(fromShell) && pattern.includes('/');
+  // A pattern with `../` never matches, also if it leads back into the directory.
+  const shifted = inside.filter(
+    (path) => pattern.includes('../') || (path === fromShell && path !== fromTop && pattern.includes('/')),
+  );
   return [
     ...literals.map((path) => `/${path.replace(/[\\*?[]| $/g, '\\$&')}`),
-    ...(isShifted ? [`/${fromShell}${slash}`] : []),
+    ...shifted.map((path) => `/${path}${slash}`),
   ];
 }
 

@@ -50,7 +50,9 @@ def _read_as_path(line: str, root: str) -> tuple[list[str], Patterns]:
     from_shell = os.path.relpath(os.path.join(os.path.realpath(parent), name), root)
     inside = [path for path in (from_top, from_shell) if path.split("/")[0] not in (".", "..")]
     literals = [path for path in inside if os.path.exists(f"{root}/{path}{slash}")]
-    return literals, Patterns(f"/{path}{slash}" for path in inside if path != from_top and "/" in line)
+    # A pattern with "../" never matches, also if it leads back into the directory.
+    shifted = [path for path in inside if "../" in line or (path != from_top and "/" in line)]
+    return literals, Patterns(f"/{path}{slash}" for path in shifted)
 
 
 def _local_entries(root: str, ignore: Patterns) -> Iterator[tuple[str, bool]]:
