@@ -10,6 +10,7 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import type { RowChange, RowDb } from '../../src/meta/row-db.js';
 import { FileService } from '../../src/names/file/file-service.js';
 import { UploadSessions } from '../../src/names/file/session/upload-sessions.js';
+import { UploadRuns } from '../../src/names/file/upload-runs.js';
 import { StagingFiles } from '../../src/store/cas/files/staging-files.js';
 import { bytesOf, streamOf } from '../support/file-service.js';
 import { withinAMinute } from '../support/hang.js';
@@ -24,6 +25,8 @@ import { crashDisk, type Disk, emptyDisk, Machine } from './machine.js';
 interface Setting {
   readonly chunking: Chunking;
   readonly budgetBytes: number;
+  /** Uploads gather runs of this size, as if others ran beside them. */
+  readonly runBytes?: number;
 }
 
 /** Metadata that is durable once acknowledged, and that stops when the machine crashes. */
@@ -49,13 +52,18 @@ interface Running {
 async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, setting: Setting): Promise<Running> {
   const machine = await Machine.start(disk, 'disk', random);
   const kv = new LevelKv(await KvState.open(rowsOn(disk, rows)), 'test');
+  const clock = new ManualClock();
+  const { runBytes = 0 } = setting;
+  const runs = new UploadRuns({ clock, runBytes, memoryBytes: runBytes, rollLog: () => machine.store.rollLog() });
+  runs.noteBatch = () => runBytes > 0;
   const deps = {
+    runs,
     store: new BatchingStore(machine.store, 'chunks'),
     retention: withoutDeletions(kv),
     ...noWriteHooks,
     kv,
     staging: await StagingFiles.open(machine.fs, '/data/staging'),
-    clock: new ManualClock(),
+    clock,
     random,
     chunking: setting.chunking,
     budget: new ByteBudget(setting.budgetBytes),
@@ -147,6 +155,10 @@ describe('an upload session on a machine that crashes', () => {
       setting: { chunking: { kind: 'fastcdc', averageBytes: 4096 }, budgetBytes: 1 << 30 },
     },
     { name: 'with long chunks in the log', setting: longChunks },
+    {
+      name: 'gathered in runs',
+      setting: { ...longChunks, chunking: { kind: 'fixed', chunkBytes: 128 }, runBytes: 30_000 },
+    },
     { name: 'spooled to disk', setting: { chunking: { kind: 'fixed', chunkBytes: 90_000 }, budgetBytes: 0 } },
   ])('$name', ({ setting }) => {
     itRandom('resumes at its acknowledged offset', 8, ({ seed }) =>

@@ -7,6 +7,7 @@ import type { BlobStore, NamedBlob } from '../../base/store/blob-store.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import type { ChunkSpill } from './chunk-spill.js';
+import { UploadRun, type UploadRuns } from './upload-runs.js';
 
 /** Consecutive chunks of a file, and their bytes. */
 export interface ChunkBatch {
@@ -18,7 +19,7 @@ export interface ChunkBatch {
 
 /** Takes a file's chunks in order. Calls must not overlap, and the caller may reuse its bytes when a call has settled. */
 export interface ChunkSink {
-  /** Resolves when the chunks are durable. */
+  /** The chunks are durable once the sink has finished or saved. */
   write(batch: ChunkBatch): Promise<void>;
   /** Takes the next bytes of a chunk that does not fit in memory. */
   spill(bytes: Uint8Array): Promise<void>;
@@ -30,16 +31,22 @@ export interface ChunkSink {
 
 export abstract class StoringSink implements ChunkSink {
   #spill: ChunkSpill | undefined;
+  readonly #run: UploadRun | undefined;
 
   constructor(
     protected readonly store: BlobStore,
     protected readonly builder: ManifestBuilder,
-  ) {}
+    runs: UploadRuns | undefined,
+    private readonly expectedBytes: number | undefined,
+  ) {
+    this.#run = runs && new UploadRun(runs, (blobs) => allDone(this.#startWrites(blobs)));
+  }
 
   protected abstract openSpill(): Promise<ChunkSpill>;
 
   async write(batch: ChunkBatch): Promise<void> {
-    await allDone(this.#startWrites(await this.#listAndFindMissing(batch)));
+    const missing = await this.#listAndFindMissing(batch);
+    await (this.#run?.add(missing, this.expectedBytes ?? this.builder.bytes) ?? allDone(this.#startWrites(missing)));
   }
 
   async spill(bytes: Uint8Array): Promise<void> {
@@ -58,15 +65,18 @@ export abstract class StoringSink implements ChunkSink {
     return this.writeWith(last, () => this.builder.finish());
   }
 
-  /** Like `write`. A blob that `more` writes immediately shares the batch's sync and its calls to the replicas. */
+  /** Makes all chunks durable. A blob that `more` writes immediately shares the batch's sync and its calls to the replicas. */
   protected async writeWith<T>(batch: ChunkBatch, more: () => Promise<T>): Promise<T> {
-    const writes = this.#startWrites(await this.#listAndFindMissing(batch));
+    const missing = await this.#listAndFindMissing(batch);
+    if (this.#run?.isEmpty === false) return this.#run.flush(missing).then(more);
+    const writes = this.#startWrites(missing);
     const result = more();
     await allDone([...writes, result]);
     return result;
   }
 
   async close(): Promise<void> {
+    this.#run?.close();
     await this.#spill?.discard();
   }
 

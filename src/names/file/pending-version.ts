@@ -18,6 +18,7 @@ import { builderReferrer } from './file-roots.js';
 import { firstChunksOfNew } from './list-chunks.js';
 import { withMinReplicas } from './min-replicas-store.js';
 import { storeAgain } from './missing-chunks.js';
+import type { UploadRuns } from './upload-runs.js';
 import type { NewVersion } from './version-adder.js';
 import type { NoOptions, VersionOptions } from './version-options.js';
 
@@ -44,6 +45,8 @@ export interface PendingVersionDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly rules: WriteRules;
+  /** Undefined unless the chunks of files go into this process's log alone. */
+  readonly runs?: UploadRuns | undefined;
   /** Throws during maintenance. */
   readonly refuseWrites: () => void;
 }
@@ -78,7 +81,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
     // `uploadFile` hashes the bytes.
     rest satisfies NoOptions<'expectedSha256'>;
     const store = withMinReplicas(deps.store, copiesMin);
-    super(store, new ManifestBuilder(store));
+    super(store, new ManifestBuilder(store), deps.runs, options.expectedSize);
     const { deletedCount } = deps.retention;
     this.#added = { name, contentType, writer, ifExists, when, deletedCount, skipsIfEqualAfter, idempotencyKey };
     this.#referrer = builderReferrer(store, this.builder);

@@ -25,6 +25,7 @@ import { FileCatalog } from '../../names/file/file-catalog.js';
 import { fileKeys } from '../../names/file/file-rows.js';
 import { FileService } from '../../names/file/file-service.js';
 import { UploadSessions } from '../../names/file/session/upload-sessions.js';
+import { UploadRuns, uploadRunBytes } from '../../names/file/upload-runs.js';
 import { LiveStreams } from '../../names/stream/live-streams.js';
 import { streamKeys } from '../../names/stream/stream-rows.js';
 import { treeNameKeys } from '../../names/tree/tree-name-rows.js';
@@ -87,6 +88,15 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const staging = await StagingFiles.open(nodeFileSystem, join(config.data, 'staging'));
   const { rules } = deps.namespaces;
   const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
+  const { soleStore } = backend;
+  const runs =
+    soleStore?.gate &&
+    new UploadRuns({
+      clock,
+      runBytes: uploadRunBytes,
+      memoryBytes: config.runBudgetBytes,
+      rollLog: () => soleStore.rollLog(),
+    });
   const fileDeps = {
     store,
     retention,
@@ -99,6 +109,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     rules,
     refuseWrites,
     disk: backend.disk?.gate,
+    runs,
   };
   const [{ changedKeys }, { nameGenerations }] = [deps.metadata, deps.numbers];
   const barrier = changedKeys && nameBarrier(nameGenerations, changedKeys);

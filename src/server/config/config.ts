@@ -150,6 +150,8 @@ export interface ServerConfig {
   readonly messageBudgetBytes: number;
   /** Memory for the buffers of all transfers, beyond the minimum of each. Without it, they are slower. */
   readonly streamBudgetBytes: number;
+  /** Memory in which concurrent large uploads gather their runs. A server inside another program takes none. */
+  readonly runBudgetBytes: number;
   /** Runs the server as a cache, with this size limit and lease duration. If undefined, blobs are never evicted. */
   readonly cache: CacheConfig | undefined;
   /** The build tool protocols to serve. */
@@ -242,6 +244,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     indexMemoryBytes: memoryLimits.defaultIndexMemoryBytes,
     messageBudgetBytes: callLimits.messageBudgetBytes,
     streamBudgetBytes: memoryLimits.streamBudgetBytes,
+    runBudgetBytes: 0,
     cache: undefined,
     gateways: [],
     maintenanceIntervalMilliseconds: 5000,

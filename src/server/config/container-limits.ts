@@ -20,6 +20,9 @@ const messageBudgetBytesMin = 64 * mib;
 const streamBudgetMemoryDivisor = 8;
 /** Above `largeWindowsBudgetBytes`, so that a few streams cannot take it all. */
 const streamBudgetBytesMin = 32 * mib;
+/** The runs of uploads are optional, so a small machine limits them too. */
+const runBudgetMemoryDivisor = 16;
+const runBudgetBytesMax = 512 * mib;
 
 export interface ContainerLimits {
   /** The processors that this process can keep busy, rounded up. */
@@ -31,7 +34,10 @@ export interface ContainerLimits {
   readonly memoryBytes: number | undefined;
 }
 
-type FittedSettings = Pick<ServerConfig, 'workers' | 'indexMemoryBytes' | 'messageBudgetBytes' | 'streamBudgetBytes'>;
+type FittedSettings = Pick<
+  ServerConfig,
+  'workers' | 'indexMemoryBytes' | 'messageBudgetBytes' | 'streamBudgetBytes' | 'runBudgetBytes'
+>;
 
 /** The defaults of `cairn serve` within these limits. */
 export function defaultsWithin(
@@ -51,6 +57,7 @@ export function defaultsWithin(
     indexMemoryBytes: Math.min(memoryLimits.defaultIndexMemoryBytes, Math.floor(memoryBytes / indexMemoryDivisor)),
     messageBudgetBytes: Math.min(callLimits.messageBudgetBytes, Math.max(messageShare, messageBudgetBytesMin)),
     streamBudgetBytes: Math.min(memoryLimits.streamBudgetBytes, Math.max(streamShare, streamBudgetBytesMin)),
+    runBudgetBytes: Math.min(runBudgetBytesMax, Math.floor(Math.min(memoryBytes, totalmem()) / runBudgetMemoryDivisor)),
   };
 }
 

@@ -161,6 +161,11 @@ export class LocalStore implements BlobStore {
     return this.deps.queue;
   }
 
+  /** Makes the next record the first of a new segment. */
+  rollLog(): void {
+    this.deps.log.roll();
+  }
+
   get gate(): SpaceGate | undefined {
     return this.deps.gate;
   }

@@ -1,5 +1,5 @@
 import { mkdir, writeFile } from 'node:fs/promises';
-import { availableParallelism } from 'node:os';
+import { availableParallelism, totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { defaultsWithin, readContainerLimits } from '../../../src/server/config/container-limits.js';
@@ -81,6 +81,7 @@ it.each([
       indexMemoryBytes: index * mib,
       messageBudgetBytes: messages * mib,
       streamBudgetBytes: streams * mib,
+      runBudgetBytes: Math.min((memory ?? 8192) * mib, totalmem()) / 16,
     });
   },
 );

@@ -20,7 +20,8 @@ import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadK
 import { StagedTail, TailSpill } from './staged-tail.js';
 import { withWholeSize } from './upload-quota.js';
 
-export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'rules'> {
+export interface UploadWriterDeps
+  extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'rules' | 'runs'> {
   readonly staging: StagingArea;
   /** Whether other nodes, which share the store and the metadata but not the staging area, may resume an upload. */
   readonly isShared: () => boolean;
@@ -80,7 +81,7 @@ export class UploadWriter extends StoringSink {
     builder: ManifestBuilder,
   ) {
     const { store } = deps;
-    super(store, builder);
+    super(store, builder, deps.runs, held.row.size);
     this.#held = held;
     this.#storedCut = builder.bytes;
     const referrer = builderReferrer(store, builder);
