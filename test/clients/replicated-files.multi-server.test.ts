@@ -3,7 +3,8 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
 import { encodeDigest } from '../../src/client/transport/wire.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
@@ -32,6 +33,8 @@ async function expectWork(work: () => Promise<unknown>, check: (work: ServerWork
     } catch (error) {
       if (left === 0) throw error;
     }
+    // The first scans of GC and repair, a minute after the start, can outlast all attempts.
+    await vi.waitFor(async () => expect(await count(() => sleep(1000))).toMatchObject({ calls: 0, rounds: 0 }), 30_000);
   }
 }
 
