@@ -18,7 +18,7 @@ function record(object, method, lineOf) {
 }
 
 /** The rows of the cluster itself change and are read all the time. */
-function raftLine({ service, method, args }) {
+function raftLine({ service, method, args } = {}) {
   if (method === 'changedKeys') return 'round';
   if (service !== 'kv' || !['get', 'range', 'count', 'txn'].includes(method) || args[1]?.stale) return '';
   const first = args[0].success?.[0] ?? args[0];
