@@ -177,9 +177,16 @@ export class Http2Session implements Session {
       session.off('close', cancelPing);
       // `close` is emitted some time after `destroy`.
       if (session.destroyed) return;
-      const cancelEnd = this.#clock.after(clientPingMillisecondsMax, () => {
-        session.destroy(new CairnError('unavailable', `${this.address.host} has stopped responding`));
-      });
+      let cancelEnd = () => {};
+      // On a slow link, the acknowledgment waits behind data, which shows as well that the server is alive.
+      const endIfSilent = (bytesBefore: number) => {
+        if (session.destroyed) return;
+        const { bytesRead } = session.socket;
+        if (bytesRead === bytesBefore)
+          session.destroy(new CairnError('unavailable', `${this.address.host} has stopped responding`));
+        else cancelEnd = this.#clock.after(clientPingMillisecondsMax, () => endIfSilent(bytesRead));
+      };
+      endIfSilent(-1);
       session.ping(() => {
         cancelEnd();
         if (!session.destroyed) this.#watch();
