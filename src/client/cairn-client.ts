@@ -11,7 +11,7 @@ import { blobArgument, type HashInput, pathArgument } from './arguments.js';
 import type { LocatedStat } from './blob-inventory.js';
 import type { PutOptions, PutResult } from './blob-writer.js';
 import { resumed, verifiedWhole } from './blobs/download.js';
-import type { EntryDeps } from './cache/entry-options.js';
+import type { EntryDeps, EntryOptions } from './cache/entry-options.js';
 import type { RestoreCacheOptions, RestoredCache } from './cache/restore-cache.js';
 import type { SaveCacheOptions, SavedCache } from './cache/save-cache.js';
 import type { CheckedOutTree, CheckoutOptions } from './checkout/checkout.js';
@@ -163,13 +163,16 @@ export class CairnClient extends ManagingClient {
     );
   }
 
-  async #withEntries<T>(options: CallOptions, work: (deps: EntryDeps) => Promise<T>): Promise<T> {
+  async #withEntries<T>(options: EntryOptions, work: (deps: EntryDeps) => Promise<T>): Promise<T> {
     const { signal, release } = this.pending.link(options.signal);
     // On a busy machine, the meters can take a slow link for a fast one, which would quadruple the time.
     const endCompressing = this.#connection.beginCompressing?.();
     try {
       const { EntryClient } = await import('./services/entry-client.js');
-      return await work({ client: this, entries: new EntryClient(this.#connection.call), clock: this.#clock, signal });
+      const { withTimeouts } = await import('./cache/with-timeouts.js');
+      const { call, settings } = this.#connection;
+      const deps = { client: this, entries: new EntryClient(call), clock: this.#clock, settings, signal };
+      return await withTimeouts(deps, options, work);
     } finally {
       endCompressing?.();
       release();

@@ -27,6 +27,7 @@ import { isBrokenConnection } from './transport/error-codes.js';
 import { Link, totalTraffic } from './transport/link.js';
 import { traitsOf } from './transport/methods.js';
 import { withProxy } from './transport/proxy.js';
+import { stallWatchOf } from './transport/stall-watch.js';
 import { TransportLease } from './transport-lease.js';
 
 export interface TransportSettings extends ConnectOptions {
@@ -79,7 +80,8 @@ export function openNodeTransport(
         check?.(message);
         return message;
       };
-      return attempts.call(attempt, { mayRetry: (failure) => mayRetry(method, failure), signal });
+      const calling = attempts.call(attempt, { mayRetry: (failure) => mayRetry(method, failure), signal });
+      return stallWatchOf(signal)?.during(envelope, calling) ?? calling;
     },
     ...transfersOver(open, {
       retryCount,

@@ -3,22 +3,34 @@
 import type { Command } from 'commander';
 import type { EntryOptions, EntrySum } from '../../client/cache/entry-options.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { parseDuration } from '../command/duration.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from '../sync/exclude-options.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 
 const keyHelp = 'key of the entry, such as ci/npm-3f2a; the part before its last slash is the namespace';
+const timeoutHelp = 'limit for the whole command, such as 5m; it always gives up after 30 s without progress';
+
+interface EntryFlags {
+  /** In seconds. */
+  readonly timeout?: number;
+}
 
 export function addEntryCommands(cache: Command): void {
   const saving = addClientCommand(cache, 'save', {
     summary: 'save files and directories under a key',
     details: [
       'Keeps times, modes, empty directories, hard links and symbolic links, and sends only the chunks that the server lacks. The entry replaces an earlier one of the key, unless the namespace is write-once. A cache evicts the least recently used entries.',
+      'A path may have * and **, start with ~/, or start with ! to exclude. Quote such paths. An absent path is a warning, unless all are absent. LINK/. means the directory behind a link.',
     ],
-    examples: ['cairn cache save ci/npm-3f2a node_modules', 'cairn cache save ci/cargo-9c1e target ~/.cargo/registry'],
+    examples: [
+      "cairn cache save ci/npm-3f2a '**/node_modules' '!**/.cache'",
+      'cairn cache save ci/cargo-9c1e target ~/.cargo/registry',
+    ],
   })
     .argument('<key>', keyHelp)
-    .argument('<path...>', 'file or directory to save');
+    .argument('<path...>', 'file, directory or pattern to save')
+    .option('--timeout <duration>', timeoutHelp, parseDuration);
   addExcludeOptions(saving, 'skip', 'each <path>').action(withContext(save));
   addClientCommand(cache, 'restore', {
     summary: 'restore files and directories from a key',
@@ -26,22 +38,28 @@ export function addEntryCommands(cache: Command): void {
       'Prints the key that it has restored. The exit code is 0 only for the exact key, and 3 for a miss or a --fallback.',
       'Like tar, it overwrites the files that the entry has, and keeps all others. A failed restore changes nothing. It never writes outside the paths, or through a symbolic link inside them.',
     ],
-    examples: ['cairn cache restore ci/npm-3f2a node_modules --fallback ci/npm-'],
+    examples: ["cairn cache restore ci/npm-3f2a '**/node_modules' --fallback ci/npm-"],
   })
     .argument('<key>', keyHelp)
-    .argument('<path...>', 'file or directory to restore, as it was given to "cache save"')
+    .argument('<path...>', 'file, directory or pattern to restore, as it was given to "cache save"')
     .option(
       '--fallback <prefix>',
       'after a miss, restore the newest entry whose key starts with this; repeatable, and tried in order',
       (value: string, before: readonly string[] = []) => [...before, value],
     )
+    .option('--timeout <duration>', timeoutHelp, parseDuration)
     .action(withContext(restore));
 }
 
-async function save(context: CommandContext, key: string, paths: string[], flags: ExcludeFlags): Promise<void> {
+async function save(
+  context: CommandContext,
+  key: string,
+  paths: string[],
+  flags: EntryFlags & ExcludeFlags,
+): Promise<void> {
   const { client, json, output, log } = context;
   const exclude = (await readExcludes(flags))?.patterns;
-  const { result, ...cost } = await measured(context, 'save', (how) =>
+  const { result, ...cost } = await measured(context, 'save', flags, (how) =>
     client.saveCache(key, paths, { exclude, ...how }),
   );
   if (json) output.line(JSON.stringify({ ...result, ...cost }));
@@ -52,11 +70,11 @@ async function restore(
   context: CommandContext,
   key: string,
   paths: string[],
-  { fallback: fallbacks }: { readonly fallback?: readonly string[] },
+  flags: EntryFlags & { readonly fallback?: readonly string[] },
 ): Promise<void> {
   const { client, json, output, log, endWith } = context;
-  const { result, ...cost } = await measured(context, 'restore', (how) =>
-    client.restoreCache(key, paths, { fallbacks, ...how }),
+  const { result, ...cost } = await measured(context, 'restore', flags, (how) =>
+    client.restoreCache(key, paths, { fallbacks: flags.fallback, ...how }),
   );
   if (!result?.isExact) endWith(exitCodes.notFound);
   if (json) return output.line(JSON.stringify({ key: null, isExact: false, ...result, ...cost }));
@@ -66,7 +84,12 @@ async function restore(
   output.line(formatPath(result.key));
 }
 
-async function measured<T>(context: CommandContext, label: string, work: (options: EntryOptions) => Promise<T>) {
+async function measured<T>(
+  context: CommandContext,
+  label: string,
+  { timeout }: EntryFlags,
+  work: (options: EntryOptions) => Promise<T>,
+) {
   const { client, clock, signal, log } = context;
   const startedAt = clock.monotonic();
   const progress = context.startProgress(label);
@@ -77,7 +100,8 @@ async function measured<T>(context: CommandContext, label: string, work: (option
     [done, total] = [doneBytes, totalBytes];
   };
   const onWarning = (message: string) => log(`warning: ${message}`);
-  const result = await work({ signal, onProgress, onWarning }).finally(() => progress.stop());
+  const totalTimeoutMilliseconds = timeout && timeout * 1000;
+  const result = await work({ signal, totalTimeoutMilliseconds, onProgress, onWarning }).finally(() => progress.stop());
   return { result, transfer: client.traffic(), seconds: (clock.monotonic() - startedAt) / 1000 };
 }
 

@@ -8,8 +8,9 @@ import type { NamedBlob } from '../../base/store/blob-store.js';
 import { kib } from '../../base/units.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { BlobClient } from '../blob-client.js';
+import type { UploadWindow } from './upload-window.js';
 
-/** A batch is one query and at most one write. Short batches let the upload start early, and pass nginx's default limit of 1 MiB. */
+/** A batch is one query and, on a fast link, at most one write. Short batches let the upload start early, and pass nginx's default limit of 1 MiB. */
 const batchBytesMax = 1000 * kib;
 /** More than the digest and the framing of a blob in a write. */
 const blobFramingBytes = 64;
@@ -26,6 +27,7 @@ export class ChunkUploads {
 
   constructor(
     private readonly client: Pick<BlobClient, 'missing' | 'putSmall'>,
+    private readonly window: UploadWindow,
     private readonly signal: AbortSignal,
     private readonly onDone: (bytes: number) => void,
   ) {}
@@ -56,14 +58,17 @@ export class ChunkUploads {
     const [batch, bytes] = [this.#batch, this.#batchBytes];
     [this.#batch, this.#batchBytes] = [[], 0];
     await this.#tasks.start(async () => {
-      const missing = await this.#missing(batch);
-      for (const [index, outcome] of (await this.client.putSmall(missing, { signal: this.signal })).entries()) {
-        if (outcome instanceof CairnError) throw outcome;
-        this.uploadedBytes += missing[index]!.bytes.length;
-      }
+      await this.window.send(await this.#missing(batch), (blobs) => this.#write(blobs));
       this.onDone(bytes);
     });
     await yieldTurn(this.signal);
+  }
+
+  async #write(blobs: NamedBlob[]): Promise<void> {
+    for (const [index, outcome] of (await this.client.putSmall(blobs, { signal: this.signal })).entries()) {
+      if (outcome instanceof CairnError) throw outcome;
+      this.uploadedBytes += blobs[index]!.bytes.length;
+    }
   }
 
   /** A caller that may not read sends everything. */

@@ -1,49 +1,83 @@
-// The paths that the caller of a save or a restore names, and the byte paths below them. A byte path has one character
-// for each byte, because file names need not be UTF-8.
+// The paths of a cache entry, their names, and the byte paths below them. A byte path has one character for each byte,
+// because file names need not be UTF-8.
 
-import { existsSync, realpathSync } from 'node:fs';
+import { existsSync, lstatSync, realpathSync, type Stats } from 'node:fs';
 import { homedir } from 'node:os';
-import { isAbsolute, join, relative, resolve } from 'node:path';
+import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { formatPath } from '../../base/text/escape-controls.js';
-import { arrayArgument, pathArgument, wrongArgument } from '../arguments.js';
-import { withRealParents } from '../local/real-parents.js';
+import { unreadable } from '../local/file-chunks.js';
+import { expandHome, withRealParents } from '../local/real-parents.js';
 
 export interface EntryPath {
   /** What the entry calls it, which does not depend on where the machine has its working and home directories. */
   readonly name: string;
+  readonly absolute: string;
   /** Absolute, and without links except in its last component. */
   readonly real: string;
 }
 
-/** Sorted by name. Throws `invalid_argument` if there are none, or if one contains another. */
-export function entryPaths(given: readonly string[], cwd = '.'): EntryPath[] {
-  const base = resolve(pathArgument(cwd, 'cwd'));
-  const paths = arrayArgument(given, 'paths', pathArgument).map((text) => {
-    if (text === '') throw wrongArgument('paths', 'must not contain an empty path');
-    const absolute = resolve(base, text);
-    const real = absolute === base && existsSync(base) ? realpathSync(base) : withRealParents(absolute);
-    return { name: nameOf(text, absolute, base), absolute, real };
-  });
-  if (paths.length === 0) throw wrongArgument('paths', 'must name a file or directory');
-  for (const outer of paths) {
-    const inner = paths.find(
-      (each) => each !== outer && (contains(outer.absolute, each.absolute) || contains(outer.real, each.real)),
-    );
-    if (inner) throw wrongArgument('paths', `must not overlap, but ${outer.name} contains ${inner.name}`);
-  }
-  return paths.sort((a, b) => (a.name < b.name ? -1 : 1));
-}
-
-function nameOf(text: string, absolute: string, base: string): string {
-  const home = homedir();
+/** `base` is the absolute working directory. */
+export function nameOf(text: string, base: string): string {
+  const [absolute, home] = [absoluteOf(text, base), resolve(homedir())];
   // Of the two directories, the inner one counts.
   const isInHome = contains(home, absolute) && !(contains(base, absolute) && contains(home, base));
   if (isAbsolute(text) && isInHome) return join('~', relative(home, absolute));
   return !isAbsolute(text) || contains(base, absolute) ? relative(base, absolute) || '.' : absolute;
 }
 
-function contains(outer: string, inner: string): boolean {
-  return !/^\.\.(\/|$)/.test(relative(outer, inner));
+/** Where a name of an entry is on this machine. */
+export function locate(name: string, base: string): string {
+  return absoluteOf(expandHome(`${name}/`), base);
+}
+
+/** A path that reaches the working directory through a link, as `$PWD` may, starts with `base` too. */
+export function absoluteOf(text: string, base: string): string {
+  const absolute = resolve(base, text);
+  if (!isAbsolute(text) || contains(base, absolute)) return absolute;
+  const realBase = behindLinks(base);
+  const alias = ancestorsOf(absolute).find(
+    (each) => !contains(each, homedir()) && existsSync(each) && realpathSync(each) === realBase,
+  );
+  return alias === undefined ? absolute : join(base, relative(alias, absolute));
+}
+
+export function behindLinks(absolute: string): string {
+  return existsSync(absolute) ? realpathSync(absolute) : withRealParents(absolute);
+}
+
+/** From the parent to the root. */
+export function ancestorsOf(absolute: string): string[] {
+  const ancestors = [];
+  for (let path = absolute; path !== dirname(path); path = dirname(path)) ancestors.push(dirname(path));
+  return ancestors;
+}
+
+/** Takes normalized, absolute paths. Empty if they are equal, and undefined if `inner` is outside. */
+export function pathBelow(outer: string, inner: string): string | undefined {
+  if (inner === outer) return '';
+  const prefix = outer === '/' ? outer : `${outer}/`;
+  return inner.startsWith(prefix) ? inner.slice(prefix.length) : undefined;
+}
+
+export function contains(outer: string, inner: string): boolean {
+  return pathBelow(outer, inner) !== undefined;
+}
+
+/** Follows no link in the last component. Undefined if the path is absent. Throws `failed_precondition`. */
+export function statsIfPresent(path: string): Stats | undefined {
+  try {
+    return lstatSync(path, { throwIfNoEntry: false });
+  } catch (error) {
+    if (['ENOTDIR', 'ENAMETOOLONG'].includes((error as NodeJS.ErrnoException).code!)) return undefined;
+    throw unreadable(formatPath(path), error);
+  }
+}
+
+/** Maps each path that is inside another, or equal to an earlier one, to the outermost such path. */
+export function nestedPaths(paths: readonly EntryPath[], by: 'absolute' | 'real'): Map<EntryPath, EntryPath> {
+  const first = new Map(paths.toReversed().map((path) => [path[by], path]));
+  const outermost = (path: string) => first.get(ancestorsOf(path).findLast((each) => first.has(each)) ?? path)!;
+  return new Map(paths.map((path) => [path, outermost(path[by])] as const).filter(([path, outer]) => path !== outer));
 }
 
 export function toBytePath(path: string): string {

@@ -6,6 +6,7 @@ import { freeBuffer } from '../../base/node/buffers.js';
 import { mib } from '../../base/units.js';
 import { evictedEntry } from '../../format/entry/entry-tree.js';
 import type { BlobClient } from '../blob-client.js';
+import { stallWatchOf } from '../transport/stall-watch.js';
 
 const batchBytes = mib;
 const batchesInFlightCountMax = 8;
@@ -31,6 +32,7 @@ export async function* fetchChunks(
 ): AsyncGenerator<Uint8Array> {
   const ended = new AbortController();
   const signal = AbortSignal.any([given, ended.signal]);
+  stallWatchOf(given)?.cover(signal);
   const batches = planBatches(digests);
   const startNext = () => {
     const { done, value: steps } = batches.next();

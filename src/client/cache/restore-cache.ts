@@ -1,9 +1,9 @@
 // Restores a cache entry, whole or not at all: no path changes before all content is downloaded and verified. The entry
 // decides only what is inside the paths. Where they are is up to the caller.
 
-import { throwIfCanceled } from '../../base/async/interruptible.js';
+import { yieldTurn } from '../../base/async/interruptible.js';
 import type { Digest } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { errorCode } from '../../base/errors.js';
 import { parseEntryKey } from '../../base/names/cache-entry.js';
 import {
   decodeEntryIndex,
@@ -18,9 +18,10 @@ import { collect } from '../blobs/collect.js';
 import { progressOf } from '../local/directory-options.js';
 import type { FoundEntry } from '../services/entry-client.js';
 import type { EntryDeps, EntryOptions, EntrySum } from './entry-options.js';
-import { type EntryPath, entryPaths } from './entry-paths.js';
 import { fetchChunks } from './fetch-chunks.js';
+import { type GivenPaths, pathsArgument } from './path-list.js';
 import { RootExtraction } from './root-extraction.js';
+import { type SelectedRoot, selectRoots } from './select-roots.js';
 import { StagedPath } from './staged-path.js';
 
 /** The entries that a restore tries if they turn out to be damaged, or to have other paths. */
@@ -36,9 +37,7 @@ export interface RestoredCache extends EntrySum {
   readonly isExact: boolean;
 }
 
-interface SavedPath {
-  readonly path: EntryPath;
-  readonly root: EntryRoot;
+interface SavedPath extends SelectedRoot {
   readonly chunks: readonly Digest[];
 }
 
@@ -48,11 +47,18 @@ export async function restoreCache(
   given: readonly string[],
   options: RestoreCacheOptions,
 ): Promise<RestoredCache | undefined> {
-  checkOptionNames(options, { cwd: true, fallbacks: true, signal: true, onWarning: true, onProgress: true });
+  checkOptionNames(options, {
+    cwd: true,
+    fallbacks: true,
+    signal: true,
+    totalTimeoutMilliseconds: true,
+    onWarning: true,
+    onProgress: true,
+  });
   parseEntryKey(stringArgument(key, 'key'));
   const prefixes = [...arrayArgument(options.fallbacks ?? [], 'fallbacks', stringArgument)];
   for (const prefix of prefixes) parseEntryKey(prefix, 'prefix');
-  const paths = entryPaths(given, options.cwd);
+  const paths = pathsArgument(given, options.cwd);
   for (const skippedKeys: string[] = []; skippedKeys.length < triedEntriesCountMax; ) {
     const found = await deps.entries.find({ key, prefixes, skippedKeys }, deps.signal);
     if (found === undefined) break;
@@ -64,12 +70,13 @@ export async function restoreCache(
 }
 
 /** Undefined if the entry is unusable. */
-async function restoreEntry(deps: EntryDeps, found: FoundEntry, paths: readonly EntryPath[], options: EntryOptions) {
+async function restoreEntry(deps: EntryDeps, found: FoundEntry, paths: GivenPaths, options: EntryOptions) {
   const hold = deps.client.readHold({ kind: 'tree', hash: found.tree.hash });
   void hold.begin();
   try {
-    const saved = await readEntry(deps, found.tree, paths);
+    const { saved, warnings } = await readEntry(deps, found.tree, paths);
     await writePaths(deps, saved, options);
+    for (const warning of warnings) options.onWarning?.(warning);
     return { key: found.key, isExact: found.isExact, ...sumOfRoots(saved.map(({ root }) => root)) };
   } catch (error) {
     // The job can make the content again, and its save then repairs the entry.
@@ -84,26 +91,23 @@ async function restoreEntry(deps: EntryDeps, found: FoundEntry, paths: readonly 
 async function readEntry(
   { client, signal }: EntryDeps,
   tree: Digest,
-  paths: readonly EntryPath[],
-): Promise<SavedPath[]> {
+  paths: GivenPaths,
+): Promise<{ saved: SavedPath[]; warnings: string[] }> {
   const { data, index } = await readEntryChunks((nodes) => client.readBatch(nodes, { signal }), tree);
   if (index.reduce((sum, { size }) => sum + size, 0) > entryIndexBytesMax)
     throw malformedEntry('its index is too long');
-  const roots = decodeEntryIndex(await collect(fetchChunks(client, index, signal), entryIndexBytesMax));
+  const entry = decodeEntryIndex(await collect(fetchChunks(client, index, signal), entryIndexBytesMax));
   let end = 0;
-  const saved = roots.map((root) => {
+  const chunks = new Map<EntryRoot, Digest[]>();
+  for (const root of entry.roots) {
     const start = end;
     let left = sumOfRoots([root]).bytes;
     while (left > 0 && end < data.length) left -= data[end++]!.size;
     if (left !== 0) throw malformedEntry('its chunks do not match its index');
-    return { root, chunks: data.slice(start, end) };
-  });
-  return paths.map((path) => {
-    const found = saved.find(({ root }) => root.path === path.name);
-    if (found !== undefined) return { path, ...found };
-    const names = roots.map((root) => JSON.stringify(root.path)).join(', ');
-    throw new CairnError('not_found', `it was saved with ${names}, and not with ${JSON.stringify(path.name)}`);
-  });
+    chunks.set(root, data.slice(start, end));
+  }
+  const { selected, warnings } = await selectRoots(entry, paths, signal);
+  return { saved: selected.map((each) => ({ chunks: chunks.get(each.root)!, ...each })), warnings };
 }
 
 async function writePaths({ client, signal, clock }: EntryDeps, saved: readonly SavedPath[], options: EntryOptions) {
@@ -117,15 +121,17 @@ async function writePaths({ client, signal, clock }: EntryDeps, saved: readonly 
     progress.advance(chunk.length);
     return chunk;
   };
-  const stages = saved.map(({ path }) => new StagedPath(path));
+  const leftovers = new Map<string, string[]>();
+  const stages = saved.map(({ path }) => new StagedPath(path, leftovers));
   const extractions: RootExtraction[] = [];
   try {
-    for (const [index, { root }] of saved.entries()) {
+    for (const [index, { root, isExcluded }] of saved.entries()) {
       stages[index]!.begin(root.kinds[0] === memberKinds.directory);
       extractions.push(new RootExtraction(root, stages[index]!.content, clock.now() / 1000));
       await extractions[index]!.write(nextChunk);
+      if (isExcluded) extractions[index]!.remove(isExcluded);
+      await yieldTurn(signal);
     }
-    throwIfCanceled(signal);
     for (const stage of stages) stage.commit();
   } catch (error) {
     for (const stage of stages.toReversed()) stage.rollBack();

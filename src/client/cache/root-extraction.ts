@@ -12,14 +12,17 @@ import {
   lutimesSync,
   mkdirSync,
   openSync,
+  rmdirSync,
   symlinkSync,
+  unlinkSync,
   writeSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { type EntryRoot, memberKinds } from '../../format/entry/entry-index.js';
 import { newFileFlags } from '../checkout/place-entry.js';
 import { unwritable } from '../local/unwritable.js';
-import { formatBytePath, fsPath, toBytePath } from './entry-paths.js';
+import { formatBytePath, fromBytePath, fsPath, toBytePath } from './entry-paths.js';
+import type { MemberFilter } from './path-exclusions.js';
 
 /** Owners are not restored, so a set-user-ID or set-group-ID file would run as the restoring user. */
 const fileModeBits = 0o1777;
@@ -28,6 +31,7 @@ const directoryModeBits = 0o3777;
 export class RootExtraction {
   /** The byte path of each member so far: empty for the first, and otherwise starting with a slash. */
   readonly #paths: string[] = [];
+  readonly #removed = new Set<string>();
   /** For each mode, whether a file that is created with it gets it, which depends on the umask. */
   readonly #isModeKept = new Map<number, boolean>();
   readonly #secondsOf: (microseconds: number) => string;
@@ -53,13 +57,29 @@ export class RootExtraction {
     }
   }
 
+  /** Call after `write`, which cannot skip a file, because a later member may be a hard link to it. */
+  remove(isExcluded: MemberFilter): void {
+    const removals: (() => void)[] = [];
+    for (const [i, below] of this.#paths.entries()) {
+      const isDirectory = this.root.kinds[i] === memberKinds.directory;
+      if (i === 0 || !(this.#removed.has(dirname(below)) || isExcluded(fromBytePath(below.slice(1)), isDirectory)))
+        continue;
+      this.#removed.add(below);
+      removals.push(() => (isDirectory ? rmdirSync : unlinkSync)(fsPath(this.top + below)));
+    }
+    for (const removal of removals.reverse()) removal();
+  }
+
   /** Sets the modes and times of the directories, after the members have moved to `top`. */
   finishDirectories(top: string, onWarning: (message: string) => void): void {
-    const { kinds, modes, times } = this.root;
+    const { depths, kinds, modes, times } = this.root;
     for (let i = kinds.length - 1; i >= 0; i--) {
-      if (kinds[i] !== memberKinds.directory) continue;
+      if (kinds[i] !== memberKinds.directory || this.#removed.has(this.#paths[i]!)) continue;
       const path = top + this.#paths[i]!;
       try {
+        // Where the file system ignores case, a link of another saved path can have replaced an empty directory.
+        const mayBeEmpty = this.#removed.size > 0 || (depths[i + 1] ?? 0) <= depths[i]!;
+        if (mayBeEmpty && !lstatSync(fsPath(path)).isDirectory()) continue;
         lutimesSync(fsPath(path), this.now, this.#secondsOf(times[i]!));
         chmodSync(fsPath(path), modes[i]! & directoryModeBits);
       } catch (error) {

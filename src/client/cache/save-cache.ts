@@ -21,8 +21,12 @@ import { describeUnmatched, Excludes, excludesArgument } from '../sync/sync-excl
 import { ChunkUploads } from './chunk-uploads.js';
 import { cutBytes, cutFiles } from './cut-files.js';
 import type { EntryDeps, EntryOptions, EntrySum } from './entry-options.js';
-import { type EntryPath, entryPaths } from './entry-paths.js';
+import { type EntryPath, pathBelow } from './entry-paths.js';
+import { expandPaths } from './expand-paths.js';
+import { type MemberFilter, PathExclusions } from './path-exclusions.js';
+import { type PathList, parsePathList, pathsArgument } from './path-list.js';
 import { type ScannedPath, scanPath } from './scan-path.js';
+import { UploadWindow } from './upload-window.js';
 
 /** A busy cache may evict a chunk before the key is written. The next round sends only that chunk. */
 const saveRoundsCountMax = 3;
@@ -38,31 +42,37 @@ export interface SavedCache extends EntrySum {
 }
 
 export async function saveCache(
-  { client, entries, signal }: EntryDeps,
+  { client, entries, clock, signal }: EntryDeps,
   key: string,
   given: readonly string[],
   options: SaveCacheOptions,
 ): Promise<SavedCache> {
-  checkOptionNames(options, { cwd: true, exclude: true, signal: true, onWarning: true, onProgress: true });
+  checkOptionNames(options, {
+    cwd: true,
+    exclude: true,
+    signal: true,
+    totalTimeoutMilliseconds: true,
+    onWarning: true,
+    onProgress: true,
+  });
   parseEntryKey(stringArgument(key, 'key'));
   const { onWarning = () => {} } = options;
-  const [paths, excludes] = [entryPaths(given, options.cwd), excludesArgument(options.exclude)];
+  const [paths, excludes] = [pathsArgument(given, options.cwd), excludesArgument(options.exclude)];
+  const list = await parsePathList(paths);
   const checking = entries.check(key, signal);
-  const scanning = allDone(paths.map((path) => scanPath(path, { excludes, signal, onWarning })));
-  const [scanned, limit] = await allDone([scanning, checking]);
-  if (excludes !== undefined) await refuseUnobeyed(excludes, paths, signal, options.cwd);
-  if (excludes?.hasMatchedAll === false) onWarning(describeUnmatched(excludes.unmatched));
+  const scanning = scanList(list, { base: paths.base, excludes, signal, onWarning });
+  const [{ scanned, omitted }, limit] = await allDone([scanning, checking]);
   if (!limit.isCache)
     onWarning('the server is not a cache, so it never frees the space of an entry: see serve --cache');
   const roots = scanned.map(({ root }) => root);
-  const [index, sum] = [encodeEntryIndex(roots), sumOfRoots(roots)];
+  const [index, sum] = [encodeEntryIndex({ roots, omitted }), sumOfRoots(roots)];
   if (sum.files === 0) onWarning('the entry has no files');
   if (sum.bytes > limit.bytesMax) await refuseOversized(scanned, limit, signal);
   const progress = progressOf(options);
   progress.expect(sum.bytes);
   let bytesUploaded = 0;
   for (let round = 0; round < saveRoundsCountMax; round++) {
-    const uploads = new ChunkUploads(client, signal, progress.advance);
+    const uploads = new ChunkUploads(client, new UploadWindow(clock), signal, progress.advance);
     const tree = await upload(uploads, scanned, index).finally(() => uploads.settled());
     bytesUploaded += uploads.uploadedBytes;
     try {
@@ -80,12 +90,43 @@ export async function saveCache(
   );
 }
 
+interface ScanListOptions {
+  readonly base: string;
+  readonly excludes: Excludes | undefined;
+  readonly signal: AbortSignal;
+  onWarning(message: string): void;
+}
+
+async function scanList({ included, excluded }: PathList, { base, excludes, signal, onWarning }: ScanListOptions) {
+  const exclusions = new PathExclusions(excluded, base);
+  const { paths, nested, omitted } = await expandPaths(included, { exclusions, signal, onWarning });
+  const scanned: ScannedPath[] = [];
+  for (const path of paths) {
+    const filters = [exclusions.inside(path) ?? [], excludes ? filtersOf(excludes, path, nested) : []].flat();
+    // Every filter runs, because each records which of its patterns have matched.
+    const isExcluded: MemberFilter = (...member) => filters.map((filter) => filter(...member)).includes(true);
+    scanned.push(await scanPath(path, { isExcluded: filters.length > 1 ? isExcluded : filters[0], signal, onWarning }));
+  }
+  exclusions.checkUnmatched(onWarning);
+  if (excludes !== undefined) await refuseUnobeyed(excludes, paths, signal, base);
+  if (excludes?.hasMatchedAll === false) onWarning(describeUnmatched(excludes.unmatched));
+  return { scanned, omitted };
+}
+
+/** The patterns of `exclude` are relative to each listed path, also to one that is saved as part of another. */
+function filtersOf({ isExcluded }: Excludes, path: EntryPath, nested: readonly EntryPath[]): MemberFilter[] {
+  const inner = nested.flatMap(({ real }) => pathBelow(path.real, real) || []);
+  return ['', ...inner.map((each) => `${each}/`)].map(
+    (prefix) => (below, isDirectory) => below.startsWith(prefix) && isExcluded(below.slice(prefix.length), isDirectory),
+  );
+}
+
 /** Patterns apply only inside the paths, so one that names a path of a list, as from `~/.cargo/*`, is refused too. */
 async function refuseUnobeyed(
   excludes: Excludes,
   paths: readonly EntryPath[],
   signal: AbortSignal,
-  cwd = '.',
+  cwd: string,
 ): Promise<void> {
   for (const { name, real } of paths) {
     const isDirectory = lstatSync(real).isDirectory();
@@ -100,7 +141,7 @@ async function refuseUnobeyed(
     if (pattern === undefined) continue;
     throw wrongArgument(
       'exclude',
-      `pattern ${JSON.stringify(pattern)} applies only inside the paths, so it would not exclude ${name}: leave that path out`,
+      `pattern ${JSON.stringify(pattern)} applies only inside the paths, so it would not exclude ${name}: leave that path out, or add ${JSON.stringify(`!${name}`)} to the paths`,
     );
   }
 }

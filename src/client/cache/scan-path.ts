@@ -5,10 +5,12 @@ import { yieldTurn } from '../../base/async/interruptible.js';
 import { type EntryRoot, memberKinds } from '../../format/entry/entry-index.js';
 import { unreadable } from '../local/file-chunks.js';
 import { isUnfinished } from '../local/temporary-name.js';
-import type { Excludes } from '../sync/sync-excludes.js';
 import { type EntryPath, formatBytePath, fromBytePath, fsPath, toBytePath } from './entry-paths.js';
+import type { MemberFilter } from './path-exclusions.js';
 
 const membersPerTurn = 512;
+/** It belongs to the file system of a volume, and only root can read it. */
+export const recoveryDirectory = 'lost+found';
 
 export interface ScannedFile {
   /** A byte path. */
@@ -24,13 +26,13 @@ export interface ScannedPath {
 }
 
 interface ScanOptions {
-  readonly excludes: Excludes | undefined;
+  readonly isExcluded: MemberFilter | undefined;
   readonly signal: AbortSignal;
   onWarning(message: string): void;
 }
 
 /** Throws `failed_precondition` if the path is missing, or anything in it is unreadable. */
-export async function scanPath(given: EntryPath, { excludes, signal, onWarning }: ScanOptions): Promise<ScannedPath> {
+export async function scanPath(given: EntryPath, { isExcluded, signal, onWarning }: ScanOptions): Promise<ScannedPath> {
   const root: EntryRoot = { path: given.name, names: [], depths: [], kinds: [], modes: [], values: [], times: [] };
   const files: ScannedFile[] = [];
   const top = toBytePath(given.real);
@@ -51,7 +53,10 @@ export async function scanPath(given: EntryPath, { excludes, signal, onWarning }
   function describe(path: string, depth: number, stats: BigIntStats): [number, number | string] | undefined {
     if (stats.isFile()) return describeFile(path, stats);
     if (stats.isSymbolicLink()) {
-      if (depth === 0) onWarning(`${given.name} is a symbolic link: the entry has the link, and not what it points to`);
+      if (depth === 0)
+        onWarning(
+          `${given.name} is a symbolic link: the entry has the link, and not what it points to; for a directory, write ${given.name}/.`,
+        );
       return [memberKinds.symlink, readlinkSync(fsPath(path), 'latin1')];
     }
     if (!stats.isDirectory()) return undefined;
@@ -64,7 +69,8 @@ export async function scanPath(given: EntryPath, { excludes, signal, onWarning }
   function add({ path, name, depth }: (typeof pending)[number]): void {
     const stats = lstatSync(fsPath(path), { bigint: true, throwIfNoEntry: false });
     if (stats === undefined) throw new Error('it does not exist');
-    if (depth > 0 && excludes?.isExcluded(fromBytePath(path.slice(top.length + 1)), stats.isDirectory())) return;
+    if (depth > 0 && isExcluded?.(fromBytePath(path.slice(top.length + 1)), stats.isDirectory())) return;
+    if (name === recoveryDirectory && stats.isDirectory()) return;
     const member = describe(path, depth, stats);
     if (member === undefined) {
       if (depth === 0) throw new Error('it is not a file, directory or link');
@@ -79,7 +85,7 @@ export async function scanPath(given: EntryPath, { excludes, signal, onWarning }
     root.times.push(Number(stats.mtimeNs / 1000n));
   }
 
-  for (let count = 1; pending.length > 0; count++) {
+  for (let count = 0; pending.length > 0; count++) {
     const next = pending.pop()!;
     try {
       add(next);

@@ -20,7 +20,11 @@ export class StagedPath {
   readonly #undo: (() => void)[] = [];
   #staging = '';
 
-  constructor(private readonly path: EntryPath) {
+  /** The paths of a restore share `leftovers`, the temporary names in each directory, so that each is listed once. */
+  constructor(
+    private readonly path: EntryPath,
+    private readonly leftovers: Map<string, string[]>,
+  ) {
     this.target = toBytePath(path.real);
   }
 
@@ -63,8 +67,9 @@ export class StagedPath {
   /** Those of killed restores. The rename makes one that still runs fail, where it might otherwise miss files. */
   #removeLeftovers(directory: string, prefix: string): void {
     try {
-      for (const name of readdirSync(directory)) {
-        if (!name.startsWith(prefix) || !isTemporaryName(name) || name === basename(this.#staging)) continue;
+      if (!this.leftovers.has(directory)) this.leftovers.set(directory, readdirSync(directory).filter(isTemporaryName));
+      for (const name of this.leftovers.get(directory)!) {
+        if (!name.startsWith(prefix) || name === basename(this.#staging)) continue;
         renameSync(join(directory, name), join(this.#staging, name));
         remove(join(this.#staging, name));
       }

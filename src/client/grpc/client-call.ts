@@ -14,6 +14,7 @@ import { kib } from '../../base/units.js';
 import { hostAndProxyOf } from '../transport/address.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { isWorthRestarting, type Link } from '../transport/link.js';
+import { stallWatchOf } from '../transport/stall-watch.js';
 import { checkStatus, isForeign, parseTrailers } from './call-status.js';
 import type { CallCompression } from './compressed-envelope.js';
 import { MessageReader } from './message-reader.js';
@@ -78,6 +79,8 @@ export class ClientCall {
   #receivedBytes = 0;
   /** Whether the link's meters count this call as waiting, for each direction. */
   readonly #isWaiting = { up: false, down: false };
+  /** Defined if a stall watch covers the call. */
+  #onMoved: (() => void) | undefined;
   #wake: (() => void) | undefined;
 
   /** Throws `unavailable` if the session has already closed. */
@@ -125,7 +128,9 @@ export class ClientCall {
     stream.on('timeout', () => {
       // No timeout if the stall is local: the caller is not reading, or its source is producing nothing.
       const isLocalStall = this.#messages.length > 0 || (!stream.writableEnded && stream.writableLength === 0);
-      if (isLocalStall) stream.setTimeout(idleMilliseconds);
+      // On a slow link, a call may wait behind the other calls of its operation.
+      if (isLocalStall || stallWatchOf(signal)?.hasProgressedWithin(idleMilliseconds))
+        stream.setTimeout(idleMilliseconds);
       else this.#fail(new CairnError('timeout', `${hostAndProxyOf(session.address)} is not responding`));
     });
   }
@@ -162,6 +167,8 @@ export class ClientCall {
 
   /** If the envelope source throws, the call ends and `next` throws the same error. */
   send(envelopes: Uint8Array | RequestEnvelopes): void {
+    const watch = stallWatchOf(this.#signal);
+    this.#onMoved = watch && (() => watch.moved(envelopes, this.#sentBytes + this.#receivedBytes));
     const isShort = envelopes instanceof Uint8Array && envelopes.length <= connectionLimits.streamWindowBytes;
     if (isShort && this.#compression.headers['grpc-encoding'] === undefined) {
       this.#link.sentBytes += envelopes.length;
@@ -237,6 +244,7 @@ export class ClientCall {
     this.#link.receivedBytes += piece.length;
     if (this.#isWaiting.down) this.#link.down.moved(piece.length);
     if (this.#isOver || (this.#headers !== undefined && isForeign(this.#headers))) return;
+    this.#onMoved?.();
     try {
       this.#reader.read(piece, (message, isTrailers) => {
         if (isTrailers) this.#trailers = parseTrailers(message);
@@ -320,7 +328,7 @@ export class ClientCall {
     const link = this.#link;
     // A stream's first window is sent without waiting, so it reveals nothing about the link until more follows.
     const windowBytes = connectionLimits.streamWindowBytes - this.#sentBytes;
-    const isObserved = link.mode === 'auto' && !link.up.isFast;
+    const isObserved = this.#onMoved !== undefined || (link.mode === 'auto' && !link.up.isFast);
     const piece = isObserved ? bytes.subarray(0, windowBytes > 0 ? windowBytes : transferLimits.linkPieceBytes) : bytes;
     const isReported = piece.length > windowBytes;
     const isProbe = isReported && link.probesRequests;
@@ -331,6 +339,7 @@ export class ClientCall {
     if (this.#isOver) return piece.length;
     this.#sentBytes += piece.length;
     link.sentBytes += piece.length;
+    this.#onMoved?.();
     if (!isReported) return piece.length;
     // Socket buffers and a wide window would absorb a megabyte before a slow link shows.
     const isAcknowledged = isProbe && (await this.#session.flush());

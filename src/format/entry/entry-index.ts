@@ -9,6 +9,8 @@ import { malformedEntry } from './entry-tree.js';
 /** About four million members. */
 export const entryIndexBytesMax = 256 * mib;
 const version = 1;
+/** `PATH_MAX` of Linux. */
+const pathCharactersCountMax = 4096;
 
 export const memberKinds = { file: 0, directory: 1, symlink: 2, hardLink: 3 } as const;
 
@@ -26,24 +28,34 @@ export interface EntryRoot {
   readonly times: number[];
 }
 
+export interface EntryIndex {
+  readonly roots: readonly EntryRoot[];
+  /** The paths and patterns of the save that have no root: they were absent, excluded, or inside another. */
+  readonly omitted: readonly string[];
+}
+
 /** Throws `too_large`. */
-export function encodeEntryIndex(roots: readonly EntryRoot[]): Uint8Array {
-  const bytes = new TextEncoder().encode(JSON.stringify({ version, roots }));
+export function encodeEntryIndex({ roots, omitted }: EntryIndex): Uint8Array {
+  const bytes = new TextEncoder().encode(
+    JSON.stringify({ version, roots, omitted: omitted.length > 0 ? omitted : undefined }),
+  );
   if (bytes.length > entryIndexBytesMax) throw new CairnError('too_large', 'too many files for one cache entry');
   return bytes;
 }
 
 /** Throws `invalid_argument` unless every member is valid. */
-export function decodeEntryIndex(bytes: Uint8Array): EntryRoot[] {
-  let index: { readonly version?: unknown; readonly roots?: EntryRoot[] } | null;
+export function decodeEntryIndex(bytes: Uint8Array): EntryIndex {
+  let index: ({ readonly version?: unknown } & Partial<EntryIndex>) | null;
   try {
     index = JSON.parse(new TextDecoder().decode(bytes));
   } catch {
     throw malformedEntry('its index is not JSON');
   }
   if (index?.version !== version) throw malformedEntry('its format is unknown to this release');
-  if (!Array.isArray(index.roots) || !index.roots.every(isRoot)) throw malformedEntry('its index is invalid');
-  return index.roots;
+  const { roots, omitted = [] } = index;
+  if (!Array.isArray(roots) || !roots.every(isRoot) || !Array.isArray(omitted) || !omitted.every(isPath))
+    throw malformedEntry('its index is invalid');
+  return { roots, omitted };
 }
 
 /** Hard links count as files, but add no bytes. */
@@ -59,7 +71,7 @@ export function sumOfRoots(roots: readonly EntryRoot[]): { files: number; bytes:
 }
 
 function isRoot(root: EntryRoot | null): boolean {
-  if (typeof root?.path !== 'string') return false;
+  if (root === null || !isPath(root.path)) return false;
   const { names, depths, kinds, modes, values, times } = root;
   const isColumn = (column: unknown) => Array.isArray(column) && column.length === names.length && column.length > 0;
   if (![names, depths, kinds, modes, values, times].every(isColumn) || depths[0] !== 0) return false;
@@ -79,6 +91,10 @@ function hasValue({ kinds, values }: EntryRoot, i: number): boolean {
   if (kind === memberKinds.symlink) return isBytes(value);
   if (kind === memberKinds.hardLink) return isCount(value) && kinds[i - value] === memberKinds.file;
   return (kind === memberKinds.file || kind === memberKinds.directory) && isCount(value);
+}
+
+function isPath(value: unknown): boolean {
+  return typeof value === 'string' && value.length <= pathCharactersCountMax && /^[^\0]+$/.test(value);
 }
 
 function isCount(value: unknown): value is number {

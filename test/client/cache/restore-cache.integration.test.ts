@@ -138,8 +138,7 @@ it.each([
   ['ci//a', ['deps'], 'invalid_argument'],
   ['ci/a', [], 'invalid_argument'],
   ['ci/a', [''], 'invalid_argument'],
-  ['ci/a', ['deps', 'deps/x'], 'invalid_argument'],
-  ['ci/a', ['deps', 'absent'], 'failed_precondition'],
+  ['ci/a', ['absent'], 'failed_precondition'],
 ])('refuses to save %s with %j', async (key, paths, code) => {
   await expect(client.saveCache(key, paths, { cwd: await jobWith({ 'deps/x': '' }) })).rejects.toMatchObject({ code });
 });

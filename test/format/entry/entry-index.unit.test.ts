@@ -12,7 +12,10 @@ const root: EntryRoot = {
 };
 
 it('reads the documented format', () => {
-  expect(decodeEntryIndex(Buffer.from(JSON.stringify({ version: 1, roots: [root] })))).toEqual([root]);
+  expect(decodeEntryIndex(Buffer.from(JSON.stringify({ version: 1, roots: [root] })))).toEqual({
+    roots: [root],
+    omitted: [],
+  });
 });
 
 it.each([
@@ -26,7 +29,10 @@ it.each([
   ['values', 3, 9],
   ['times', 1, null],
 ] as const)('refuses %s[%i] = %j', (column, index, value) => {
-  const bytes = encodeEntryIndex([{ ...root, [column]: (root[column] as unknown[]).with(index, value) }]);
+  const bytes = encodeEntryIndex({
+    omitted: [],
+    roots: [{ ...root, [column]: (root[column] as unknown[]).with(index, value) }],
+  });
   expect(() => decodeEntryIndex(bytes)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
 });
 
