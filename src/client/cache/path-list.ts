@@ -51,7 +51,6 @@ export async function parsePathList({ words, base }: GivenPaths, saved?: Readonl
   // In `!../../a`, the second component would cancel the first.
   const isLiteral = (text: string) =>
     !/(^!|[\n*?]).*\/\.\.(\/|$)/s.test(text) && (exists(text) || saved?.has(absoluteOf(text, base)) === true);
-  const withHome = (text: string) => expandHome(text === '~' ? '~/' : text);
   const lines = words.flatMap((word) => (word.includes('\n') && !isLiteral(word) ? linesOf(word) : word));
   const list: PathList = { included: [], excluded: [] };
   for (const text of new Set(lines)) {
@@ -60,14 +59,23 @@ export async function parsePathList({ words, base }: GivenPaths, saved?: Readonl
     if (isPath || !isNegated) list.included.push(await parseRule(text, path, base, isPath));
     // An entry must not be able to cancel an exclusion by having a path of its name. But `*` may expand to `!a` and `a`.
     const isSibling = isPath && isNegated && !negated.includes('/') && (negated === '' || lines.includes(negated));
-    if (!isNegated || isSibling) continue;
-    if (negated.trim() === '') throw wrongArgument('paths', 'must have a path or pattern after "!"');
-    const meanings = new Set([withHome(negated.trimStart()), ...(exists('~') ? [negated] : [])]);
-    for (const each of meanings) list.excluded.push(await parseRule(text, each, base, false));
+    if (isNegated && !isSibling) list.excluded.push(...(await parseExclusion(text, base)));
   }
   if (list.included.length === 0)
     throw wrongArgument('paths', 'must name a file or directory, and not only exclusions');
   return list;
+}
+
+/** If the working directory has an entry `~`, both meanings of that name are excluded. */
+function parseExclusion(text: string, base: string): Promise<PathRule[]> {
+  const path = text.slice(1).trimStart();
+  if (path === '') throw wrongArgument('paths', 'must have a path or pattern after "!"');
+  const meanings = new Set(statsIfPresent(join(base, '~')) ? [withHome(path), path] : [withHome(path)]);
+  return Promise.all([...meanings].map((each) => parseRule(text, each, base, false)));
+}
+
+function withHome(text: string): string {
+  return expandHome(text === '~' ? '~/' : text);
 }
 
 function linesOf(text: string): string[] {
