@@ -54,7 +54,13 @@ async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, settin
   const kv = new LevelKv(await KvState.open(rowsOn(disk, rows)), 'test');
   const clock = new ManualClock();
   const { runBytes = 0 } = setting;
-  const runs = new UploadRuns({ clock, runBytes, memoryBytes: runBytes, rollLog: () => machine.store.rollLog() });
+  const runs = new UploadRuns({
+    clock,
+    runBytes,
+    memoryBytes: runBytes,
+    freeBytes: () => 0,
+    rollLog: () => machine.store.rollLog(),
+  });
   runs.noteBatch = () => runBytes > 0;
   const deps = {
     runs,

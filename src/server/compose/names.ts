@@ -89,13 +89,16 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
   const { rules } = deps.namespaces;
   const catalog = new FileCatalog({ store, retention, kv, clock, random, rules });
   const { soleStore } = backend;
+  const gate = backend.disk?.gate;
   const runs =
-    soleStore?.gate &&
+    soleStore &&
+    gate &&
     new UploadRuns({
       clock,
       runBytes: uploadRunBytes,
       memoryBytes: config.runBudgetBytes,
       rollLog: () => soleStore.rollLog(),
+      freeBytes: () => gate.freeBytes,
     });
   const fileDeps = {
     store,
@@ -108,7 +111,7 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     catalog,
     rules,
     refuseWrites,
-    disk: backend.disk?.gate,
+    disk: gate,
     runs,
   };
   const [{ changedKeys }, { nameGenerations }] = [deps.metadata, deps.numbers];

@@ -39,13 +39,17 @@ export class SpaceGate implements DiskReclaimer {
   #garbage: GarbageSource | undefined;
   /** When this shortage first found nothing to compact. */
   #shortSince: number | undefined;
-  /** As last measured. */
   #freeBytes = 0;
   #isClosed = false;
   #creditBytes = creditBytes.least;
   readonly #steps = new SingleFlight<boolean>();
 
   constructor(private readonly deps: SpaceGateDeps) {}
+
+  /** As last measured. */
+  get freeBytes(): number {
+    return this.#freeBytes;
+  }
 
   attach(garbage: GarbageSource): void {
     this.#garbage = garbage;

@@ -4,6 +4,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import {
   largeUploadRunsCount,
   runMillisecondsMax,
+  slowRunMilliseconds,
   UploadRun,
   UploadRuns,
 } from '../../../src/names/file/upload-runs.js';
@@ -13,13 +14,19 @@ const runBytes = 12;
 const large = largeUploadRunsCount * runBytes;
 
 /** Each batch is one letter. The log has the letters in the order of their writes, and a bar before each segment. */
-function setUp(runsCount: number) {
+function setUp(runsCount: number, freeBytes = Infinity) {
   const clock = new ManualClock();
   const disk = { log: '', write: (): Promise<unknown> => nextTurn() };
   const rollLog = () => {
     disk.log += '|';
   };
-  const runs = new UploadRuns({ clock, runBytes, memoryBytes: runsCount * runBytes, rollLog });
+  const runs = new UploadRuns({
+    clock,
+    runBytes,
+    memoryBytes: runsCount * runBytes,
+    rollLog,
+    freeBytes: () => freeBytes,
+  });
   const open = (letter: string) => {
     const run = new UploadRun(runs, async (blobs) => {
       await disk.write();
@@ -54,8 +61,9 @@ it('gives concurrent large uploads segments of their own', async () => {
 it.each([
   { name: 'small uploads', runsCount: 2, size: large - 1 },
   { name: 'uploads without memory', runsCount: 0, size: large },
-])('does not hold up $name', async ({ runsCount, size }) => {
-  const { disk, upload } = setUp(runsCount);
+  { name: 'uploads to a nearly full disk', runsCount: 2, size: large, freeBytes: 1e9 },
+])('does not hold up $name', async ({ runsCount, size, freeBytes }) => {
+  const { disk, upload } = setUp(runsCount, freeBytes);
   await Promise.all([upload('a', size), upload('b', size)]);
   expect(disk.log).toBe('ab'.repeat(size));
 });
@@ -69,7 +77,7 @@ it('gathers nothing beside an upload that has ended or stalled', async () => {
   expect(disk.log).toBe(`${'a'.repeat(large)}b${'c'.repeat(large)}`);
 });
 
-it('returns to its sender while a slow disk takes the run, and gathers no other', async () => {
+it('returns to its sender while a slow disk takes the run, and gathers no other for a while', async () => {
   const { clock, disk, open } = setUp(1);
   const [a, b] = [open('a'), open('b')];
   await a.send(1);
@@ -80,6 +88,21 @@ it('returns to its sender while a slow disk takes the run, and gathers no other'
   await a.send(1);
   await b.send(4);
   expect(disk.log).toBe(`a|bbbba${'b'.repeat(runBytes)}`);
+  clock.advance(slowRunMilliseconds);
+  await a.send(1);
+  await b.send(1);
+  expect(b.run.isEmpty).toBe(false);
+  b.run.close();
+});
+
+it('writes the short run of a slow sender into the current segment', async () => {
+  const { clock, disk, runs, open } = setUp(1);
+  const [a, b] = [open('a'), open('b')];
+  await a.send(1);
+  await b.send(1);
+  clock.advance(slowRunMilliseconds);
+  await b.send(1);
+  expect([disk.log, runs.memory.takenBytes]).toEqual(['abb', 0]);
 });
 
 it('keeps the chunks of a failed write until it is closed, and lets the next upload write', async () => {
