@@ -100,7 +100,10 @@ export class UpstreamCallers {
     return this.#remembered(key) ?? this.authenticate({ authorization });
   }
 
-  /** Checks the callers again that were remembered under another version. Call it after each probe. */
+  /**
+   * Authenticates the remembered callers again if the upstream's accounts or tokens have changed, so that a revoked
+   * token is not admitted in the next outage. Call it after each probe of the upstream.
+   */
   async recheck(): Promise<void> {
     const { upstream, onChange } = this.deps;
     if (this.#isRechecking || upstream.failure !== undefined) return;

@@ -175,7 +175,8 @@ export class GenerationFence {
     this.#isSuperseded = foreign.length > 0;
     this.#newest = recorded.at(-1);
     if (this.#isSuperseded && commitLog.difference.forgotten === 0) {
-      // Through this row all servers report the problem, including releases without generations.
+      // Record the foreign generations as objects that the metadata has forgotten. Every server watches that count, so
+      // even a release that knows no generations reports that the metadata is outdated.
       const value = encodeDifference({ ...commitLog.difference, forgotten: foreign.length });
       await kv.txn({ compares: [isUnchanged], success: [{ kind: 'put', key: differenceKey, value }] });
     }

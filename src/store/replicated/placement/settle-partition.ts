@@ -30,7 +30,10 @@ export function settlePartition(partition: Partition, target: PartitionTarget): 
   return isSame(settled, partition) ? partition : settled;
 }
 
-/** A full node keeps a join that the partition needs and no other node can take, since a partial replica is better than none. */
+/**
+ * Whether a node whose disk is full may stop joining a partition. It may if the partition has enough replicas, or if
+ * another node can join instead. Otherwise the full node continues, since a partial replica is better than none.
+ */
 function canWithdrawJoin(
   { replicas, joining, leaving }: Partition,
   { nodes, replicationFactor }: PartitionTarget,
