@@ -63,17 +63,17 @@ function optionTables(options: readonly Option[]): string[] {
 function commandSection(command: Command): string[] {
   const path = commandPath(command);
   const rows = help.visibleArguments(command).map((each) => [code(each.name()), prose(help.argumentDescription(each))]);
+  const subcommands = command.commands.map((each) => link(each) + (/ \(default\)$/.exec(each.summary())?.[0] ?? ''));
   return [
     `${'#'.repeat(path.split(' ').length)} ${path}`,
     `\`\`\`text\n${path} ${command.usage()}\n\`\`\``,
     prose(command.description()),
-    ...table(
-      ['Subcommands', 'Description'],
-      command.commands.map((each) => [link(each), prose(each.summary())]),
-    ),
     ...table(['Arguments', 'Description'], rows),
     ...optionTables(command.options.filter((each) => !each.hidden && each.helpGroupHeading !== globalOptionsHeading)),
-    `Examples:\n\n\`\`\`text\n${examplesOf(command).join('\n')}\n\`\`\``,
+    // Each subcommand has its description and examples in its own section.
+    subcommands.length > 0
+      ? `Subcommands: ${subcommands.join(', ')}.`
+      : `Examples:\n\n\`\`\`text\n${examplesOf(command).join('\n')}\n\`\`\``,
   ];
 }
 
