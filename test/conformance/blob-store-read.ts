@@ -110,6 +110,20 @@ export function readTests(subject: StoreUnderTest): void {
     }
   });
 
+  itOn(subject, 'reads a range of a chunk synchronously, or defers to a handle', async ({ store }) => {
+    const bytes = blobOf(200_000);
+    const digest = digestBlob(bytes);
+    await store.writeMany([{ digest, bytes }], { packs: 'chunks' });
+    await expectBlob(store, digest, bytes);
+    const [range, scratch] = [{ start: 70_000, end: 140_000 }, new Uint8Array(2 * storeLimits.blockBytes)];
+    const part = store.readRangeNow?.(digest, range, scratch);
+    if (part !== undefined) expectSameBytes(part, bytes.subarray(range.start, range.end));
+    expect(store.readRangeNow?.(digest, range, scratch.subarray(1))).toBeUndefined();
+    expect(store.readRangeNow?.({ ...digest, size: digest.size + 1 }, range, scratch)).toBeUndefined();
+    await store.delete([digest.hash]);
+    expect(store.readRangeNow?.(digest, range, scratch)).toBeUndefined();
+  });
+
   itOn(subject, 'keeps two handles of a blob independent', async ({ store }) => {
     for (const size of [100, 200_000]) {
       const whole = blobOf(size);

@@ -2,7 +2,9 @@
 // differ between versions, so the server runs on each Node of CAIRN_NODES.
 
 import { once } from 'node:events';
+import * as http from 'node:http';
 import { connect as connectHttp2, constants } from 'node:http2';
+import * as https from 'node:https';
 import { connect as connectTcp } from 'node:net';
 import { delimiter } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -97,6 +99,19 @@ const canceledPipeline: Reader = async (url, batch, random) => {
   return batch.map(() => undefined);
 };
 
+/** Keeps a connection on the GET fast path, which the other readers soon leave. It skips all downloads but ranges. */
+const rangesInTurn: Reader = async (url, batch, random) => {
+  const { Agent, get } = url.protocol === 'https:' ? https : http;
+  const agent = new Agent({ keepAlive: true, maxSockets: 1, ca: authority.trusted });
+  const read = async ({ path, headers }: Download) => {
+    if (headers?.range === undefined) return undefined;
+    const [response] = await once(get(new URL(path, url), { agent, headers }), 'response');
+    await sleep(random.below(30));
+    return readSlowly(response, random);
+  };
+  return Promise.all(batch.map(read)).finally(() => agent.destroy());
+};
+
 const http2: Reader = async (url, batch, random) => {
   const settings = { initialWindowSize: random.pick([50_000, 4_000_000]) };
   const session = connectHttp2(url, { ca: authority.trusted, settings, maxSessionMemory: 1000 });
@@ -142,7 +157,7 @@ describe.each((process.env.CAIRN_NODES ?? process.execPath).split(delimiter))('o
       const server = await startCairnServer([...commonFlags(), ...flags()], { ownProcess: true, node });
       try {
         const read = (reader: Reader) => findWrong(new URL(server.url), reader, seededRandom(random.below(2 ** 32)));
-        const readers = [pipeline, canceledPipeline, http2].map(read);
+        const readers = [pipeline, canceledPipeline, rangesInTurn, rangesInTurn, http2].map(read);
         await Promise.allSettled(readers);
         expect((await Promise.all(readers)).flat()).toEqual([]);
       } catch (error) {

@@ -14,6 +14,7 @@ import { rethrow } from '../support/stream-memory.js';
 import { mutateBytes } from './fuzzing.js';
 
 interface Read {
+  readonly method: string | undefined;
   readonly url: string | undefined;
   readonly headers: IncomingHttpHeaders;
 }
@@ -24,8 +25,18 @@ const paths = [
   "/files/a/../~!$&'()*+,;=:",
   '/links/a.b-c_d/',
   '//a',
+  '/files/a?version=1&b=%2F',
+  '/a?',
 ];
-const headers = ['Accept: */*', 'range: bytes=10-99', 'Range:bytes=0-0', 'Connection: keep-alive', 'x-a:\t b '];
+const headers = [
+  'Accept: */*',
+  'range: bytes=10-99',
+  'Range:bytes=0-0',
+  'range: bytes=-5',
+  'range: bytes=1-2, 7-',
+  'Connection: keep-alive',
+  'x-a:\t b ',
+];
 const oddHeaders = ['Content-Length: 3', 'Transfer-Encoding: chunked', 'host: b', ' folded', 'a : b', ''];
 const oddEnds = ['\n', '\r', '\r\r\n', '\n\r', '\r\n\r\n', '\r\n '];
 
@@ -35,7 +46,7 @@ function fuzzedRequest(random: SeededRandom): Uint8Array {
   lines.splice(random.chance(0.9) ? lines.length : random.below(lines.length), 0, '');
   const head = Buffer.from(lines.map((text) => text + (random.chance(0.95) ? '\r\n' : random.pick(oddEnds))).join(''));
   const request = Buffer.concat([
-    Buffer.from(`GET ${random.pick(paths)} HTTP/1.1\r\n`),
+    Buffer.from(`${random.pick(['GET', 'HEAD'])} ${random.pick(paths)} HTTP/1.1\r\n`),
     random.chance(0.3) ? mutateBytes(random, head) : head,
   ]);
   return random.chance(0.05) ? mutateBytes(random, request) : request;
@@ -58,9 +69,8 @@ async function readByFastPath(bytes: Uint8Array): Promise<Read | undefined> {
       // Like the server, declines a second range or a differently spelled one.
       return given.range === undefined;
     },
-    serve({ path, range }) {
-      const asked = range && { range: `bytes=${range.start}-${range.end - 1}` };
-      read = { url: path, headers: { ...admitted, ...asked } };
+    serve({ method, path, search, range }) {
+      read = { method, url: path + search, headers: { ...admitted, ...(range && { range }) } };
       return true;
     },
   };
@@ -71,10 +81,7 @@ async function readByFastPath(bytes: Uint8Array): Promise<Read | undefined> {
 /** Another request follows the bytes: Node finds it only if they end where a request ends. */
 async function readByNode(bytes: Uint8Array): Promise<Read[]> {
   const reads: Read[] = [];
-  const server = createServer(({ url, headers }) => {
-    const range = headers.range?.replace(/\d+/g, (digits) => String(Number(digits))).toLowerCase();
-    reads.push({ url, headers: { ...headers, ...(range && { range }) } });
-  });
+  const server = createServer(({ method, url, headers }) => reads.push({ method, url, headers: { ...headers } }));
   await feed((socket) => server.emit('connection', socket), Buffer.concat([bytes, Buffer.from(next)]));
   return reads;
 }
@@ -92,7 +99,7 @@ itRandom(
     takenCount++;
     expect(await readByNode(bytes), JSON.stringify(Buffer.from(bytes).toString('latin1'))).toEqual([
       read,
-      { url: '/next', headers: { host: 'a' } },
+      { method: 'GET', url: '/next', headers: { host: 'a' } },
     ]);
   },
   () => expect(takenCount).toBeGreaterThan(200),

@@ -95,7 +95,7 @@ export async function storeForDownloads(
   const slice = await sliceOf(bytes, { start: 0 });
   return [
     ...whole.map((download) => ({ ...download, want: bytes })),
-    ...[blob, file].flatMap((path) => rangesOf(path, bytes)),
+    ...[blob, file, `${file}?version=1`].flatMap((path) => rangesOf(path, bytes)),
     { path: `/blobs/${hashHex((await client.put(small)).digest.hash)}`, want: small },
     { path: blob, headers: { accept: 'application/vnd.cairn.slice' }, want: slice },
     { ...call(BlobService.method.readSlice, { hash: digest.hash }, dataOf), want: slice },
@@ -104,7 +104,7 @@ export async function storeForDownloads(
 
 function rangesOf(path: string, bytes: Uint8Array): Download[] {
   const many = Array.from({ length: 9 }, (_, i) => [100_000 * i, 100_000 * i + (i % 4 === 0 ? 70_000 : 2000)]);
-  return [[[7, 50_000]], [[65_000, bytes.length - 1]], many].map((ranges) => ({
+  return [[[7, 50_000]], [[100_001, 999_000]], [[65_000, bytes.length - 1]], many].map((ranges) => ({
     path,
     headers: { range: `bytes=${ranges.map(([start, end]) => `${start}-${end! - 1}`)}` },
     want: Buffer.concat(ranges.map((range) => bytes.subarray(...range))),

@@ -68,6 +68,10 @@ export class VerifyingStore extends ForwardingStore {
     return new VerifyingHandle(handle);
   }
 
+  override readRangeNow(): undefined {
+    return undefined;
+  }
+
   override readNow(): undefined {
     return undefined;
   }

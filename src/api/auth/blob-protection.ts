@@ -35,6 +35,10 @@ class BackgroundReads extends ForwardingStore {
     return super.open(hash, { ...options, isBackground: true });
   }
 
+  override readRangeNow(): undefined {
+    return undefined;
+  }
+
   override readNow(): undefined {
     return undefined;
   }

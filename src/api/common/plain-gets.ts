@@ -1,23 +1,25 @@
 // The HTTP/1.1 side of the GET fast path. Node's HTTP server costs more per request than reading a small blob, so a
-// connection bypasses it as long as each read from the socket is exactly one simple GET that the listener serves. At the
+// connection bypasses it as long as each read from the socket is exactly one simple GET or HEAD that the listener serves. At the
 // first read that is anything else, the connection is handed to Node's server permanently.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { systemClock } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
-import type { ByteRange } from '../../base/range.js';
 import { kib } from '../../base/units.js';
 
-/** Requests with longer headers or a longer path skip the fast path for GETs and go to Node's HTTP server. */
+/** Requests with longer headers or a longer request line skip the fast path for GETs and go to Node's HTTP server. */
 export const plainHeadersBytesMax = 2 * kib;
-const plainPathBytesMax = 4 * kib;
+const plainLineBytesMax = 4 * kib;
 
 export interface PlainGet {
+  readonly method: string;
   /** Not decoded. */
   readonly path: string;
-  /** As requested, so it may exceed the content. Undefined for all of it. */
-  readonly range: ByteRange | undefined;
+  /** The query with its question mark, or empty. */
+  readonly search: string;
+  /** The value of the Range header. */
+  readonly range: string | undefined;
   /** Without the range. */
   readonly headers: IncomingHttpHeaders;
   /** Whether the listener has served no request of this connection yet. */
@@ -36,10 +38,10 @@ interface AdmittedHeaders extends Pick<PlainGet, 'headers'> {
   readonly lines: string;
 }
 
-/** A path of the characters that RFC 3986 allows in one, so without a query. */
-const requestLine = /^GET (\/[\w%/.~!$&'()*+,;=:@-]*) HTTP\/1\.1\r\n/;
-/** Matches a whole header line before the final blank line, with the line break before it. 15 digits always fit a JavaScript number exactly. */
-const rangeLine = /\r\nrange: ?bytes=(\d{1,15})-(\d{1,15})(?=\r\n(?!$))/i;
+/** A path and a query of the characters that RFC 3986 allows in them. */
+const requestLine = /^(GET|HEAD) (\/[\w%/.~!$&'()*+,;=:@-]*)(\?[\w%/.~!$&'()*+,;=:@-]*)? HTTP\/1\.1\r\n/;
+/** Matches a whole header line before the final blank line, with the line break before it. */
+const rangeLine = /\r\nrange: ?(bytes=[\d, -]{0,4096}[\d-])(?=\r\n(?!$))/i;
 /** Header lines that all servers and proxies parse alike, with no bytes after them. This prevents request smuggling. */
 const headerLines = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e]*\r\n)+\r\n$/;
 /** Headers that announce a body or change how the response begins. */
@@ -80,7 +82,7 @@ export class PlainGets {
       if (isBusy) return;
       const text = piece.toString('latin1');
       const line = requestLine.exec(text);
-      const path = line === null || line[1]!.length > plainPathBytesMax ? undefined : line[1];
+      const path = line === null || line[0].length > plainLineBytesMax ? undefined : line[2];
       const { range, lines } = withoutRange(text, line?.[0].length ?? 0);
       if (path !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
       // Backpressure from a client that reads slowly is left to Node's server.
@@ -90,7 +92,10 @@ export class PlainGets {
         return;
       }
       const { headers } = admitted;
-      const serving = this.listener.serve({ path, range, headers, isFirst }, socket);
+      const serving = this.listener.serve(
+        { method: line![1]!, path, search: line![3] ?? '', range, headers, isFirst },
+        socket,
+      );
       isFirst = false;
       if (serving === true) return;
       giveBack(piece);
@@ -156,11 +161,11 @@ export class PlainGets {
 }
 
 /** Splits the header lines, which begin at `start`, from the first Range header: the only one that varies between a client's ranges. */
-function withoutRange(text: string, start: number): { readonly range: ByteRange | undefined; readonly lines: string } {
+function withoutRange(text: string, start: number): { readonly range: string | undefined; readonly lines: string } {
   const found = rangeLine.exec(text);
   if (found === null) return { range: undefined, lines: text.slice(start) };
   const others = text.slice(0, found.index) + text.slice(found.index + found[0].length);
-  return { range: { start: Number(found[1]), end: Number(found[2]) + 1 }, lines: others.slice(start) };
+  return { range: found[1], lines: others.slice(start) };
 }
 
 /** Returns undefined for headers that need a full parser. */

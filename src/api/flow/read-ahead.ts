@@ -14,6 +14,10 @@ import type { BlobHandle } from '../../base/store/blob-store.js';
 /** Literal bytes, or a range of the blob. */
 export type Part = Uint8Array | ByteRange;
 
+export function partBytes(part: Part): number {
+  return part instanceof Uint8Array ? part.length : part.end - part.start;
+}
+
 /** An open blob, or an encoding of one: `read` then returns the encoded form of a range of the blob. */
 export type PieceSource = Pick<BlobHandle, 'digest' | 'read' | 'willRead' | 'pieceBytesMax' | 'close'>;
 

@@ -4,8 +4,8 @@ import { memoryLimits } from '../../base/limits/memory.js';
 import type { ByteRange } from '../../base/range.js';
 import { kib } from '../../base/units.js';
 
-/** Buffer for a range of up to one block, which can touch two. */
-const shortRangeBufferBytes = 128 * kib;
+/** Buffer for a range of up to one block, which can touch two, or three where chunks meet. */
+const shortRangeBufferBytes = 192 * kib;
 
 export function isShort({ start, end }: ByteRange): boolean {
   return end - start <= memoryLimits.firstReadBytes;

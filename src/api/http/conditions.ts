@@ -15,13 +15,16 @@ export function blobTag(hash: BlobHash): string {
   return `"${formatHash(hash)}"`;
 }
 
+/** What conditions and ranges need of a request. */
+export type RequestHead = Pick<Exchange, 'method' | 'header'>;
+
 export type Condition = 'met' | 'not_modified' | 'failed';
 
 /**
  * Evaluates the preconditions against a resource; `tag` is undefined if it does not exist. `modifiedAt` is in Unix
  * milliseconds. Without it, date conditions are ignored.
  */
-export function checkConditions(exchange: Exchange, tag: string | undefined, modifiedAt?: number): Condition {
+export function checkConditions(exchange: RequestHead, tag: string | undefined, modifiedAt?: number): Condition {
   const isUnmodified = (since: string) => modifiedAt === undefined || endOf(modifiedAt) <= parseTime(since);
   const match = exchange.header('if-match');
   const unmodifiedSince = exchange.header('if-unmodified-since');
@@ -81,12 +84,12 @@ export function conditionOf(exchange: Exchange): string | undefined {
 }
 
 /** Whether the Range header applies. If-Range uses strong comparison, so a date, a weak validator, never matches. */
-export function allowsRange(exchange: Exchange, tag: string): boolean {
+export function allowsRange(exchange: RequestHead, tag: string): boolean {
   const condition = exchange.header('if-range');
   return condition === undefined || condition.trim() === tag;
 }
 
-function reads({ method }: Exchange): boolean {
+function reads({ method }: RequestHead): boolean {
   return method === 'GET' || method === 'HEAD' || method === 'OPTIONS';
 }
 

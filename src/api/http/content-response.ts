@@ -4,15 +4,16 @@
 import { CairnError } from '../../base/errors.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import type { ByteRange } from '../../base/range.js';
-import type { Part } from '../flow/read-ahead.js';
+import { type Part, partBytes } from '../flow/read-ahead.js';
 import { contentRange, parseByteRanges, unsatisfiedRange } from './byte-ranges.js';
-import { allowsRange, checkConditions } from './conditions.js';
-import type { Exchange } from './exchange.js';
+import { allowsRange, checkConditions, type RequestHead } from './conditions.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from './response.js';
 
 export interface Content {
   readonly size: number;
   readonly tag: string;
+  /** In Unix milliseconds, if the content can change. */
+  readonly modifiedAt?: number;
   readonly contentType: string;
   /** Sent with every response for this content. */
   readonly headers: ResponseHeaders;
@@ -24,7 +25,7 @@ export interface ContentResponse extends Pick<HttpResponse, 'status' | 'headers'
 
 /** Returns 304, or undefined if the content must be sent. Throws `failed_precondition` if a precondition fails. */
 export function respondToCondition(
-  exchange: Exchange,
+  exchange: RequestHead,
   tag: string,
   headers: ResponseHeaders,
   modifiedAt?: number,
@@ -36,32 +37,38 @@ export function respondToCondition(
 }
 
 /** Returns 200 or 206, or throws a 416. HEAD ignores Range, which is defined only for GET. */
-export function contentResponse(exchange: Exchange, random: Random, content: Content): ContentResponse {
-  const { size, tag, contentType, headers } = content;
+export function contentResponse(exchange: RequestHead, random: Random, content: Content): ContentResponse {
+  const { status, headers, parts } = frameContent(exchange, random, content);
+  return { status, headers: Object.assign(headers, content.headers), parts };
+}
+
+/** `contentResponse` without the content's own headers. */
+export function frameContent(exchange: RequestHead, random: Random, content: Content): ContentResponse {
+  const { size, tag, contentType } = content;
   const isHead = exchange.method === 'HEAD';
   const ranges = isHead ? undefined : requestedRanges(exchange, tag, size);
   if (ranges === undefined) {
     const parts = isHead ? [] : [{ start: 0, end: size }];
-    return { status: 200, headers: { 'content-type': contentType, 'content-length': size, ...headers }, parts };
+    return { status: 200, headers: { 'content-type': contentType, 'content-length': size }, parts };
   }
   if (ranges.length === 1) {
-    const [range] = ranges as [ByteRange];
-    const framing = { 'content-length': partBytes(range), 'content-range': contentRange(range, size) };
-    return { status: 206, headers: { 'content-type': contentType, ...framing, ...headers }, parts: [range] };
+    const range = ranges[0]!;
+    const headers = {
+      'content-type': contentType,
+      'content-length': partBytes(range),
+      'content-range': contentRange(range, size),
+    };
+    return { status: 206, headers, parts: ranges };
   }
   const boundary = uniqueName(random);
   const parts = multipart(ranges, size, contentType, boundary);
   const length = parts.reduce((sum, part) => sum + partBytes(part), 0);
   const type = `multipart/byteranges; boundary=${boundary}`;
-  return { status: 206, headers: { ...headers, 'content-type': type, 'content-length': length }, parts };
-}
-
-function partBytes(part: Part): number {
-  return part instanceof Uint8Array ? part.length : part.end - part.start;
+  return { status: 206, headers: { 'content-type': type, 'content-length': length }, parts };
 }
 
 /** Undefined for the whole content. */
-function requestedRanges(exchange: Exchange, tag: string, size: number): ByteRange[] | undefined {
+function requestedRanges(exchange: RequestHead, tag: string, size: number): ByteRange[] | undefined {
   const header = exchange.header('range');
   if (header === undefined || !allowsRange(exchange, tag)) return undefined;
   try {

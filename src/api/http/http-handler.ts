@@ -1,6 +1,6 @@
 // The general HTTP handler: routes, authorizes and serves a request. Every request produces exactly one call record,
 // even if the client disconnects or the route fails.
-// Simple GETs of small blobs and short ranges normally take the fast path in plain-get.ts instead.
+// Simple GETs of small content and of ranges normally take the fast path in plain-get.ts instead.
 
 import { type CairnError, errorCode } from '../../base/errors.js';
 import type { Logger } from '../../base/monitoring/logger.js';
@@ -14,8 +14,7 @@ import type { GetListener } from '../common/plain-gets.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { Exchange, type ExchangeDeps } from './exchange.js';
 import { withoutLink } from './link-routes.js';
-import { servePlainGet } from './plain-get.js';
-import { wantsWholeBlob } from './read-blob.js';
+import { servePlainGet, wantsPlainContent } from './plain-get.js';
 import type { HttpResponse } from './response.js';
 import { type Found, type Route, Router } from './router.js';
 import { type RoutesDeps, routes } from './routes.js';
@@ -90,7 +89,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
 
   return {
     gets: {
-      admits: wantsWholeBlob,
+      admits: wantsPlainContent,
       serve(get, socket) {
         const serving = servePlainGet(deps, router, get, socket);
         if (typeof serving === 'boolean') return serving;

@@ -23,16 +23,16 @@ import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
 import { isSideFile } from './is-side-file.js';
 import { linkErrorPage } from './link-error-page.js';
+import { type ContentRequest, isWholeGet, type OpenContent } from './open-content.js';
 import { passivePage } from './passive-page.js';
 import { openBlobRange, serveBlob } from './read-blob.js';
 import { declaredBytes } from './request-body.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
 import type { Route, RouteHandler, RouteMethod } from './router.js';
-import type { ContentRequest, OpenContent, RangeRequest } from './short-range.js';
 import { type FileView, storedView } from './stored-view.js';
 import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive, type TreeLink } from './trees/serve-tree.js';
 import { isRclone, wantsHtml } from './trees/tree-index.js';
-import { dispositionOf, downloadFile, fileContent } from './v1/download-file.js';
+import { dispositionOf, downloadFile, openFileContent } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
 
 export interface LinkRoutesDeps extends ServeTreeDeps, WriteBlobDeps {
@@ -140,7 +140,7 @@ async function read(
 /** Like `read`, for the GET fast path. */
 async function openRange(
   deps: LinkRoutesDeps,
-  request: RangeRequest,
+  request: ContentRequest,
   token: string,
   path: string | undefined,
 ): Promise<OpenContent | undefined> {
@@ -150,11 +150,12 @@ async function openRange(
   if (namesSideFile(target, rest, true)) return undefined;
   switch (target.kind) {
     case 'blob':
+      if (isWholeGet(request)) return undefined;
       return openBlobRange(deps.store, request, parseHash(target.hash), { ...blobView, headers: caching });
     case 'file': {
       const source = await openFile(deps, request, target);
       const { contentType, headers } = viewOf(target, source.info);
-      return { content: fileContent(request, source.info, contentType, { ...headers, ...caching }), source };
+      return openFileContent(request, source, contentType, { ...headers, ...caching });
     }
     case 'tree':
       return openTreeRange(deps, request, target.hash, rest, treeLink(target, token, caching));

@@ -1,13 +1,15 @@
 // The route /files, and its GET and HEAD: a file by its name, or the HTML index of a folder. The path is decoded as a whole, so a name
 // that clients would normalize, such as `a/../b`, is reachable with its slashes encoded.
 
-import { Type } from '@sinclair/typebox';
+import { type Static, Type } from '@sinclair/typebox';
+import { andThen, atHand, type Eventual } from '../../base/async/eventual.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { covers } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import { checkFileName } from '../../names/file/file-name.js';
 import type { FileService } from '../../names/file/file-service.js';
+import type { OpenFile } from '../../names/file/open-file.js';
 import { openFileAs } from '../auth/file-access.js';
 import { allows, namespacesOf } from '../auth/grants.js';
 import { authorizeName } from '../auth/principal.js';
@@ -15,12 +17,12 @@ import { contentTypeOf } from './content-type.js';
 import type { Exchange } from './exchange.js';
 import { htmlIndex, type IndexEntry } from './html-index.js';
 import { type NamedFileWriter, namedFileWrites } from './named-file-writes.js';
+import type { ContentRequest, OpenContent } from './open-content.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
 import type { Route } from './router.js';
-import type { ContentRequest, OpenContent, RangeRequest } from './short-range.js';
-import { storedView } from './stored-view.js';
+import { type FileView, storedView } from './stored-view.js';
 import { decodePart, type RouteDescription, readQuery, routerRows } from './v1/api-route.js';
-import { downloadFile, fileContent } from './v1/download-file.js';
+import { downloadFile, openFileContent } from './v1/download-file.js';
 import { downloadHeaders, oneOf, versionQuery } from './v1/schemas.js';
 
 export interface NamedFileDeps {
@@ -79,37 +81,60 @@ function parseName(path: string): { readonly name: string; readonly isFolder: bo
   return { name, isFolder: path === '' || path.endsWith('/') };
 }
 
-async function openName(
+type DownloadQuery = Static<typeof downloadQuery>;
+
+/** A reader that pins a version sends it with every range, so that query skips the schema's slow check. */
+function queryOf({ query }: ContentRequest): DownloadQuery {
+  if (query.size === 0) return {};
+  const version = query.get('version') ?? '';
+  return query.size === 1 && /^[1-9]\d{0,8}$/.test(version)
+    ? { version: Number(version) }
+    : readQuery(query, downloadQuery);
+}
+
+/** Undefined unless the name is that of a file that the caller may read. */
+function findFile(
   { files }: NamedFileDeps,
-  request: RangeRequest,
-  path: string,
-): Promise<OpenContent | undefined> {
+  { principal }: ContentRequest,
+  name: string,
+  { version }: DownloadQuery,
+): Eventual<OpenFile | undefined> {
+  if (!allows(principal, 'read', name)) return undefined;
+  return andThen(atHand(files.findByName(name)), (latest) => {
+    if (latest === undefined) return undefined;
+    const isLatest = (version ?? latest.version) === latest.version;
+    return isLatest ? files.openVersion(latest) : openFileAs(files, principal, latest.fileId, { version });
+  });
+}
+
+function viewOf(request: ContentRequest, name: string, file: OpenFile, { disposition }: DownloadQuery): FileView {
+  const view = disposition && storedView(file.info, disposition);
+  return {
+    contentType: view?.contentType ?? contentTypeOf(name),
+    headers: withLifetime(request, name, view?.headers ?? withoutName),
+  };
+}
+
+function openName(deps: NamedFileDeps, request: ContentRequest, path: string): Eventual<OpenContent | undefined> {
   const { name, isFolder } = parseName(path);
-  const found = isFolder ? undefined : await findReadable(files, request, name);
-  return (
-    found && {
-      content: fileContent(request, found, contentTypeOf(name), withLifetime(request, name, withoutName)),
-      source: files.openVersion(found),
-    }
-  );
+  if (isFolder) return undefined;
+  const query = queryOf(request);
+  return andThen(findFile(deps, request, name, query), (file) => {
+    if (file === undefined) return undefined;
+    const { contentType, headers } = viewOf(request, name, file, query);
+    return openFileContent(request, file, contentType, headers);
+  });
 }
 
-function findReadable(files: NamedFileDeps['files'], { principal }: ContentRequest, name: string) {
-  return allows(principal, 'read', name) ? files.findByName(name) : undefined;
-}
-
-async function serveName({ files, random }: NamedFileDeps, exchange: Exchange, path: string): Promise<HttpResponse> {
+async function serveName(deps: NamedFileDeps, exchange: Exchange, path: string): Promise<HttpResponse> {
+  const { files, random } = deps;
   const { principal } = exchange;
   const { name, isFolder } = parseName(path);
-  const { query } = exchange;
-  const { version, disposition } = query.size === 0 ? {} : readQuery(query, downloadQuery);
-  const found = isFolder ? undefined : await findReadable(files, exchange, name);
-  if (found !== undefined) {
-    const file =
-      version === undefined ? files.openVersion(found) : await openFileAs(files, principal, found.fileId, { version });
-    const view = disposition && storedView(file.info, disposition);
-    const headers = withLifetime(exchange, name, view?.headers ?? withoutName);
-    return downloadFile(exchange, random, file, view?.contentType ?? contentTypeOf(name), headers);
+  const query = queryOf(exchange);
+  const file = isFolder ? undefined : await findFile(deps, exchange, name, query);
+  if (file !== undefined) {
+    const { contentType, headers } = viewOf(exchange, name, file, query);
+    return downloadFile(exchange, random, file, contentType, headers);
   }
   const prefix = isFolder ? name : `${name}/`;
   const within = namespacesOf(principal, 'read');

@@ -1,91 +1,84 @@
-// The GET fast path: writes the response for a small blob, or for a short range of any content, straight to the socket. The
-// routes supply the content and its headers, so the response and the call record are those of the general handler. This path
-// never sends an error: it declines the request, and the general handler then serves or refuses it.
+// The GET fast path: serves small content, ranges and HEAD without Node's HTTP server. The routes supply the content and its
+// headers, and the general handler's functions evaluate conditions and ranges, so the responses are equal. This path never sends
+// an error: it declines the request, and the general handler then serves or refuses it.
 
+import { type IncomingHttpHeaders, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import { type Clock, formatHttpDate } from '../../base/clock.js';
+import { andThen, type Eventual } from '../../base/async/eventual.js';
 import { emptyDigest, hashOfHex } from '../../base/digest.js';
-import { assert } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
-import { connectionLimits } from '../../base/limits/connection.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
-import { type ByteRange, fullRange } from '../../base/range.js';
+import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
-import type { Authorizer } from '../auth/authorizer.js';
-import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js';
-import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
-import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
-import { isShort, shortScratchBytes } from '../flow/short-read.js';
-import { contentRange } from './byte-ranges.js';
-import { blobTag } from './conditions.js';
-import type { Content } from './content-response.js';
+import { shortScratchBytes } from '../flow/short-read.js';
+import { preferredCoding } from './accept-encoding.js';
+import { blobTag, checkConditions } from './conditions.js';
+import { type Content, type ContentResponse, frameContent } from './content-response.js';
+import {
+  closeSource,
+  isWholeGet,
+  type OpenContent,
+  onlyShortRange,
+  readShortRange,
+  streamParts,
+} from './open-content.js';
+import { headBytesMax, PlainRequest, type PlainRequestDeps } from './plain-request.js';
 import { blobContent, plainView } from './read-blob.js';
-import type { FoundRange, Router } from './router.js';
-import { type RangeRequest, readShortRange } from './short-range.js';
+import type { ResponseHeaders } from './response.js';
+import type { Router } from './router.js';
 
-export interface PlainGetDeps extends ProxyDeps {
+export interface PlainGetDeps extends PlainRequestDeps {
   readonly store: Pick<BlobStore, 'readNow'>;
-  readonly authorizer: Pick<Authorizer, 'isOpen' | 'admit' | 'watch'>;
-  readonly clock: Clock;
-  nextCallId(): string;
-  readonly onCall: CallObserver;
+  /** For multipart boundaries. */
+  readonly random: Random;
 }
 
-const wholeBlobRoute = 'GET /blobs/{hash}';
+const blobRoute = 'GET /blobs/{hash}';
 const bearer = /^bearer /i;
-/** Space reserved in front of the body. The longest head has a file's name twice, once percent-encoded. */
-const headBytesMax = 8192;
-const lastLines = `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${connectionLimits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
-/** Finding content is bounded work, so it continues if the client disconnects. */
-const neverAborted = new AbortController().signal;
+const noBytes = new Uint8Array(0);
 
-/** Stands in for the `Exchange` of the general handler. */
-class PlainRequest implements RangeRequest {
-  principal = anonymousPrincipal;
-  account = '';
-  need: Permission = 'public';
-  readonly signal = neverAborted;
-  readonly started: number;
-
-  constructor(
-    readonly clock: Clock,
-    readonly socket: Socket,
-    readonly client: Connection,
-    readonly range: ByteRange,
-    readonly route: FoundRange,
-  ) {
-    this.started = clock.monotonic();
-  }
-
-  admitted(_authorizer: unknown, principal: Principal, need: Permission): void {
-    this.principal = principal;
-    this.account = principal.name;
-    this.need = need;
-  }
+/** Implements `GetListener.admits`. Declines slices, compression, and a Range header that the connection has not recognized. */
+export function wantsPlainContent({ accept = '', range, 'accept-encoding': codings }: IncomingHttpHeaders): boolean {
+  return range === undefined && !/cairn/i.test(accept) && preferredCoding(codings, ['zstd', 'gzip']) === undefined;
 }
 
 /** Returns whether the request was served. If not, nothing was sent or recorded. */
 export function servePlainGet(
   deps: PlainGetDeps,
   router: Pick<Router, 'findRange'>,
-  { path, range, headers, isFirst }: PlainGet,
+  get: PlainGet,
   socket: Socket,
-): boolean | Promise<boolean> {
+): Eventual<boolean> {
+  const { path, headers, isFirst } = get;
   const route = router.findRange(path);
   if (route === undefined) return false;
-  if (range === undefined ? route.name !== wholeBlobRoute : range.start >= range.end || !isShort(range)) return false;
-  const request = new PlainRequest(deps.clock, socket, clientOf(deps, { socket, headers }), range ?? fullRange, route);
-  const serve = (principal: Principal | undefined) => {
-    if (principal === undefined) return false;
-    request.admitted(deps.authorizer, principal, route.need);
-    if (range !== undefined) return serveOpened(deps, request);
-    // A declined request ends the connection's fast path, which one cold blob should not. A first request is often the only
-    // one, and for a large blob, which the general handler would open again.
-    return serveNow(deps, request) || (!isFirst && serveOpened(deps, request));
-  };
-  const admitted = admit(deps, request, headers.authorization);
-  return admitted instanceof Promise ? admitted.then(serve, () => false) : serve(admitted);
+  const request = new PlainRequest(deps, get, socket, route);
+  return andThen(
+    attempt(() => admit(deps, request, headers.authorization)),
+    (principal) => {
+      if (principal === undefined) return false;
+      request.admitted(deps.authorizer, principal, route.need);
+      if (route.name === blobRoute && isWholeGet(request)) {
+        if ((headers['if-match'] ?? headers['if-none-match']) === undefined && serveNow(deps, request)) return true;
+        // A declined request ends the connection's fast path, which one cold blob should not. A first request is often the only
+        // one, and for a large blob, which the general handler would open again.
+        if (isFirst) return false;
+      }
+      const opening = attempt(() => route.openRange(request, ...route.parts));
+      return andThen(opening, (opened) => opened !== undefined && serveOpened(deps, request, opened));
+    },
+  );
+}
+
+/** Undefined if the step fails. The general handler then meets the same error, and reports it. */
+function attempt<T>(step: () => Eventual<T>): Eventual<T | undefined> {
+  try {
+    const result = step();
+    return result instanceof Promise ? result.catch(() => undefined) : result;
+  } catch {
+    return undefined;
+  }
 }
 
 /**
@@ -95,19 +88,14 @@ export function servePlainGet(
 function admit({ authorizer }: PlainGetDeps, request: PlainRequest, authorization: string | undefined) {
   if (authorization !== undefined && !bearer.test(authorization) && !authorizer.isOpen()) return undefined;
   const { address, certificateName } = request.client;
-  try {
-    return authorizer.admit({ authorization, address, certificateName }, request.route.need);
-  } catch {
-    return undefined;
-  }
+  return authorizer.admit({ authorization, address, certificateName }, request.route.need);
 }
 
 /** The header lines that all blobs share, for a caller without and with an account. */
 const [publicBlobLines, privateBlobLines] = ['', 'any'].map((account) => {
   const { contentType, headers } = blobContent({ account }, emptyDigest, plainView);
   const { etag: _, ...shared } = headers;
-  // V8 would keep the lines as a tree of their parts, and walk it for every response.
-  return Buffer.from(linesOf({ contentType, headers: shared })).toString();
+  return flatLinesOf({ 'content-type': contentType, ...shared });
 });
 
 /** Serves a blob that the store can read synchronously. */
@@ -121,121 +109,71 @@ function serveNow(deps: PlainGetDeps, request: PlainRequest): boolean {
     return false;
   }
   const lines = `\r\netag: ${blobTag(hash)}${request.account === '' ? publicBlobLines : privateBlobLines}`;
-  send(deps, request, { size, lines, memory, body: { start: headBytesMax, end: headBytesMax + size } });
+  request.send(
+    `HTTP/1.1 200 OK\r\ncontent-length: ${size}${lines}`,
+    memory,
+    memory.subarray(headBytesMax, headBytesMax + size),
+  );
   return true;
 }
 
-/** Serves a short range, or a whole blob that is no longer. Returns false on any error. */
-async function serveOpened(deps: PlainGetDeps, request: PlainRequest): Promise<boolean> {
-  const { route } = request;
-  let memory: Uint8Array | undefined;
-  let response: PlainResponse;
-  try {
-    const opened = await route.openRange(request, ...route.parts);
-    if (opened === undefined) return false;
-    const { content, source } = opened;
-    const range = request.range === fullRange ? { start: 0, end: content.size } : request.range;
-    if (range.end > content.size || !isShort(range)) {
-      await source.close?.();
-      return false;
-    }
-    memory = takeBuffer(headBytesMax + shortScratchBytes(content.size));
-    const body = placeIn(memory, await readShortRange(source, range, memory.subarray(headBytesMax)));
-    response = { size: content.size, lines: linesOf(content), memory, body };
-  } catch {
-    if (memory !== undefined) returnBuffer(memory);
-    return false;
+function serveOpened({ random }: PlainGetDeps, request: PlainRequest, opened: OpenContent): Eventual<boolean> {
+  const { content, source } = opened;
+  const response = planResponse(request, random, opened);
+  const close = () => attempt(() => closeSource(source));
+  if (response === undefined) return andThen(close(), () => false);
+  const { status, headers, parts } = response;
+  const lines = `HTTP/1.1 ${status} ${STATUS_CODES[status]}${linesOf(headers)}${contentLines(content)}`;
+  if (parts.length === 0 || source === undefined) {
+    request.send(lines, takeBuffer(headBytesMax), noBytes);
+    return andThen(close(), () => true);
   }
-  send(deps, request, response);
-  return true;
-}
-
-/** Copies the bytes unless they were read into `memory`, and returns their position. */
-function placeIn(memory: Uint8Array, bytes: Uint8Array): ByteRange {
-  const isInPlace = bytes.buffer === memory.buffer;
-  if (!isInPlace) memory.set(bytes, headBytesMax);
-  const start = isInPlace ? bytes.byteOffset - memory.byteOffset : headBytesMax;
-  return { start, end: start + bytes.length };
-}
-
-interface PlainResponse {
-  /** The size of the whole content. */
-  readonly size: number;
-  /** The content's header lines, each after a line break. */
-  readonly lines: string;
-  /** Returns to the pool when the socket has finished with it. */
-  readonly memory: Uint8Array;
-  /** The position of the body in `memory`; at least `headBytesMax` from its start. */
-  readonly body: ByteRange;
-}
-
-function send(deps: PlainGetDeps, request: PlainRequest, { size, lines, memory, body }: PlainResponse): void {
-  const { clock, authorizer } = deps;
-  const { socket, principal, started } = request;
-  const bytesOut = body.end - body.start;
-  // The id is taken here, not in the callback, because it names the current trace.
-  const id = deps.nextCallId();
-  const head = `${firstLinesOf(size, request.range)}${lines}\r\nDate: ${formatHttpDate(clock.now())}${lastLines}`;
-  const start = body.start - head.length;
-  assert(start >= 0, 'the head fits in front of the body');
-  const response = Buffer.from(memory.buffer, memory.byteOffset + start, body.end - start);
-  response.write(head, 'latin1');
-  let failure: OtherCall['code'] = 'canceled';
-  let stopWatching: (() => void) | undefined;
-  const isSent = write(socket, response, (hasFailed) => {
-    returnBuffer(memory);
-    stopWatching?.();
-    const { peer } = request.client;
-    const code = hasFailed ? failure : 'ok';
-    const milliseconds = clock.monotonic() - started;
-    deps.onCall({
-      id,
-      peer,
-      account: principal.name,
-      caller: principal,
-      protocol: 'http',
-      method: request.route.name,
-      code,
-      bytesIn: 0,
-      bytesOut,
-      milliseconds,
-    });
+  const range = onlyShortRange(parts);
+  if (range === undefined) return request.stream(lines, streamParts(request, source, parts));
+  const memory = takeBuffer(headBytesMax + shortScratchBytes(content.size));
+  const reading = attempt(() => readShortRange(source, range, memory.subarray(headBytesMax)));
+  return andThen(reading, (body) => {
+    if (body === undefined) returnBuffer(memory);
+    else request.send(lines, memory, body);
+    return body !== undefined;
   });
-  if (isSent) return;
-  const abortWith = (code: typeof failure) => () => {
-    failure = code;
-    socket.destroy();
-  };
-  const cancelTimeout = clock.after(connectionLimits.stalledBodyMillisecondsMax, abortWith('timeout'));
-  const cancelWatch = authorizer.watch(principal, request.need, abortWith('unauthenticated'));
-  stopWatching = () => {
-    cancelTimeout();
-    cancelWatch();
-  };
 }
 
-/**
- * Calls `onEnd` when the socket has finished with the bytes, and returns whether it did so immediately. That is usual without
- * TLS, and a callback would then cost the socket a tick.
- */
-function write(socket: Socket, bytes: Uint8Array, onEnd: (hasFailed: boolean) => void): boolean {
-  const isPlain = !('encrypted' in socket);
-  if (isPlain) socket.write(bytes);
-  const hasEnded = isPlain && socket.writableLength === 0;
-  if (hasEnded) onEnd(!socket.writable);
-  else socket.write(isPlain ? '' : bytes, (error) => onEnd(Boolean(error)));
-  return hasEnded;
+/** The response without the content's own headers. Undefined if it is an error, or too long for the route. */
+function planResponse(
+  request: PlainRequest,
+  random: Random,
+  { content, bodyBytesMax = Number.POSITIVE_INFINITY }: OpenContent,
+): ContentResponse | undefined {
+  try {
+    const condition = checkConditions(request, content.tag, content.modifiedAt);
+    if (condition !== 'met') return condition === 'failed' ? undefined : { status: 304, headers: {}, parts: [] };
+    const response = frameContent(request, random, content);
+    return response.parts.length > 0 && Number(response.headers['content-length']) > bodyBytesMax
+      ? undefined
+      : response;
+  } catch {
+    return undefined;
+  }
 }
 
-function firstLinesOf(size: number, range: ByteRange): string {
-  return range === fullRange
-    ? `HTTP/1.1 200 OK\r\ncontent-length: ${size}`
-    : `HTTP/1.1 206 Partial Content\r\ncontent-length: ${range.end - range.start}\r\ncontent-range: ${contentRange(range, size)}`;
+/** A cached version of a file has the same `Content` for all its requests. That of a blob is never used again. */
+const linesOfFiles = new WeakMap<Content, string>();
+
+function contentLines(content: Content): string {
+  if (content.modifiedAt === undefined) return linesOf(content.headers);
+  if (!linesOfFiles.has(content)) linesOfFiles.set(content, flatLinesOf(content.headers));
+  return linesOfFiles.get(content)!;
 }
 
-/** The values of the headers must be printable ASCII, and no lists. */
-function linesOf({ contentType, headers }: Pick<Content, 'contentType' | 'headers'>): string {
-  let lines = `\r\ncontent-type: ${contentType}`;
+/** Each line follows a line break. The values must be printable ASCII, and no lists. */
+function linesOf(headers: ResponseHeaders): string {
+  let lines = '';
   for (const name in headers) lines += `\r\n${name}: ${headers[name]}`;
   return lines;
+}
+
+/** For lines that are sent often. V8 would keep them as a tree of their parts, and walk it for every response. */
+function flatLinesOf(headers: ResponseHeaders): string {
+  return Buffer.from(linesOf(headers)).toString();
 }

@@ -4,18 +4,18 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
+import { memoryLimits } from '../../base/limits/memory.js';
 import type { Random } from '../../base/random.js';
 import { type ByteRange, emptyRange, fullRange } from '../../base/range.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { compressedPieces } from '../flow/compressed-pieces.js';
 import { preferredCoding } from './accept-encoding.js';
-import { blobBody } from './blob-body.js';
-import { blobTag } from './conditions.js';
+import { blobTag, type RequestHead } from './conditions.js';
 import { type Content, type ContentResponse, contentResponse, respondToCondition } from './content-response.js';
 import { encodedHeaders, responseCoding } from './encoded-response.js';
 import type { Exchange } from './exchange.js';
+import { type ContentRequest, contentBody, isWholeGet, type OpenContent } from './open-content.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
-import type { OpenContent, RangeRequest } from './short-range.js';
 
 export interface ReadBlobDeps {
   readonly store: BlobStore;
@@ -51,7 +51,7 @@ const blobCodings = ['zstd'] as const;
 const scratch = new Uint8Array(callLimits.fastPathCopiedBytesMax);
 
 /** Whether a GET with these headers is an unconditional request for the whole blob, not for a slice or zstd. */
-export function wantsWholeBlob(headers: IncomingHttpHeaders): boolean {
+function wantsWholeBlob(headers: IncomingHttpHeaders): boolean {
   return (
     !/cairn/i.test(headers.accept ?? '') &&
     qualifyingHeaders.every((name) => headers[name] === undefined) &&
@@ -93,11 +93,11 @@ export async function serveBlob(
   }
   const { status, headers, parts } = response;
   const source = headers['content-encoding'] === 'zstd' ? compressedPieces(handle) : handle;
-  return { status, headers, body: await blobBody(exchange, source, parts) };
+  return { status, headers, body: await contentBody(exchange, source, parts) };
 }
 
 /** For `OpenOptions.range`: the bytes that the response will have, if that is known without the blob's digest. */
-export function expectedRange(exchange: Exchange): ByteRange {
+export function expectedRange(exchange: RequestHead): ByteRange {
   if (exchange.method === 'HEAD' || exchange.header('if-none-match') !== undefined) return emptyRange;
   const header = exchange.header('range');
   if (header === undefined) return fullRange;
@@ -107,20 +107,23 @@ export function expectedRange(exchange: Exchange): ByteRange {
 
 /** Opens a blob for the GET fast path. Throws `not_found` if it is missing. */
 export async function openBlobRange(
-  store: Pick<BlobStore, 'open'>,
-  request: RangeRequest,
+  store: Pick<BlobStore, 'open' | 'stat'>,
+  request: ContentRequest,
   hash: BlobHash,
   view: BlobView,
 ): Promise<OpenContent> {
-  const source = await store.open(hash, { range: request.range });
-  if (source !== undefined && isExpected(source.digest, view)) {
-    return { content: blobContent(request, source.digest, view), source };
+  const isHead = request.method === 'HEAD';
+  const source = isHead ? undefined : await store.open(hash, { range: expectedRange(request) });
+  const found = isHead ? (await store.stat([hash]))[0] : source?.digest;
+  if (found !== undefined && isExpected(found, view)) {
+    const bodyBytesMax = isWholeGet(request) ? memoryLimits.firstReadBytes : undefined;
+    return { content: blobContent(request, toDigest(hash, found.size), view), source, bodyBytesMax };
   }
   await source?.close();
   throw noSuchBlob(hash);
 }
 
-function isExpected({ size }: Digest, view: BlobView): boolean {
+function isExpected({ size }: Pick<Digest, 'size'>, view: BlobView): boolean {
   return (view.size ?? size) === size;
 }
 

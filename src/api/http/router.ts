@@ -2,26 +2,27 @@
 // handler receives the matches undecoded. The first matching route wins. HEAD uses the GET handler, and OPTIONS lists
 // the route's methods unless it has its own handler.
 
+import type { Eventual } from '../../base/async/eventual.js';
 import { CairnError } from '../../base/errors.js';
 import { type ChangeKind, refuseRestrictions } from '../../base/restrictions.js';
 import type { Permission } from '../auth/principal.js';
 import { noRouteMessage } from '../common/error-map.js';
 import { refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
+import type { ContentRequest, OpenContent } from './open-content.js';
 import { type DescribeError, type HttpResponse, Refusal } from './response.js';
-import type { OpenContent, RangeRequest } from './short-range.js';
 
 export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<HttpResponse> | HttpResponse;
 
-type OpenRange = (request: RangeRequest, ...parts: string[]) => Promise<OpenContent | undefined>;
+type OpenRange = (request: ContentRequest, ...parts: string[]) => Eventual<OpenContent | undefined>;
 
 export interface RouteMethod {
   /** The required permission. */
   readonly need: Permission;
   readonly handle: RouteHandler;
   /**
-   * For the GET fast path: authorizes and opens the content of which `handle` would send a range, to a request without a
-   * query or a condition. If it throws or returns undefined, `handle` gets the request.
+   * For the GET fast path: authorizes and opens the content that `handle` would describe or send uncompressed.
+   * If it throws or returns undefined, `handle` gets the request.
    */
   readonly openRange?: OpenRange | undefined;
   /** Whether the handler evaluates preconditions. If not, the router refuses conditional writes. */

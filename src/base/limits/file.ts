@@ -19,6 +19,8 @@ export const fileLimits = {
   uploadLifetimeMilliseconds: 24 * 3600 * 1000,
   /** Files whose digests one request looks up concurrently. */
   fileDigestsConcurrencyMax: 16,
+  /** Ranges of one request, or chunks of one range, that are read concurrently. */
+  rangeReadsConcurrencyMax: 16,
   /** Large files that a conversion between a folder and a tree handles concurrently. */
   convertedFilesConcurrencyMax: 2,
   /** GC roots whose references are marked per event loop turn. */

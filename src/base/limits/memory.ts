@@ -8,6 +8,8 @@ export const memoryLimits = {
   streamBudgetBytes: 64 * mib,
   /** The share of `streamBudgetBytes` open to any stream. The rest is reserved for readers that have proved fast. */
   unprovenBudgetBytes: 32 * mib,
+  /** The share in which a download may take up to 1 MiB at once, to wait for the disk only once. */
+  eagerBudgetBytes: 16 * mib,
   /** Size of a download's first read. Reads double as the client consumes them. */
   firstReadBytes: 64 * kib,
   /** Shorter buffers are cheaper to leave to the garbage collector than to pool, or to free. */

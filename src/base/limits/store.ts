@@ -49,8 +49,10 @@ export const storeLimits = {
   recordFirstReadBytesMax: 136 * kib,
   /** Size of the first read of a longer record. */
   recordHeadReadBytes: 4 * kib,
-  /** Largest read that may be synchronous instead of using the thread pool: a record with a small blob. */
+  /** Largest record that may be read synchronously instead of using the thread pool: one with a small blob. */
   promptReadBytesMax: 68 * kib,
+  /** Largest synchronous read: the two blocks of a short range. */
+  promptRangeBytesMax: 136 * kib,
   /** Largest file that may be opened and closed synchronously: a chunk. Closing a deleted file frees all its blocks. */
   promptFileBytesMax: 2 * mib,
   /** After this long, a worker thread's write asks to be notified if another write stores the same blob. */

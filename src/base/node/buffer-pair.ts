@@ -35,6 +35,11 @@ export function scratchBytes({ start, end }: ByteRange, size: number): number {
   return Math.min(blockStart(end + storeLimits.blockBytes - 1), size) - blockStart(start);
 }
 
+/** Like `scratchBytes`, for content whose blocks may start anywhere, as in a file of chunks. */
+export function rangeScratchBytes({ start, end }: ByteRange, size: number): number {
+  return Math.min(size, end - start + 2 * storeLimits.blockBytes);
+}
+
 /** Start of the block that contains a position. */
 export function blockStart(position: number): number {
   return position - (position % storeLimits.blockBytes);

@@ -36,7 +36,7 @@ export interface OpenOptions {
   /** The read is no use of the blob, and leaves a cache's LRU order unchanged. */
   readonly isBackground?: true | undefined;
   /**
-   * A hint for a tier, which requests these bytes with its lookup: what the caller will read, by default everything.
+   * A hint of what the caller will read, which a disk or a tier requests with its lookup. A tier's default is everything.
    * It may exceed the blob, and is empty if it is not known yet.
    */
   readonly range?: ByteRange | undefined;
@@ -250,6 +250,11 @@ export interface BlobStore {
    * Returns undefined if the read would be slow, or the blob is missing, damaged or too large; then use `open`.
    */
   readNow?(hash: BlobHash, target: Uint8Array): number | undefined;
+  /**
+   * Like `readNow`, for a non-empty range of a blob in the log. It reads the blocks that the range touches to the start of
+   * `scratch`, and returns the range as a view of them. Undefined also if they do not fit, or the blob has another size.
+   */
+  readRangeNow?(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined;
   /** Like `BlobHandle.willRead`, for a range of a file and the chunks in it. Undefined if the store does not prefetch. */
   prefetch?(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch | undefined;
   /** Resolves when the blob is as durable as the result says, and visible to every later call. */

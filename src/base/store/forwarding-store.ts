@@ -1,5 +1,5 @@
-// A `BlobStore` that forwards every call to another store. Decorators extend it and override what they change. There are two ways to
-// read, so a decorator that changes `open` has to change `readNow` as well.
+// A `BlobStore` that forwards every call to another store. Decorators extend it and override what they change. A decorator that
+// changes `open` has to change `readNow` and `readRangeNow` as well.
 
 import type { BlobHash, Digest } from '../digest.js';
 import type { CairnError } from '../errors.js';
@@ -39,6 +39,10 @@ export abstract class ForwardingStore implements BlobStore {
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
     return this.store.readNow?.(hash, target);
+  }
+
+  readRangeNow(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined {
+    return this.store.readRangeNow?.(digest, range, scratch);
   }
 
   prefetch(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch | undefined {

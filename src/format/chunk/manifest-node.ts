@@ -62,35 +62,11 @@ export function sumOf<T>(items: readonly T[], value: (item: T) => number): numbe
 
 /** Throws `corrupt` unless the bytes are a valid node. The hashes in the result are views of `source`. */
 export function decodeManifestNode(source: Uint8Array): ManifestNode {
-  const reader = new NodeReader(source);
-  const { level, rows } = reader;
-  const bytes = reader.number(8);
-  const chunkCount = reader.number(16);
-  const node: ManifestNode =
-    level === 0
-      ? { level: 0, bytes, chunkCount, chunks: Array.from({ length: rows }, (_, row) => reader.chunk(row)) }
-      : { level, bytes, chunkCount, children: Array.from({ length: rows }, (_, row) => reader.child(row)) };
-  if (bytes !== bytesOf(node) || chunkCount !== countOf(node)) throw reader.failure('its totals do not match its rows');
-  if (!isFilled(node)) throw reader.failure('a child has the wrong number of chunks');
-  return node;
-}
-
-/** Whether all children but the last are full. */
-function isFilled(node: ManifestNode): boolean {
-  if ('chunks' in node) return true;
-  const full = protocolLimits.manifestRowsCountMax ** node.level;
-  const last = node.children.at(-1)!.chunkCount;
-  return node.children.slice(0, -1).every((child) => child.chunkCount === full) && last >= 1 && last <= full;
-}
-
-function bytesOf(node: ManifestNode): number {
-  return 'chunks' in node
-    ? sumOf(node.chunks, ({ digest }) => digest.size)
-    : sumOf(node.children, (child) => child.bytes);
-}
-
-function countOf(node: ManifestNode): number {
-  return 'chunks' in node ? node.chunks.length : sumOf(node.children, (child) => child.chunkCount);
+  const node = new EncodedNode(source);
+  const { level, rows: length, bytes, chunkCount } = node;
+  return level === 0
+    ? { level: 0, bytes, chunkCount, chunks: Array.from({ length }, (_, row) => node.chunk(row)) }
+    : { level, bytes, chunkCount, children: Array.from({ length }, (_, row) => node.child(row)) };
 }
 
 class NodeWriter {
@@ -129,49 +105,99 @@ class NodeWriter {
   }
 }
 
-class NodeReader {
+/** Rows between the offsets that an `EncodedNode` keeps. */
+const strideRows = 16;
+
+/** A node that is read in place, without an object for each row. */
+export class EncodedNode {
   readonly level: number;
   readonly rows: number;
-  readonly #source: Uint8Array;
+  /** File bytes in the subtree. */
+  readonly bytes: number;
+  readonly chunkCount: number;
   readonly #view: DataView;
+  readonly #rowBytes: number;
+  /** The position of the first row's size. */
+  readonly #sizesAt: number;
+  /** A sparse index: the offset in the subtree after each `strideRows` rows. */
+  readonly #offsets: number[] = [];
 
-  constructor(source: Uint8Array) {
-    this.#source = source;
+  /** Throws `corrupt` unless the bytes are a valid node. They must not change while it is in use. */
+  constructor(readonly source: Uint8Array) {
     this.#view = new DataView(source.buffer, source.byteOffset, source.length);
-    if (source.length < headBytes || this.#view.getUint32(0, true) !== magic)
-      throw this.failure('its header is missing');
-    if (this.#view.getUint8(4) !== version) throw this.failure(`version ${this.#view.getUint8(4)} is unknown`);
+    if (source.length < headBytes || this.#view.getUint32(0, true) !== magic) throw invalid('its header is missing');
+    if (this.#view.getUint8(4) !== version) throw invalid(`version ${this.#view.getUint8(4)} is unknown`);
     this.level = this.#view.getUint8(5);
     this.rows = this.#view.getUint16(6, true);
-    const rowBytes = this.level === 0 ? chunkRowBytes : childRowBytes;
+    this.#rowBytes = this.level === 0 ? chunkRowBytes : childRowBytes;
+    this.#sizesAt = headBytes + (this.level === 0 ? 2 : 1) * hashLength;
     if (this.rows > protocolLimits.manifestRowsCountMax || this.level >= protocolLimits.manifestHeightMax) {
-      throw this.failure('it is too large');
+      throw invalid('it is too large');
     }
-    if (source.length !== headBytes + this.rows * rowBytes) throw this.failure('its length is wrong');
-    if (this.level > 0 && this.rows === 0) throw this.failure('a branch has no children');
+    if (source.length !== headBytes + this.rows * this.#rowBytes) throw invalid('its length is wrong');
+    if (this.level > 0 && this.rows === 0) throw invalid('a branch has no children');
+    this.bytes = this.#number(8);
+    this.chunkCount = this.#number(16);
+    if (!Number.isSafeInteger(this.bytes) || !Number.isSafeInteger(this.chunkCount))
+      throw invalid('a number is too large');
+    this.#checkAndIndexRows();
+  }
+
+  #checkAndIndexRows(): void {
+    const { level, rows } = this;
+    const full = protocolLimits.manifestRowsCountMax ** level;
+    let bytes = 0;
+    let chunkCount = 0;
+    for (let row = 0; row < rows; row++) {
+      if (row > 0 && row % strideRows === 0) this.#offsets.push(bytes);
+      const size = this.bytesOf(row);
+      const count = level === 0 ? 1 : this.#chunkCountOf(row);
+      if (level === 0 && size === 0) throw invalid('a chunk is empty');
+      if (count > full || count < (row === rows - 1 ? 1 : full))
+        throw invalid('a child has the wrong number of chunks');
+      bytes += size;
+      chunkCount += count;
+    }
+    if (bytes !== this.bytes || chunkCount !== this.chunkCount) throw invalid('its totals do not match its rows');
+  }
+
+  /** A row at or shortly before this position in the subtree, with its offset. */
+  seek(position: number): { readonly row: number; readonly offset: number } {
+    const offsets = this.#offsets;
+    let strides = 0;
+    while (strides < offsets.length && offsets[strides]! <= position) strides++;
+    return { row: strides * strideRows, offset: strides === 0 ? 0 : offsets[strides - 1]! };
+  }
+
+  /** The file bytes in a row's chunk or child. */
+  bytesOf(row: number): number {
+    return this.#number(this.#sizesAt + row * this.#rowBytes);
+  }
+
+  /** The hash of a row's chunk or child, as a view of the source. */
+  hashOf(row: number): BlobHash {
+    const at = headBytes + row * this.#rowBytes;
+    return toHash(this.source.subarray(at, at + hashLength));
   }
 
   chunk(row: number): Chunk {
-    const at = headBytes + row * chunkRowBytes;
-    const size = this.number(at + 2 * hashLength);
-    if (size === 0) throw this.failure('a chunk is empty');
-    const digest = toDigest(toHash(this.#source.subarray(at, at + hashLength)), size);
-    return { digest, sha256: this.#source.subarray(at + hashLength, at + 2 * hashLength) };
+    const at = headBytes + row * chunkRowBytes + hashLength;
+    return { digest: toDigest(this.hashOf(row), this.bytesOf(row)), sha256: this.source.subarray(at, at + hashLength) };
   }
 
   child(row: number): ManifestChild {
-    const at = headBytes + row * childRowBytes;
-    const node = toHash(this.#source.subarray(at, at + hashLength));
-    return { node, bytes: this.number(at + hashLength), chunkCount: this.number(at + hashLength + 8) };
+    return { node: this.hashOf(row), bytes: this.bytesOf(row), chunkCount: this.#chunkCountOf(row) };
   }
 
-  number(at: number): number {
-    const value = this.#view.getUint32(at, true) + this.#view.getUint32(at + 4, true) * 2 ** 32;
-    if (!Number.isSafeInteger(value)) throw this.failure('a number is too large');
-    return value;
+  #chunkCountOf(row: number): number {
+    return this.#number(this.#sizesAt + row * childRowBytes + 8);
   }
 
-  failure(reason: string): CairnError {
-    return damagedContent(`invalid manifest node: ${reason}`);
+  #number(at: number): number {
+    return this.#view.getUint32(at, true) + this.#view.getUint32(at + 4, true) * 2 ** 32;
   }
+}
+
+function invalid(reason: string): CairnError {
+  return damagedContent(`invalid manifest node: ${reason}`);
 }

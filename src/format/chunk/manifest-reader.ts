@@ -90,6 +90,15 @@ async function* none(): AsyncGenerator<PlacedChunk> {}
 
 /** Throws `corrupt` if the blob is missing, damaged or not a manifest node. */
 export async function loadManifestNode(store: Pick<BlobStore, 'open'>, hash: BlobHash): Promise<ManifestNode> {
+  return decodeManifestNode(await readManifestNode(store, hash));
+}
+
+/** Like `loadManifestNode`, without decoding the bytes. They may be in `scratch`. */
+export async function readManifestNode(
+  store: Pick<BlobStore, 'open'>,
+  hash: BlobHash,
+  scratch?: Uint8Array,
+): Promise<Uint8Array> {
   const handle = await store.open(hash);
   if (handle === undefined) throw lostContent(`manifest node ${formatHash(hash)} is missing`);
   try {
@@ -97,7 +106,7 @@ export async function loadManifestNode(store: Pick<BlobStore, 'open'>, hash: Blo
     if (size > protocolLimits.manifestNodeBytesMax) {
       throw damagedContent(`${formatHash(hash)} is too large for a manifest node: ${size} bytes`);
     }
-    return decodeManifestNode(await handle.read({ start: 0, end: size }));
+    return await handle.read({ start: 0, end: size }, scratch);
   } finally {
     await handle.close();
   }

@@ -29,6 +29,25 @@ export function readChunks(
   return joinChunks(store, chunks, range, readPlain, scratch);
 }
 
+/**
+ * A synchronous `readChunks`. Undefined if the caller must use that function. Chunks meet at the edges of their blocks, so their
+ * parts arrive side by side in `scratch`, which needs `rangeScratchBytes`.
+ */
+export function readChunksNow(
+  store: Pick<BlobStore, 'readRangeNow'>,
+  chunks: readonly LocatedChunk[],
+  range: ByteRange,
+  scratch: Uint8Array,
+): Uint8Array | undefined {
+  let end = 0;
+  for (const chunk of chunks) {
+    const part = store.readRangeNow?.(chunk.digest, partOf(chunk, range), end === 0 ? scratch : scratch.subarray(end));
+    if (part === undefined || chunks.length === 1) return part;
+    end = part.byteOffset + part.length - scratch.byteOffset;
+  }
+  return scratch.subarray(end - (range.end - range.start), end);
+}
+
 /** Concatenates what `read` returns for the part of each chunk that is in the range. */
 export function joinChunks(
   store: Store,
@@ -58,7 +77,7 @@ export async function readChunk(
   read: ReadPiece,
   scratch?: Uint8Array,
 ): Promise<Uint8Array> {
-  const handle = await openChunk(store, chunk);
+  const handle = await openChunk(store, chunk, part);
   try {
     return await read(handle, part, scratch);
   } finally {
@@ -66,8 +85,9 @@ export async function readChunk(
   }
 }
 
-export async function openChunk(store: Store, { digest }: LocatedChunk): Promise<BlobHandle> {
-  const handle = await store.open(digest.hash);
+/** `range` is the part of the chunk that the caller will read in one step. */
+export async function openChunk(store: Store, { digest }: LocatedChunk, range?: ByteRange): Promise<BlobHandle> {
+  const handle = await store.open(digest.hash, range && { range });
   if (handle !== undefined && handle.digest.size === digest.size) return handle;
   await handle?.close();
   const id = formatChunkId(digest);

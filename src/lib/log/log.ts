@@ -10,11 +10,13 @@ import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import { withBuffer } from '../../base/node/buffers.js';
 import { descriptorsFor } from '../../base/node/descriptor-limit.js';
 import type { Random } from '../../base/random.js';
+import type { ByteRange } from '../../base/range.js';
 import type { Durability } from '../../base/store/blob-store.js';
 import type { AppendObserver } from './append-batch.js';
 import { Appender } from './appender.js';
 import { FilePool } from './file-pool.js';
 import type { FileSystem } from './file-system.js';
+import { fillNow } from './read-promptly.js';
 import type { LogPosition, NewRecord, RecordPlace, ScannedRecord } from './record.js';
 import { RecordReader } from './record-reader.js';
 import { recoverLog } from './recovery.js';
@@ -148,17 +150,23 @@ export class Log {
   /**
    * Opens one record and pins its segment synchronously. `lengthHint` is the size of the first read; pass the record's
    * length if known, so that a small record costs one read. Fails with `not_found` if the segment was removed, or
-   * `corrupt` if the head fails its checksum.
+   * `corrupt` if the head fails its checksum. For `ahead`, see `RecordReader.open`.
    */
-  async openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader> {
+  async openRecord(at: LogPosition, lengthHint: number, ahead?: ByteRange): Promise<RecordReader> {
     const segment = this.#pin(at.segment);
-    return RecordReader.open(segment, at.offset, lengthHint);
+    return RecordReader.open(segment, at.offset, lengthHint, ahead);
   }
 
   /** A synchronous `openRecord` for small records in the page cache. Undefined, also on error, if it cannot be used. */
   openRecordNow(at: LogPosition, lengthHint: number, scratch?: Uint8Array): RecordReader | undefined {
     const segment = this.#segments.get(at.segment);
     return segment && RecordReader.openNow(segment, at.offset, lengthHint, scratch);
+  }
+
+  /** Reads unverified bytes synchronously, for a caller that has their checksums. Returns whether it has filled the target. */
+  fillNow(segment: number, target: Uint8Array, position: number): boolean {
+    const file = this.#segments.get(segment)?.file;
+    return file !== undefined && fillNow(file, target, position);
   }
 
   /** Visits all records of a sealed segment in order. Damaged stretches are skipped to the next valid record. */

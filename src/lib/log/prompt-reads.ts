@@ -43,7 +43,7 @@ export class PromptReads {
    * is the CPU time that the read needs besides copying, on any thread.
    */
   attempt(bytes: number, read: () => number, workMicroseconds = 0): number | undefined {
-    if (bytes > storeLimits.promptReadBytesMax) return undefined;
+    if (bytes > storeLimits.promptRangeBytesMax) return undefined;
     const start = this.clock.monotonic();
     if (start < this.#resumesAt) return undefined;
     const got = read();
@@ -71,7 +71,9 @@ export class PromptReads {
   /** What the read would cost on a thread: the hand-over there and back, and the copying. */
   #worthMilliseconds(bytes: number): number {
     const copying = bytes / promptReadCopiedBytesPerMicrosecond / 1000;
-    return Math.max(promptReadCreditMicrosecondsMin / 1000, this.#handOverMilliseconds) + copying;
+    // Each block earns the credit, or a machine that copies slowly would pause for reads from the page cache.
+    const blocks = bytes > storeLimits.promptReadBytesMax ? 2 : 1;
+    return blocks * Math.max(promptReadCreditMicrosecondsMin / 1000, this.#handOverMilliseconds) + copying;
   }
 
   /**

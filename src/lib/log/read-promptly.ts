@@ -3,7 +3,7 @@
 import { storeLimits } from '../../base/limits/store.js';
 import type { OpenFile } from './file-system.js';
 
-const { promptReadBytesMax } = storeLimits;
+const { promptRangeBytesMax } = storeLimits;
 
 /** Like `OpenFile.read`. */
 export function readPromptly(
@@ -11,10 +11,15 @@ export function readPromptly(
   target: Uint8Array,
   position: number,
 ): number | Promise<number> {
-  if (target.length > 2 * promptReadBytesMax) return file.read(target, position);
-  for (let at = 0; at < target.length; at += promptReadBytesMax) {
-    const part = target.subarray(at, at + promptReadBytesMax);
-    if (file.readNow?.(part, position + at) !== part.length) return file.read(target, position);
+  const isRead = target.length <= promptRangeBytesMax && fillNow(file, target, position);
+  return isRead ? target.length : file.read(target, position);
+}
+
+/** Returns whether synchronous reads have filled the target. It stops at the first that the file declines. */
+export function fillNow(file: Pick<OpenFile, 'readNow'>, target: Uint8Array, position: number): boolean {
+  for (let at = 0; at < target.length; at += promptRangeBytesMax) {
+    const part = target.subarray(at, at + promptRangeBytesMax);
+    if (file.readNow?.(part, position + at) !== part.length) return false;
   }
-  return target.length;
+  return true;
 }

@@ -30,6 +30,12 @@ export interface RecordSource {
   release(): Promise<void>;
 }
 
+/** Unverified bytes of a file, in a pooled buffer. */
+interface Prefetched {
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
 export class RecordReader {
   readonly type: number;
   readonly version: number;
@@ -43,6 +49,8 @@ export class RecordReader {
   #payload: Uint8Array | undefined;
   /** The pooled buffer that holds the record; returned on `close`. Callers get copies of its payload. */
   #lent: Uint8Array | undefined;
+  /** What was read beside the head. It serves only the first read. */
+  #prefetched: Prefetched | undefined;
   #closing: Promise<void> | undefined;
 
   /** `bytes` begins with the record's head, which has been checked, and holds as much of the payload as was read with it. */
@@ -59,12 +67,25 @@ export class RecordReader {
     if (bytes.length >= headBytes + payloadBytes) this.#payload = bytes.subarray(headBytes, headBytes + payloadBytes);
   }
 
-  /** Takes over the caller's reference to the segment; also releases it when opening fails. */
-  static async open(segment: RecordSource, offset: number, lengthHint: number): Promise<RecordReader> {
+  /**
+   * Takes over the caller's reference to the segment; also releases it when opening fails. `ahead` is the part of the record,
+   * counted from its start, that the first read will need. It is read concurrently with the head, so that the caller waits for the disk once.
+   */
+  static async open(
+    segment: RecordSource,
+    offset: number,
+    lengthHint: number,
+    ahead?: ByteRange,
+  ): Promise<RecordReader> {
+    const prefetching = ahead && prefetch(segment, offset + ahead.start, ahead.end - ahead.start);
     try {
       const { header, bytes } = await readHead(segment, offset, lengthHint);
-      return new RecordReader(segment, offset, header, bytes);
+      const reader = new RecordReader(segment, offset, header, bytes);
+      reader.#prefetched = prefetching && (await prefetching);
+      return reader;
     } catch (error) {
+      const unused = await prefetching;
+      if (unused !== undefined) returnBuffer(unused.bytes);
       await segment.release();
       throw error;
     }
@@ -72,7 +93,7 @@ export class RecordReader {
 
   /**
    * A synchronous `open` that takes its own reference to the segment. Undefined unless one synchronous read yields the
-   * record's head; the caller must then use `open`. A record that is read into `scratch` allows only `copyNow`.
+   * record's head; the caller must then use `open`. A record that is read into `scratch` allows only `copyNow` and `copyChecksums`.
    */
   static openNow(
     segment: RecordSource,
@@ -132,7 +153,29 @@ export class RecordReader {
     const { file } = this.#segment;
     const length = to - from;
     const bytes = scratch !== undefined && scratch.length >= length ? scratch.subarray(0, length) : newBytes(length);
-    return bytes.subarray(0, await readPromptly(file, bytes, this.payloadOffset + from));
+    const position = this.payloadOffset + from;
+    if (this.#copyPrefetched(bytes, position)) return bytes;
+    return bytes.subarray(0, await readPromptly(file, bytes, position));
+  }
+
+  #copyPrefetched(target: Uint8Array, position: number): boolean {
+    if (this.#prefetched === undefined) return false;
+    const { bytes } = this.#prefetched;
+    const start = position - this.#prefetched.position;
+    const covers = start >= 0 && start + target.length <= bytes.length;
+    if (covers) target.set(bytes.subarray(start, start + target.length));
+    this.#dropPrefetched();
+    return covers;
+  }
+
+  #dropPrefetched(): void {
+    if (this.#prefetched !== undefined) returnBuffer(this.#prefetched.bytes);
+    this.#prefetched = undefined;
+  }
+
+  /** The checksum table of the payload. */
+  copyChecksums(): Uint8Array {
+    return this.#table.slice();
   }
 
   /** Copies the whole payload to the beginning of `target`, if it came with the head. Returns its length; fails like `read`. */
@@ -149,6 +192,7 @@ export class RecordReader {
     if (this.#closing === undefined) {
       if (this.#lent !== undefined) returnBuffer(this.#lent);
       this.#payload = undefined;
+      this.#dropPrefetched();
       this.#closing = this.#segment.release();
     }
     return this.#closing;
@@ -172,6 +216,14 @@ function copyOf(bytes: Uint8Array, scratch: Uint8Array | undefined): Uint8Array 
   if (scratch === undefined || scratch.length < bytes.length) return bytes.slice();
   scratch.set(bytes);
   return scratch.subarray(0, bytes.length);
+}
+
+/** Undefined after a failed or short read, which the read of the payload then repeats and reports. */
+async function prefetch({ file }: RecordSource, position: number, length: number): Promise<Prefetched | undefined> {
+  const bytes = takeBuffer(length);
+  if ((await file.read(bytes, position).catch(() => 0)) === length) return { position, bytes };
+  returnBuffer(bytes);
+  return undefined;
 }
 
 async function readHead(

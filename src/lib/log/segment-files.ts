@@ -4,7 +4,9 @@
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { descriptorsFor } from '../../base/node/descriptor-limit.js';
+import type { ByteRange } from '../../base/range.js';
 import type { FileSystem, OpenFile } from './file-system.js';
+import { fillNow } from './read-promptly.js';
 import type { LogPosition } from './record.js';
 import { RecordReader } from './record-reader.js';
 import { Segment, segmentFileName } from './segment.js';
@@ -30,15 +32,21 @@ export class SegmentFiles {
   }
 
   /** As `Log.openRecord`: `not_found` when the segment is gone, `corrupt` when there is no such record. */
-  async openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader> {
+  async openRecord(at: LogPosition, lengthHint: number, ahead?: ByteRange): Promise<RecordReader> {
     const segment = await this.#pin(at.segment);
-    return RecordReader.open(segment, at.offset, lengthHint);
+    return RecordReader.open(segment, at.offset, lengthHint, ahead);
   }
 
   /** As `Log.openRecordNow`. */
   openRecordNow(at: LogPosition, lengthHint: number, scratch?: Uint8Array): RecordReader | undefined {
     const segment = this.#opened.get(at.segment);
     return segment && RecordReader.openNow(segment, at.offset, lengthHint, scratch);
+  }
+
+  /** As `Log.fillNow`. */
+  fillNow(segment: number, target: Uint8Array, position: number): boolean {
+    const file = this.#opened.get(segment)?.file;
+    return file !== undefined && fillNow(file, target, position);
   }
 
   async #pin(id: number): Promise<Segment<OpenFile>> {

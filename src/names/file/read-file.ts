@@ -17,6 +17,9 @@ import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { openChunk, type ReadPiece, readChunk, readPlain } from '../../format/chunk/read-chunks.js';
 import { type CutPiece, ReadAheadPiece } from './read-ahead-piece.js';
 
+/** A longer range decodes its manifest's nodes one by one, which costs little beside so many bytes. */
+const locatedRangeBytesMax = 8 * storeLimits.readBytesMax;
+
 export interface ReadFileDeps {
   readonly store: Pick<BlobStore, 'open' | 'prefetch'>;
   readonly manifest: Manifest;
@@ -76,7 +79,11 @@ async function* readPieces(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   }
 }
 
-function prefetchOf({ store, manifest, range }: ReadFileDeps): Prefetch | undefined {
+export function prefetchOf({
+  store,
+  manifest,
+  range,
+}: Pick<ReadFileDeps, 'store' | 'manifest' | 'range'>): Prefetch | undefined {
   const isShort = manifest.bytes <= storeLimits.readBytesMax || range.end - range.start <= memoryLimits.firstReadBytes;
   return isShort ? undefined : store.prefetch?.(range, new ManifestReader(store, manifest).chunksIn(range));
 }
@@ -107,7 +114,7 @@ async function* cutPieces(
 }
 
 async function* chunksOf({ store, manifest, range }: ReadFileDeps): AsyncGenerator<LocatedChunk> {
-  const isRandomRead = range.start > 0 && range.end - range.start <= storeLimits.readBytesMax;
+  const isRandomRead = range.start > 0 && range.end - range.start <= locatedRangeBytesMax;
   yield* isRandomRead
     ? await locateChunks(store, manifest, range)
     : new ManifestReader(store, manifest).chunksIn(range);

@@ -2,6 +2,7 @@
 // memory before it acknowledges a change, which voids its entries. Other nodes' changes do so during a barrier. So a cached
 // result is never older than the last acknowledged change. Errors and absent results are not cached.
 
+import { resolved } from '../../base/async/eventual.js';
 import type { Clock } from '../../base/clock.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
 
@@ -39,13 +40,12 @@ export function cachedLookup<Result>(
   const load = (key: string) => {
     // Read before the call, so that a change during the call voids its result.
     const generation = generationOf(key);
-    const result: Promise<Result> = lookUp(key).then((found) => {
+    return lookUp(key).then((found) => {
       if (found === undefined) return found;
       const expiresAt = Math.min(validUntil(found), clock.now() + cachedLookupMilliseconds);
-      entries.set(key, { result, generation, expiresAt });
+      entries.set(key, { result: resolved(found), generation, expiresAt });
       return found;
     });
-    return result;
   };
   const cached = (key: string) => {
     const entry = entries.get(key);

@@ -7,6 +7,7 @@ import { assert, CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { filesAreDisplaced } from '../../base/monitoring/file-watch.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { ByteRange } from '../../base/range.js';
 import type { BlobPage, PageOptions } from '../../base/store/blob-page.js';
 import type { BlobResult } from '../../base/store/blob-result.js';
 import type {
@@ -33,7 +34,8 @@ import { BlobPaths } from './blob-paths.js';
 import type { Compactor, Effort } from './compactor.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import type { Exemptions } from './exempt-blobs.js';
-import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
+import { type BlobLocator, isEmptyBlob, openBlob } from './files/open-blob.js';
+import { readBlobNow, readBlobRangeNow } from './files/read-now.js';
 import { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { LocalEncodings } from './local-encodings.js';
@@ -85,7 +87,7 @@ export class LocalStore implements BlobStore {
   readonly #locator: BlobLocator;
   readonly #committer: Committer;
   readonly #batchDeps: WriteBlobsDeps;
-  #chunks: ChunkSource = { open: (hash) => openBlob(this.#locator, hash) };
+  #chunks: ChunkSource = { open: (hash, options) => openBlob(this.#locator, hash, options) };
   #confirmChunks: ConfirmChunks | undefined;
   #sharesCount = 0;
   #closing: Promise<void> | undefined;
@@ -100,12 +102,12 @@ export class LocalStore implements BlobStore {
     this.#deletions = new BlobDeletions(deps, this.commits);
     this.#locator = {
       find: (hash) => this.#findBlob(hash),
-      openRecord: (at, lengthHint) => log.openRecord(at, lengthHint),
+      openRecord: (at, lengthHint, ahead) => log.openRecord(at, lengthHint, ahead),
       openRecordNow: (at, lengthHint, scratch) => log.openRecordNow(at, lengthHint, scratch),
       openLarge: (name, expected) => files.acquire(name, expected),
       closeLarge: (file) => files.release(file),
       openFiles,
-      chunks: { open: (hash) => this.#chunks.open(hash) },
+      chunks: { open: (hash, options) => this.#chunks.open(hash, options) },
       uses,
       damaged: (hash, row, error) => this.#quarantine(hash, row, error),
     };
@@ -204,12 +206,17 @@ export class LocalStore implements BlobStore {
 
   open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     if (!options?.isBackground) this.deps.uses.touch(hash);
-    return openBlob(this.#locator, hash, options?.intactOnly);
+    return openBlob(this.#locator, hash, options);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
     this.deps.uses.touch(hash);
-    return readBlobNow(this.#locator, hash, () => this.#findBlob(hash), target);
+    return readBlobNow(this.deps.log, hash, () => this.#findBlob(hash), target);
+  }
+
+  readRangeNow(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined {
+    this.deps.uses.touch(digest.hash);
+    return readBlobRangeNow(this.deps.log, digest, () => this.#findBlob(digest.hash), range, scratch);
   }
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {

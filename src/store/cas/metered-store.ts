@@ -107,13 +107,22 @@ export class MeteredStore extends ForwardingStore {
 
   /** Reports a read only on success. Otherwise the caller falls back to `open`, which is reported. */
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    const { clock, observe } = this.deps;
-    const start = clock.monotonic();
+    const start = this.deps.clock.monotonic();
     const bytes = super.readNow(hash, target);
-    if (bytes === undefined) return undefined;
-    const milliseconds = clock.monotonic() - start;
-    observe({ name: 'read', milliseconds, outcome: 'ok', bytes, found: 1, missing: 0 });
+    if (bytes !== undefined) this.#observeRead(start, bytes);
     return bytes;
+  }
+
+  override readRangeNow(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined {
+    const start = this.deps.clock.monotonic();
+    const bytes = super.readRangeNow(digest, range, scratch);
+    if (bytes !== undefined) this.#observeRead(start, bytes.length);
+    return bytes;
+  }
+
+  #observeRead(start: number, bytes: number): void {
+    const { clock, observe } = this.deps;
+    observe({ name: 'read', milliseconds: clock.monotonic() - start, outcome: 'ok', bytes, found: 1, missing: 0 });
   }
 
   override write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {

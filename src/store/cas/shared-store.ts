@@ -3,9 +3,10 @@
 // table cannot. Each call sees every change that the main thread has acknowledged to any thread.
 
 import { nextTurn } from '../../base/clock.js';
-import type { BlobHash } from '../../base/digest.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
 import { filesAreDisplaced } from '../../base/monitoring/file-watch.js';
 import { descriptorsFor } from '../../base/node/descriptor-limit.js';
+import type { ByteRange } from '../../base/range.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -22,8 +23,9 @@ import { SegmentFiles } from '../../lib/log/segment-files.js';
 import { BlobUses } from './encoding/blob-uses.js';
 import type { ChunkSource } from './encoding/encodable-store.js';
 import { openSharedLargeFile } from './files/large-files.js';
-import { type BlobLocator, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
+import { type BlobLocator, isEmptyBlob, openBlob } from './files/open-blob.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
+import { readBlobNow, readBlobRangeNow } from './files/read-now.js';
 import { RecentKeyRecords } from './key-records/recent-key-records.js';
 import { SharedKeyRecords } from './key-records/shared-key-records.js';
 import type { MainThreadStore, SharedChange, SharedDeps } from './main-thread-store.js';
@@ -46,7 +48,7 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
   readonly #locator: BlobLocator;
   readonly keyRecords: KeyRecordStore;
   readonly #uses: BlobUses;
-  #chunks: ChunkSource = { open: (hash) => openBlob(this.#locator, hash) };
+  #chunks: ChunkSource = { open: (hash, options) => openBlob(this.#locator, hash, options) };
   #isFull: boolean;
   #isDisplaced = false;
 
@@ -63,12 +65,12 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
         const row = this.#row(hash);
         return row instanceof Promise ? row.then(unlessKeyRecord) : unlessKeyRecord(row);
       },
-      openRecord: (at, lengthHint) => this.#segments.openRecord(at, lengthHint),
+      openRecord: (at, lengthHint, ahead) => this.#segments.openRecord(at, lengthHint, ahead),
       openRecordNow: (at, lengthHint, scratch) => this.#segments.openRecordNow(at, lengthHint, scratch),
       openLarge: (name, expected) => openSharedLargeFile(fs, shared.directory, name, expected),
       closeLarge: (file) => file.close(),
       openFiles: this.#openFiles,
-      chunks: { open: (hash) => this.#chunks.open(hash) },
+      chunks: { open: (hash, options) => this.#chunks.open(hash, options) },
       uses: this.#uses,
       // The reader must get its error even if the report to the main thread fails.
       damaged: (hash, row, error) => mainThread.damaged(hash, row, String(error)).catch(() => {}),
@@ -147,17 +149,23 @@ export class SharedStore extends WorkerStore<SharedStoreDeps> {
 
   open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     if (!options?.isBackground) this.#uses.touch(hash);
-    return openBlob(this.#locator, hash, options?.intactOnly);
+    return openBlob(this.#locator, hash, options);
   }
 
   readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    const find = () => {
-      this.refuseWhenClosed();
-      const row = this.#view.find(hash);
-      return row === 'unknown' ? undefined : unlessKeyRecord(row);
-    };
     this.#uses.touch(hash);
-    return readBlobNow(this.#locator, hash, find, target);
+    return readBlobNow(this.#segments, hash, () => this.#findNow(hash), target);
+  }
+
+  readRangeNow(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined {
+    this.#uses.touch(digest.hash);
+    return readBlobRangeNow(this.#segments, digest, () => this.#findNow(digest.hash), range, scratch);
+  }
+
+  #findNow(hash: BlobHash): BlobRow | undefined {
+    this.refuseWhenClosed();
+    const row = this.#view.find(hash);
+    return row === 'unknown' ? undefined : unlessKeyRecord(row);
   }
 
   protected override async spoolAndCommit(source: BlobSource, options: WriteOptions): Promise<WriteResult> {

@@ -2,8 +2,9 @@
 // records every read as a use, and applies the open holds to collectable blobs that are found or written. The underlying
 // store grants the leases of new blobs, because only it knows when they become visible.
 
-import { type BlobHash, hashKey } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
+import type { ByteRange } from '../../base/range.js';
 import type {
   BlobHandle,
   BlobStat,
@@ -90,6 +91,12 @@ export class LeasingStore extends ForwardingStore {
     const length = super.readNow(hash, target);
     if (length !== undefined) this.#leases?.touch(hash);
     return length;
+  }
+
+  override readRangeNow(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined {
+    const bytes = super.readRangeNow(digest, range, scratch);
+    if (bytes !== undefined) this.#leases?.touch(digest.hash);
+    return bytes;
   }
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {

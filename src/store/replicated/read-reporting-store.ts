@@ -3,7 +3,8 @@
 // nothing.
 
 import type { Clock } from '../../base/clock.js';
-import { type BlobHash, hashKey } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
+import type { ByteRange } from '../../base/range.js';
 import type { BlobHandle, BlobStore, OpenOptions } from '../../base/store/blob-store.js';
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
 
@@ -31,6 +32,11 @@ export class ReadReportingStore extends ForwardingStore {
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
     this.#record(hash);
     return super.readNow(hash, target);
+  }
+
+  override readRangeNow(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined {
+    this.#record(digest.hash);
+    return super.readRangeNow(digest, range, scratch);
   }
 
   #record(hash: BlobHash): void {

@@ -14,6 +14,7 @@ import { type BlobHash, type Digest, hashKey, toDigest, toHash } from '../../bas
 import { CairnError } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
+import type { ByteRange } from '../../base/range.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -36,7 +37,7 @@ import type { ClusterMap } from './placement/cluster-map.js';
 import type { StaleMarks } from './placement/stale-marks.js';
 import { awaitQuorum, type NodeCall } from './quorum/await-quorum.js';
 import { InFlightChanges } from './quorum/in-flight-changes.js';
-import { readersOf } from './quorum/replica-set.js';
+import { missesNothing, partitionAt, readersOf } from './quorum/replica-set.js';
 import type { Tombstones } from './quorum/tombstones.js';
 import { resultAfter } from './quorum/write-outcome.js';
 import { findAnywhere, findOnQuorum } from './read/find-replicas.js';
@@ -82,6 +83,15 @@ export class ReplicatedStore implements BlobStore {
   async open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     this.#refuseWhenClosed();
     return openNearest(this.#deps, hash, options);
+  }
+
+  /** Reads only this node's replica, and only if that has missed no delete. */
+  readRangeNow(digest: Digest, range: ByteRange, scratch: Uint8Array): Uint8Array | undefined {
+    const { map, nodes } = this.#deps;
+    const { self } = map;
+    if (this.#isClosed || nodes.isBackedOff(self) || !missesNothing(map, self, partitionAt(map, digest.hash).index))
+      return undefined;
+    return nodes.of(self).readRangeNow?.(digest, range, scratch);
   }
 
   /** Writes copy the bytes that are in memory, because a slow replica still reads them after the quorum has responded. */

@@ -14,7 +14,7 @@ import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
 import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
 import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
-import { hashHex } from '../../../src/base/digest.js';
+import { hashHex, toDigest } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -144,13 +144,25 @@ describe('the response is the same', () => {
     },
     { name: 'when its headers change', pieces: [get, `${line}host: localhost\r\na: b\r\n\r\n`], fast: 2 },
     { name: 'for ranges', pieces: [rangeOf('bytes=1-5'), rangeOf('bytes=100-9999'), get], fast: 3 },
-    { name: 'for a range beyond the blob', pieces: [rangeOf('bytes=1-10000')] },
+    { name: 'for a range beyond the blob', pieces: [rangeOf('bytes=1-10000')], fast: 1 },
     { name: 'for a range that ends before it begins', pieces: [rangeOf('bytes=5-4')] },
     { name: 'for a range that starts at the end', pieces: [rangeOf('bytes=10000-10001')] },
-    { name: 'for a suffix range', pieces: [rangeOf('bytes=-5')] },
-    { name: 'for several ranges', pieces: [rangeOf('bytes=1-2,5-6')] },
+    { name: 'for a suffix range', pieces: [rangeOf('bytes=-5')], fast: 1 },
+    { name: 'for several ranges', pieces: [rangeOf('bytes=1-2,5-6')], fast: 1 },
+    { name: 'for an open range', pieces: [rangeOf('bytes=9000-')], fast: 1 },
+    { name: 'for a malformed range', pieces: [get, rangeOf('bytes=--,-')], fast: 2 },
+    { name: 'to a query', pieces: [get.replace(path, `${path}?a=b`)], fast: 1 },
+    { name: 'to HEAD with a range', pieces: [rangeOf('bytes=1-5').replace('GET', 'HEAD'), get], fast: 2 },
+    { name: 'to HEAD of an absent blob', pieces: [get.replace('GET', 'HEAD').replace(/[0-9a-f]{64}/, '0'.repeat(64))] },
+    { name: 'to a condition that holds', pieces: [rangeOf('bytes=1-5\r\nif-match: *')], fast: 1 },
+    { name: 'to a condition that fails', pieces: [get, `${line}host: localhost\r\nif-match: "a"\r\n\r\n`], fast: 1 },
+    {
+      name: 'for an unmodified blob',
+      pieces: [get, `${line}host: localhost\r\nif-none-match: *\r\n\r\n`, get],
+      fast: 3,
+    },
     { name: 'for two Range headers', pieces: [rangeOf('bytes=1-5\r\nrange: bytes=1-6')] },
-    { name: 'for a range with If-Range', pieces: [rangeOf('bytes=1-5\r\nif-range: "other"')] },
+    { name: 'for a range with If-Range', pieces: [rangeOf('bytes=1-5\r\nif-range: "other"')], fast: 1 },
     { name: 'for a range after a bare CR', pieces: [rangeOf('x\rrange: bytes=1-5')] },
     {
       name: 'for a range inside another header',
@@ -165,7 +177,7 @@ describe('the response is the same', () => {
     { name: 'to a request in pieces', pieces: [get.slice(0, 50), get.slice(50, 95), get.slice(95)] },
     { name: 'to a request whose headers come later', pieces: [line, 'host: example.com\r\n\r\n'] },
     { name: 'to pipelined requests', pieces: [get + get, get] },
-    { name: 'to HEAD', pieces: [get.replace('GET', 'HEAD')] },
+    { name: 'to HEAD', pieces: [get.replace('GET', 'HEAD')], fast: 1 },
     { name: 'for an absent blob', pieces: [get.replace(/[0-9a-f]{64}/, '0'.repeat(64)), get] },
     { name: 'to an upper-case path', pieces: [get.replace(path, path.toUpperCase())] },
     { name: 'to an invalid digest', pieces: [get.replace(path, '/blobs/blake3:xyz')] },
@@ -255,6 +267,65 @@ it('hands a client that does not read over to Node, and records canceled calls',
   expect(count).toBeLessThan(countMax);
   socket.destroy();
   await expect.poll(() => calls.map(({ code }) => code)).toContain('canceled');
+});
+
+describe('a long range', () => {
+  /** More than the kernel buffers for one connection. */
+  const size = 32 * 2 ** 20;
+
+  /** Requests the range without reading it, and returns when its first bytes have arrived. */
+  async function begin(damagedFrom = size) {
+    const close = vi.fn(async () => {});
+    vi.spyOn(store, 'open').mockImplementation(async (hash) => ({
+      digest: toDigest(hash, size),
+      localPath: undefined,
+      close,
+      async read({ start, end }) {
+        if (end > damagedFrom) throw new CairnError('corrupt', 'damaged');
+        return new Uint8Array(end - start);
+      },
+    }));
+    const { socket, heard } = dial(numbers[0]!);
+    socket.write(rangeOf('bytes=1-'));
+    await once(socket, 'data');
+    socket.pause();
+    const expectEnd = async (code: string) => {
+      await expect.poll(() => calls.map((call) => call.code)).toEqual([code]);
+      socket.resume();
+      await expect.poll(() => heard.isOver).toBe(true);
+      expect(heard.text.length).toBeLessThan(size);
+      expect([fastPathCount, close.mock.calls.length]).toEqual([1, 1]);
+    };
+    return { socket, heard, expectEnd };
+  }
+
+  it('gets an error response if its first piece is damaged', async () => {
+    expect((await begin(0)).heard.text).toMatch(/^HTTP\/1\.1 500 /);
+  });
+
+  it('is cut off at later damage', async () => (await begin(70_000)).expectEnd('corrupt'));
+
+  it('is released if the client disconnects', async () => {
+    const { socket, expectEnd } = await begin();
+    socket.destroy();
+    await expectEnd('canceled');
+  });
+
+  it('is cut off when its caller loses the permission', async ({ onTestFinished }) => {
+    const watch = vi.spyOn(openAuthorizer, 'watch');
+    onTestFinished(() => watch.mockRestore());
+    const { expectEnd } = await begin();
+    watch.mock.calls[0]![2]();
+    await expectEnd('unauthenticated');
+  });
+
+  it('is cut off if the client stalls', async ({ onTestFinished }) => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const { expectEnd } = await begin();
+    vi.advanceTimersByTime(connectionLimits.stalledBodyMillisecondsMax);
+    await expectEnd('timeout');
+  });
 });
 
 describe('a range that takes a while to read', () => {

@@ -15,12 +15,15 @@ import type { LinkTarget } from '../../../src/client/services/access-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { password } from '../../support/accounts.js';
 import { type CairnServerProcess, startCairnServer } from '../../support/cairn-process.js';
+import { flipInLog } from '../../support/damage-blobs.js';
 import { seededRandom } from '../../support/random.js';
 
 const blob = Buffer.from(seededRandom(7).bytes(3000));
 const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;
 const padding = { 'x-padding': 'a'.repeat(1400) };
 const range = { range: 'bytes=0-9' };
+/** The fast path takes no request with this header. */
+const declined = { te: 'trailers' };
 const basic = `Basic ${btoa(`root:${password}`)}`;
 
 describe.each([0, 2])('with %i workers', (workers) => {
@@ -52,8 +55,12 @@ describe.each([0, 2])('with %i workers', (workers) => {
   function connection() {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     agents.push(agent);
-    return async (authorization: string | undefined, more: Record<string, string> = {}, at = path) => {
-      const request = get(server.url + at, { agent, headers: { ...(authorization && { authorization }), ...more } });
+    return async (authorization: string | undefined, more: Record<string, string> = {}, at = path, method = 'GET') => {
+      const request = get(server.url + at, {
+        agent,
+        method,
+        headers: { ...(authorization && { authorization }), ...more },
+      });
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         request.on('response', resolve).on('error', reject);
       });
@@ -106,7 +113,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
 
   describe('for a range by name', () => {
     const name = `open/${'é'.repeat(60)} 1.mp4`;
-    const content = Buffer.from(seededRandom(8).bytes(200_000));
+    const content = Buffer.from(seededRandom(8).bytes(2_500_000));
     const paths: Record<string, string> = {
       file: `/files/${encodeURI(name)}`,
       'named tree': '/trees/@open%2Fsite/a.css',
@@ -114,6 +121,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
 
     beforeAll(async () => {
       const files = new FileClient({ addresses: [server.url], user: 'root', password });
+      await files.upload(name, content.subarray(7, 4103));
       await files.upload(name, content).finally(() => files.close());
       const { hash } = (await admin.put(content)).digest;
       const directory = await mkdtemp(join(tmpdir(), 'cairn-plain-get-'));
@@ -128,24 +136,86 @@ describe.each([0, 2])('with %i workers', (workers) => {
       paths["blob's link"] = await link({ blob: hash });
       paths["file's link"] = await link({ file: name });
       paths["tree's link"] = `${await link({ tree: 'open/site' })}a.css`;
+      // `Last-Modified` changes once in the second after an upload.
+      await sleep(1100);
     });
     afterAll(async () => (await admin.access()).setNamespace({ namespace: 'open', isPublic: false }));
+
+    type Request = { readonly method?: string; readonly query?: string } & Record<string, string>;
+
+    /** Returns a function that sends requests over one connection, which must stay on the fast path. */
+    function comparing(header: string | undefined, at: string) {
+      const [fast, general] = [connection(), connection()];
+      const comparable = ({ status, headers, body }: Awaited<ReturnType<typeof fast>>) => {
+        const [type, boundary = 'no boundary'] = String(headers['content-type']).split('boundary=');
+        const digest = digestBlob(Buffer.from(body.toString('latin1').replaceAll(boundary, ''), 'latin1'));
+        return { status, digest, headers: { ...headers, 'content-type': type } };
+      };
+      return async ({ method, query = '', ...more }: Request, status: number, want?: Buffer) => {
+        const response = await fast(header, { ...more, ...padding }, at + query, method);
+        const other = await general(header, { ...more, ...declined }, at + query, method);
+        expect(comparable(response), JSON.stringify(more)).toEqual(comparable(other));
+        expect([response.status, want?.equals(response.body) ?? true]).toEqual([status, true]);
+        return response.headers;
+      };
+    }
 
     it.each(['file', 'tree', 'named tree', "blob's link", "file's link", "tree's link"])(
       'responds as the general handler does: %s',
       async (kind) => {
-        const more = { range: 'bytes=60000-125535' };
         for (const header of [undefined, (await newToken()).header]) {
-          const fast = await connection()(header, { ...more, ...padding }, paths[kind]);
-          // The fast path takes no query.
-          const general = await connection()(header, more, `${paths[kind]}?`);
-          expect([fast.status, fast.body.equals(content.subarray(60_000, 125_536))]).toEqual([206, true]);
-          // `Last-Modified` changes once in the second after an upload.
-          const dated = { 'last-modified': general.headers['last-modified'] && expect.any(String) };
-          expect(fast.headers).toEqual({ ...general.headers, ...dated });
+          const check = comparing(header, paths[kind]!);
+          const { etag = '' } = await check({ method: 'HEAD' }, 200);
+          await check({ range: 'bytes=-8' }, 206, content.subarray(-8));
+          await check({ range: 'bytes=1300000-' }, 206, content.subarray(1_300_000));
+          await check({ range: 'bytes=5-900004', 'if-range': etag }, 206, content.subarray(5, 900_005));
+          await check({ range: 'bytes=900-999, 1-5,2000-99999,-9' }, 206);
+          await check({ ...range, 'if-none-match': etag }, 304);
+          await check({ range: 'bytes=60000-125535', 'if-match': etag }, 206, content.subarray(60_000, 125_536));
         }
       },
     );
+
+    it("obeys a file's query and dates, and serves a small file whole", async () => {
+      const check = comparing(undefined, paths.file!);
+      const { 'last-modified': date = '' } = await check(
+        { ...range, query: '?version=2' },
+        206,
+        content.subarray(0, 10),
+      );
+      await check({ query: '?version=1' }, 200, content.subarray(7, 4103));
+      await check({ ...range, 'if-modified-since': date }, 304);
+      expect(await check({ query: '?version=1', 'cairn-want-manifest': '1' }, 200)).toHaveProperty('cairn-manifest');
+      expect(await check({ ...range, query: '?disposition=inline' }, 206)).toHaveProperty(
+        'content-disposition',
+        'inline',
+      );
+      expect(await check(range, 206)).toHaveProperty('content-disposition', 'attachment');
+    });
+
+    it.each([
+      { status: 412, more: { 'if-unmodified-since': new Date(0).toUTCString() } },
+      { status: 412, more: { 'if-match': '"other"' } },
+      { status: 416, more: { range: 'bytes=2500000-' } },
+      { status: 404, query: '?version=3' },
+      { status: 400, query: '?version=0' },
+      { status: 400, query: '?version=1&version=2' },
+      { status: 400, query: '?version=1&disposition=none' },
+    ])('refuses %j', async ({ status, more, query = '' }) => {
+      expect((await connection()(undefined, { ...range, ...more }, paths.file + query)).status).toBe(status);
+    });
+
+    it('sees a new version at once, and damage in a range that it has served', async () => {
+      const [{ header }, send, at] = [await newToken(), connection(), '/files/changing'];
+      const versions = [1, 2].map((seed) => Buffer.from(seededRandom(seed).bytes(100_000)));
+      for (const body of versions) {
+        await fetch(server.url + at, { method: 'PUT', body, headers: { authorization: header } });
+        for (const _ of [1, 2])
+          expect((await send(header, { ...range, ...padding }, at)).body).toEqual(body.subarray(0, 10));
+      }
+      await flipInLog(directory, versions[1]!.subarray(5, 50));
+      expect((await send(header, range, at)).status).toBe(500);
+    });
   });
 
   it('leaves passwords to the general handler', async () => {

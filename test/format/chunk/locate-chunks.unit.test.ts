@@ -1,7 +1,8 @@
 import { expect, it, vi } from 'vitest';
-import { toDigest, toHash } from '../../../src/base/digest.js';
-import { type LocatedChunk, locateChunks } from '../../../src/format/chunk/locate-chunks.js';
+import { type BlobHash, hashKey, toDigest, toHash } from '../../../src/base/digest.js';
+import { type LocatedChunk, locateChunks, locateChunksNow } from '../../../src/format/chunk/locate-chunks.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
+import { readBlob } from '../../support/converted-blobs.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -35,4 +36,19 @@ it('reports a root of another size, and a missing one', async () => {
   const range = { start: 0, end: 1 };
   await expect(locateChunks(store, { ...manifest, bytes: 7 }, range)).rejects.toMatchObject({ code: 'corrupt' });
   await expect(locateChunks(new MemoryStore(), manifest, range)).rejects.toMatchObject({ code: 'corrupt' });
+});
+
+it('finds chunks in several leaves synchronously, if the store reads the nodes so', async () => {
+  const { store, chunks, manifest } = await stored(1100);
+  const nodes = new Map<string, Uint8Array>();
+  for (const { hash } of await store.list({ limit: 10 })) nodes.set(hashKey(hash), (await readBlob(store, hash))!);
+  const readNow = (hash: BlobHash, target: Uint8Array) => {
+    const node = nodes.get(hashKey(hash))!;
+    target.set(node);
+    return node.length;
+  };
+  const range = { start: chunks[500]!.offset, end: chunks[1050]!.offset };
+  expect(locateChunksNow({}, manifest, range)).toBeUndefined();
+  expect(locateChunksNow({ readNow }, manifest, range)).toEqual(chunks.slice(500, 1050));
+  expect(locateChunksNow({}, manifest, range)).toEqual(chunks.slice(500, 1050));
 });

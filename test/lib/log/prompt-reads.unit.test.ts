@@ -10,7 +10,7 @@ import {
   promptReadCreditMicrosecondsMin,
 } from '../../../src/lib/log/prompt-reads.js';
 
-const { promptReadBytesMax } = storeLimits;
+const { promptRangeBytesMax, promptReadBytesMax } = storeLimits;
 /** The credit for a read of zero bytes. */
 const worth = promptReadCreditMicrosecondsMin / 1000;
 const copying = promptReadBytesMax / promptReadCopiedBytesPerMicrosecond / 1000;
@@ -42,7 +42,7 @@ it('run synchronously while they are small and pay off', () => {
   const { take } = setUp();
   for (let i = 0; i < 5; i++) expect(take(worth / 4)).toBe(0);
   expect(take(worth + copying, promptReadBytesMax)).toBe(promptReadBytesMax);
-  expect(take(worth, promptReadBytesMax + 1)).toBeUndefined();
+  expect(take(worth, promptRangeBytesMax + 1)).toBeUndefined();
   // The credit from the earlier reads.
   expect(take(4 * worth)).toBe(0);
   expect(take(worth)).toBe(0);

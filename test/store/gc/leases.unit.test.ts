@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
-import { hashBytes } from '../../../src/lib/blake3/hasher.js';
+import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { shareHolds } from '../../../src/store/gc/holds.js';
 import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
@@ -71,6 +71,14 @@ it('records nothing for absent blobs', async () => {
   await store.open(blob);
   store.readNow(blob, new Uint8Array(10));
   expect([leases.table.count, leases.rankOf(blob)]).toEqual([0, 0]);
+});
+
+it('records a synchronous read of a range as a use', () => {
+  const { leases, base, store } = emptyCache();
+  const bytes = Buffer.from('a blob');
+  Object.assign(base, { readRangeNow: () => bytes });
+  store.readRangeNow(digestBlob(bytes), { start: 0, end: 6 }, bytes);
+  expect(leases.table.count).toBe(1);
 });
 
 it('reports a blob as missing if it is evicted just before its first lease', async () => {

@@ -33,10 +33,10 @@ import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
 import { type HeldResponseDeps, heldResponse, holdContent } from '../held-response.js';
 import { htmlIndex } from '../html-index.js';
+import { type ContentRequest, isWholeGet, type OpenContent } from '../open-content.js';
 import { passivePage } from '../passive-page.js';
 import { type BlobView, immutableHeaders, openBlobRange, type ReadBlobDeps, serveBlob } from '../read-blob.js';
 import { type HttpResponse, jsonResponse, type ResponseHeaders } from '../response.js';
-import type { ContentRequest, OpenContent, RangeRequest } from '../short-range.js';
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
@@ -105,14 +105,15 @@ const resolvedFiles = boundedMap<string, Digest>(resolvedPathsCountMax);
 /** What a path leads to: a file, or the directory with these names. */
 type FoundEntry = { readonly file: Digest } | { readonly reader: TreeReader; readonly directory: readonly string[] };
 
-/** `key` is the entry of `resolvedFiles` to use, if any. */
+/** `path` is the text of the parsed path. */
 async function findEntry(
   { store }: ServeTreeDeps,
   request: ContentRequest,
   tree: ServedTree,
   { names, endsInSlash }: TreePath,
-  key: string | undefined,
+  path: string,
 ): Promise<FoundEntry> {
+  const key = request.header('range') === undefined ? undefined : hashKey(tree.root) + path;
   const known = key === undefined ? undefined : resolvedFiles.get(key);
   // A name keeps its tree. Any other tree may have been deleted since.
   if (known !== undefined && (tree.name !== undefined || (await store.stat([tree.root]))[0] !== undefined)) {
@@ -128,19 +129,23 @@ async function findEntry(
   return { file };
 }
 
-/** Opens a file for the GET fast path. Undefined for a directory. The arguments are those of `serveTree`. */
+/** Opens a file for the GET fast path. Undefined for a directory, or a GET without a range. The arguments are those of `serveTree`. */
 export async function openTreeRange(
   deps: ServeTreeDeps,
-  request: RangeRequest,
+  request: ContentRequest,
   segment: string,
   path: string,
   link?: TreeLink,
 ): Promise<OpenContent | undefined> {
+  if (isWholeGet(request)) return undefined;
   const tree = await findTree(deps, request, segment, link);
   const parsed = parseTreePath(path);
-  const found = await findEntry(deps, request, tree, parsed, hashKey(tree.root) + path);
+  const found = await findEntry(deps, request, tree, parsed, path);
   if (!('file' in found)) return undefined;
-  return openBlobRange(deps.store, request, found.file.hash, viewOf(tree, found.file, parsed.names.at(-1)!));
+  const view = viewOf(tree, found.file, parsed.names.at(-1)!);
+  const { content, source } = await openBlobRange(deps.store, request, found.file.hash, view);
+  // Only the handler takes a hold.
+  return { content, source, bodyBytesMax: heldReadBytesMin - 1 };
 }
 
 /** `path` is the rest of the URL path after `segment`. */
@@ -154,8 +159,7 @@ export async function serveTree(
   const tree = await findTree(deps, exchange, segment, link);
   const parsed = parseTreePath(path);
   const { names, endsInSlash } = parsed;
-  const key = exchange.header('range') === undefined ? undefined : hashKey(tree.root) + path;
-  const found = await findEntry(deps, exchange, tree, parsed, key);
+  const found = await findEntry(deps, exchange, tree, parsed, path);
   if ('file' in found) return serveFile(deps, exchange, tree, found.file, names.at(-1)!);
   const { reader, directory } = found;
   if (!endsInSlash) {

@@ -1,20 +1,21 @@
 // GET and HEAD of a file's content, with ranges, preconditions and compression. The ETag is the manifest's hash, so it does
 // not depend on the file's name.
 
+import { isDeepStrictEqual } from 'node:util';
 import { constants, createGzip } from 'node:zlib';
 import contentDisposition from 'content-disposition';
+import { andThen, type Eventual } from '../../../base/async/eventual.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { Random } from '../../../base/random.js';
 import type { FileInfo } from '../../../names/file/file-info.js';
-import { type OpenFile, readHeldIfSlow } from '../../../names/file/open-file.js';
+import type { OpenFile } from '../../../names/file/open-file.js';
 import { readFrames } from '../../flow/compressed-pieces.js';
-import type { Part } from '../../flow/read-ahead.js';
-import { shortScratchBytes } from '../../flow/short-read.js';
 import { blobTag, lastModified } from '../conditions.js';
 import { type Content, contentResponse, respondToCondition } from '../content-response.js';
 import { encodedHeaders, responseCoding } from '../encoded-response.js';
 import type { Exchange } from '../exchange.js';
+import { type ContentRequest, contentBody, isWholeGet, type OpenContent } from '../open-content.js';
 import { type HttpResponse, piecesOf, type ResponseHeaders } from '../response.js';
-import { onlyShortRange } from '../short-range.js';
 import { throughZlib } from '../through-zlib.js';
 import { inlineManifest } from './inline-manifest.js';
 
@@ -27,13 +28,7 @@ export async function downloadFile(
   more: ResponseHeaders = {},
 ): Promise<HttpResponse> {
   const { info } = file;
-  const manifest = await inlineManifest(exchange, file);
-  const content = fileContent(
-    exchange,
-    info,
-    contentType,
-    manifest === undefined ? more : { 'cairn-manifest': manifest, ...more },
-  );
+  const { content } = await openFileContent(exchange, file, contentType, more);
   const { tag, headers: plain } = content;
   // An empty file has no piece to make a zstd frame of.
   const coding = responseCoding(exchange, info.size === 0 ? ['gzip'] : ['zstd', 'gzip']);
@@ -52,65 +47,57 @@ export async function downloadFile(
       body: piecesOf(encoded),
     };
   }
-  const { parts, ...head } = contentResponse(exchange, random, content);
-  const range = info.size > 0 ? onlyShortRange(parts) : undefined;
-  if (range === undefined) return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
-  const scratch = exchange.buffers.take(shortScratchBytes(info.size));
-  return { ...head, body: await readHeldIfSlow(file, range, scratch, exchange.clock) };
+  const response = contentResponse(exchange, random, content);
+  return {
+    status: response.status,
+    headers: response.headers,
+    body: await contentBody(exchange, file, response.parts),
+  };
 }
 
 /** `more` adds or replaces headers. */
-export function fileContent(
-  { clock }: Pick<Exchange, 'clock'>,
-  info: FileInfo,
+export function openFileContent(
+  request: ContentRequest,
+  source: OpenFile,
   contentType: string,
   more: ResponseHeaders,
-): Content {
-  const { tag, disposition, modified } = described(info);
-  const now = clock.now();
+): Eventual<OpenContent> {
+  // The fast path would save nothing beside a long download.
+  const bodyBytesMax = isWholeGet(request) ? storeLimits.readBytesMax : undefined;
+  return andThen(inlineManifest(request, source), (manifest) => {
+    const headers = manifest === undefined ? more : { 'cairn-manifest': manifest, ...more };
+    return { content: fileContent(source.info, contentType, headers, request.clock.now()), source, bodyBytesMax };
+  });
+}
+
+/** The last description of each version. A worker's cached version is the same object for all its requests. */
+const described = new WeakMap<FileInfo, { readonly more: ResponseHeaders; readonly content: Content }>();
+
+function fileContent(info: FileInfo, contentType: string, more: ResponseHeaders, now: number): Content {
+  const known = described.get(info);
+  if (known?.content.contentType === contentType && isDeepStrictEqual(known.more, more)) return known.content;
+  const { size, modifiedAt } = info;
+  const tag = blobTag(info.manifest);
   const headers = {
     etag: tag,
-    'last-modified': now > info.modifiedAt + 1000 ? modified : lastModified(info.modifiedAt, now),
+    'last-modified': lastModified(modifiedAt, now),
     'accept-ranges': 'bytes',
     // A new version can appear at any time.
     'cache-control': 'no-cache',
-    'content-disposition': disposition,
+    'content-disposition': more['content-disposition'] ?? dispositionOf(info),
     'x-file-id': info.fileId,
     'cairn-file-version': info.version,
     'x-content-type-options': 'nosniff',
     vary: 'accept-encoding, origin',
     ...more,
   };
-  return { size: info.size, tag, contentType, headers };
-}
-
-/** A worker's cached version is the same object for all its requests. */
-const descriptions = new WeakMap<FileInfo, Readonly<Record<'tag' | 'disposition' | 'modified', string>>>();
-
-function described(info: FileInfo) {
-  let description = descriptions.get(info);
-  if (description === undefined) {
-    // The date is final a second after the write.
-    const modified = lastModified(info.modifiedAt, Number.POSITIVE_INFINITY);
-    description = { tag: blobTag(info.manifest), disposition: dispositionOf(info), modified };
-    descriptions.set(info, description);
-  }
-  return description;
+  const content = { size, tag, modifiedAt, contentType, headers };
+  // The date is final a second after the write.
+  if (now > modifiedAt + 1000) described.set(info, { more, content });
+  return content;
 }
 
 /** Makes browsers save the response under the file's name: ASCII in `filename`, the exact name in `filename*`. */
 export function dispositionOf({ name }: Pick<FileInfo, 'name'>, type: 'attachment' | 'inline' = 'attachment'): string {
   return contentDisposition(name, { type, fallback: name.replace(/[^\x20-\x7e]/gu, '_') });
-}
-
-async function* partsOf(file: OpenFile, parts: readonly Part[], signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  const release = parts.length > 1 ? file.hold() : undefined;
-  try {
-    for (const part of parts) {
-      if (part instanceof Uint8Array) yield part;
-      else if (part.end > part.start) yield* file.bytes(part, { signal, recycles: true });
-    }
-  } finally {
-    release?.();
-  }
 }

@@ -11,7 +11,6 @@ import {
 } from '../../../base/network/envelope.js';
 import { FileService, ReadFileRequestSchema, ReadFileResponseSchema } from '../../../gen/cairn/v1/file_service_pb.js';
 import type { FileInfo } from '../../../names/file/file-info.js';
-import { readHeldIfSlow } from '../../../names/file/open-file.js';
 import { isShort, shortScratchBytes } from '../../flow/short-read.js';
 import { versionMessage } from '../files/file-messages.js';
 import {
@@ -55,7 +54,7 @@ async function serveRead(deps: FileTransferDeps, call: FastPathCall, messages: R
   const file = deps.files.openVersion(info);
   if (isShort(range)) {
     const scratch = call.buffers.take(shortScratchBytes(info.size));
-    return responseOf(fields, await readHeldIfSlow(file, range, scratch, call.memory.clock));
+    return responseOf(fields, await file.read(range, scratch));
   }
   for await (const data of file.bytes(range, { signal: call.signal, recycles: true })) {
     await call.send(responseOf(fields, data));

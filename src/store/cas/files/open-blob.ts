@@ -5,7 +5,9 @@
 import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
-import type { BlobHandle } from '../../../base/store/blob-store.js';
+import { blockStart } from '../../../base/node/buffer-pair.js';
+import { type ByteRange, clampRange } from '../../../base/range.js';
+import type { BlobHandle, OpenOptions } from '../../../base/store/blob-store.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { LogPosition } from '../../../lib/log/record.js';
@@ -13,10 +15,15 @@ import type { RecordReader } from '../../../lib/log/record-reader.js';
 import type { BlobUses } from '../encoding/blob-uses.js';
 import { ChunkedBlob } from '../encoding/chunked-blob.js';
 import { CompressedBlob } from '../encoding/compressed-blob.js';
-import { decodeFrameCached } from '../encoding/decode-frame.js';
 import type { ChunkSource } from '../encoding/encodable-store.js';
 import { FileFrames, packedFrames } from '../encoding/stored-frames.js';
-import { type BlobRecord, blobRecordBytes, decodeBlobRecord, type PlacedBlob } from '../rows/blob-records.js';
+import {
+  type BlobRecord,
+  blobRecordBytes,
+  decodeBlobRecord,
+  type PlacedBlob,
+  packedHeadBytes,
+} from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import { type DamageReporter, emptyHandle, LocalHandle } from './blob-handles.js';
 import { LargeFile } from './large-file.js';
@@ -30,7 +37,7 @@ export interface BlobLocator {
   prefetch?(hashes: readonly BlobHash[]): void;
   /** Opens a small record synchronously. Undefined if the caller must use `openRecord`. */
   openRecordNow(at: LogPosition, lengthHint: number, scratch?: Uint8Array): RecordReader | undefined;
-  openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader>;
+  openRecord(at: LogPosition, lengthHint: number, ahead?: ByteRange): Promise<RecordReader>;
   /** Throws `corrupt` if the file is gone or has another size. */
   openLarge(name: LargeFileName, expected: FileSize): Promise<OpenFile>;
   closeLarge(file: OpenFile): Promise<void>;
@@ -49,18 +56,18 @@ export function isSameRow(one: BlobRow | undefined, other: LogPosition): boolean
   return one !== undefined && one.segment === other.segment && one.offset === other.offset;
 }
 
-/** Undefined when there is no such blob. `intactOnly` is as in `OpenOptions`. */
+/** Undefined when there is no such blob. */
 export async function openBlob(
   locator: BlobLocator,
   hash: BlobHash,
-  intactOnly?: true,
+  options?: Pick<OpenOptions, 'intactOnly' | 'range'>,
 ): Promise<BlobHandle | undefined> {
   let suspect: BlobRow | undefined;
   for (;;) {
     const found = locator.find(hash);
     const row = found instanceof Promise ? await found : found;
     if (row === undefined) return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : undefined;
-    if (intactOnly && row.damaged) return undefined;
+    if (options?.intactOnly && row.damaged) return undefined;
     const damaged = async (error: unknown) => {
       await locator.damaged(hash, row, error);
       // The message must not reveal file paths to clients; the cause has them for the operator.
@@ -69,7 +76,7 @@ export async function openBlob(
     const open = row.large ? locator.openFiles.find(hash, row, damaged) : undefined;
     if (open !== undefined) return open;
     try {
-      return await openAt(locator, hash, row, damaged);
+      return await openAt(locator, hash, row, damaged, options?.range);
     } catch (error) {
       if (!isSameRow(await locator.find(hash), row)) continue;
       if (errorCode(error) !== 'corrupt') throw error;
@@ -79,34 +86,20 @@ export async function openBlob(
   }
 }
 
-/** Shared by all calls of `readBlobNow`, which is synchronous. */
-const recordScratch = new Uint8Array(storeLimits.promptReadBytesMax);
-
-/** Implements `BlobStore.readNow`. `find` returns the blob's row if it is available synchronously. */
-export function readBlobNow(
-  { openRecordNow }: Pick<BlobLocator, 'openRecordNow'>,
-  hash: BlobHash,
-  find: () => BlobRow | undefined,
-  target: Uint8Array,
-): number | undefined {
-  let record: RecordReader | undefined;
-  try {
-    const row = find();
-    if (row === undefined || row.large || row.encoding === 'chunked') return undefined;
-    if (row.size > Math.min(target.length, storeLimits.packedBlobBytesMax)) return undefined;
-    record = openRecordNow(row, blobRecordBytes(row), recordScratch);
-    const blob = record && decodeBlobRecord(record);
-    if (blob?.kind !== 'packed' || !hashesEqual(blob.digest.hash, hash)) return undefined;
-    const length = record?.copyNow(target);
-    if (length === undefined || blob.frameStarts === undefined) return length;
-    target.set(decodeFrameCached(blob.digest, 0, target.subarray(0, length)));
-    return row.size;
-  } catch {
-    // The caller falls back to `open`, which reports the error.
-    return undefined;
-  } finally {
-    void record?.close();
-  }
+/** Where a long record has the blocks of a range. Only its head locates compressed frames, so their place is an estimate. */
+function blocksAhead(row: BlobRow, range: ByteRange): ByteRange | undefined {
+  const { size, storedSize = size } = row;
+  const { start, end } = clampRange(range, size);
+  const isLong = !row.large && blobRecordBytes(row) > storeLimits.promptReadBytesMax;
+  if (!isLong || start === end || end - start > storeLimits.readBytesMax) return undefined;
+  const blockEnd = (position: number) => blockStart(position + storeLimits.blockBytes - 1);
+  const margin = storedSize === size ? 0 : storeLimits.blockBytes / 4;
+  const stored = (position: number) => Math.round(position * (storedSize / size));
+  const head = packedHeadBytes(row);
+  return {
+    start: head + blockStart(Math.max(0, stored(blockStart(start)) - margin)),
+    end: head + Math.min(storedSize, blockEnd(stored(blockEnd(end)) + margin)),
+  };
 }
 
 async function openAt(
@@ -114,9 +107,11 @@ async function openAt(
   hash: BlobHash,
   row: BlobRow,
   damaged: DamageReporter,
+  range: ByteRange | undefined,
 ): Promise<BlobHandle> {
   const bytes = firstReadBytes(row);
-  const record = locator.openRecordNow(row, bytes) ?? (await locator.openRecord(row, bytes));
+  const record =
+    locator.openRecordNow(row, bytes) ?? (await locator.openRecord(row, bytes, range && blocksAhead(row, range)));
   let opened: { close(): Promise<void> } = record;
   try {
     const blob = decodeBlobRecord(record);

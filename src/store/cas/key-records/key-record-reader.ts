@@ -5,7 +5,8 @@ import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import { smallBytes } from '../../../base/memory/small-bytes.js';
-import { type BlobLocator, isSameRow, openBlob, readBlobNow } from '../files/open-blob.js';
+import { type BlobLocator, isSameRow, openBlob } from '../files/open-blob.js';
+import { readBlobNow } from '../files/read-now.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import type { RecentKeyRecords } from './recent-key-records.js';
 

@@ -9,7 +9,7 @@ import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { Collectable } from '../../../base/store/blob-store.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { blockCount } from '../../../lib/log/block-checksums.js';
-import { type LogPosition, type NewRecord, recordBytes } from '../../../lib/log/record.js';
+import { type LogPosition, type NewRecord, recordBytes, recordHeadBytes } from '../../../lib/log/record.js';
 import { type BlobRow, roundStoredSize } from './table-slot.js';
 
 /** Types 8, 9 and 13 occur only in a bucket. */
@@ -285,6 +285,11 @@ export function blobRecordBytes(row: Pick<BlobRow, 'size' | 'large' | 'encoding'
   return large
     ? recordBytes(compressedLargeMetaBytes, frameEntryBytes * blocks)
     : recordBytes(hashLength + 4 * blocks, storedSize);
+}
+
+/** The bytes before the payload in the record of a packed blob, from its row alone. */
+export function packedHeadBytes({ size, storedSize }: Pick<BlobRow, 'size' | 'storedSize'>): number {
+  return recordHeadBytes(hashLength + (storedSize === undefined ? 0 : 4 * blockCount(size)), storedSize ?? size);
 }
 
 export const tombstoneRecordBytes = (): number => recordBytes(hashLength, 0);

@@ -41,6 +41,11 @@ export class NodeStores<Store = BlobStore> {
     this.lag = deps.lag ?? new ReplicaLag(deps.clock);
   }
 
+  /** For synchronous calls, which say nothing about the node's health. */
+  of(nodeId: string): Store {
+    return this.deps.of(nodeId);
+  }
+
   /** Whether reads should prefer other nodes. */
   isBackedOff(nodeId: string): boolean {
     return this.#currentBackoff(nodeId) !== undefined || this.lag.isBehind(nodeId);

@@ -8,9 +8,9 @@ export function localChunksFirst(
   cluster: () => Pick<BlobStore, 'open'>,
 ): Pick<BlobStore, 'open'> {
   return {
-    async open(hash) {
+    async open(hash, options) {
       const [intact] = await local.stat([hash]);
-      return (intact && (await local.open(hash))) ?? cluster().open(hash);
+      return (intact && (await local.open(hash, options))) ?? cluster().open(hash, options);
     },
   };
 }

@@ -66,7 +66,9 @@ async function start(quotaBytes: number, countMilliseconds = 0) {
   const listed = async () => (await sessions.list()).items.map(({ uploadId }) => uploadId);
   async function finish(session: UploadInfo) {
     const file = await sessions.complete((await send(session, size)).uploadId);
-    expect(Buffer.compare(await files.openVersion(file).read({ start: 0, end: size }), content)).toBe(0);
+    expect(
+      Buffer.compare(await files.openVersion(file).read({ start: 0, end: size }, new Uint8Array(0)), content),
+    ).toBe(0);
     return file;
   }
   /** Lets time pass whenever the work sleeps. */

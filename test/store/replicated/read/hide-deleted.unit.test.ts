@@ -61,3 +61,14 @@ it.each([
   await handle!.close();
   await cluster.close();
 });
+
+it('reads synchronously only from a current replica', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  for (const store of cluster.stores.values()) Object.assign(store, { readRangeNow: () => bytes });
+  await cluster.staleMarks.mark(() => [{ nodeId: 'c', partition: 0 }]);
+  await cluster.readBehind();
+  const readAt = (name: string) =>
+    cluster.storeAt(name).readRangeNow(digestBlob(bytes), { start: 0, end: bytes.length }, new Uint8Array(100));
+  expect(names.map(readAt)).toEqual([bytes, bytes, undefined]);
+  await cluster.close();
+});
