@@ -7,7 +7,7 @@ import { arrayArgument, pathArgument, wrongArgument } from '../arguments.js';
 import { expandHome } from '../local/real-parents.js';
 import { absoluteOf, behindLinks, nameOf, pathBelow, statsIfPresent } from './entry-paths.js';
 
-const wildcard = /[*?]|\[.+\]|\{.+\}/;
+const wildcard = /[*?]|\[[^/]+\]|\{.+\}/;
 
 export interface GivenPaths {
   readonly words: readonly string[];
@@ -61,9 +61,18 @@ export async function parsePathList({ words, base }: GivenPaths, saved?: Readonl
     const isSibling = isPath && isNegated && !negated.includes('/') && (negated === '' || lines.includes(negated));
     if (isNegated && !isSibling) list.excluded.push(...(await parseExclusion(text, base)));
   }
+  for (const text of lines.filter((line) => line.includes('\n')).flatMap(linesOf))
+    if (text.startsWith('!')) list.excluded.push(...(await parseExclusion(text, base)));
   if (list.included.length === 0)
     throw wrongArgument('paths', 'must name a file or directory, and not only exclusions');
   return list;
+}
+
+/** What the literal rules would mean if no path had their names. An earlier restore may have read them so. */
+export function otherMeanings(rules: readonly PathRule[], base: string): Promise<PathRule[]> {
+  const texts = rules.filter(({ glob, text }) => !glob && (/^~|\n/.test(text) || wildcard.test(text)));
+  const lines = texts.flatMap(({ text }) => (text.includes('\n') ? linesOf(text) : text));
+  return Promise.all(lines.map((text) => parseRule(text, withHome(text), base, false)));
 }
 
 /** If the working directory has an entry `~`, both meanings of that name are excluded. */
@@ -91,7 +100,9 @@ async function parseRule(text: string, path: string, base: string, isLiteral: bo
   if (!isLiteral && /[*?].*\/\.\.(\/|$)/.test(text))
     throw wrongArgument('paths', `must not have ".." after a wildcard, as ${JSON.stringify(text)} does`);
   const components = name.split('/');
-  const first = isLiteral ? -1 : components.findIndex((each) => wildcard.test(each));
+  // Braces may span components.
+  const wildcardAt = isLiteral ? -1 : name.search(wildcard);
+  const first = wildcardAt < 0 ? -1 : name.slice(0, wildcardAt).split('/').length - 1;
   const pattern = first < 0 ? [] : components.slice(first);
   const isOwnAnchor = first >= 0 || absolute === base || /\/\.\/*$/.test(path);
   const anchor = isOwnAnchor ? join(absolute, ...pattern.map(() => '..')) : dirname(absolute);

@@ -18,7 +18,7 @@ import {
   statsIfPresent,
 } from './entry-paths.js';
 import { type MemberFilter, PathExclusions } from './path-exclusions.js';
-import { type GivenPaths, type PathRule, parsePathList } from './path-list.js';
+import { type GivenPaths, otherMeanings, type PathRule, parsePathList } from './path-list.js';
 
 /** A message only counts the others. */
 const shownNamesCountMax = 20;
@@ -39,15 +39,17 @@ export async function selectRoots(
   const { included, excluded } = await parsePathList(given, new Set(places.values()));
   const exclusions = new PathExclusions(excluded, given.base);
   const rulesFor = ruleFinder(included);
+  const refuseLinks = linkGuard([...included, ...(await otherMeanings(included, given.base))]);
   const [selected, leftOut, unmet] = [[] as SelectedRoot[], [] as EntryRoot[], new Set(included)];
   for (const [root, place] of places) {
     await yieldTurn(signal);
     const rules = rulesFor(root.path, place, isDirectory(root));
-    for (const rule of rules) unmet.delete(rule);
-    const path = rules[0] && pathFor(rules[0], root, place);
+    for (const each of rules) unmet.delete(each);
+    const rule = rules.find(({ absolute, anchor }) => isDirectory(root) || absolute !== anchor) ?? rules[0];
+    const path = rule && pathFor(rule, root, place);
     if (path === undefined) leftOut.push(root);
     else if (!exclusions.excludes(path, isDirectory(root))) {
-      refuseLinks(path, rules[0]!, included);
+      refuseLinks(path, rule!);
       selected.push({ root, path, isExcluded: exclusions.inside(path) });
     }
   }
@@ -77,12 +79,14 @@ const isLink = (path: string) => statsIfPresent(path)?.isSymbolicLink() === true
 
 /** Returns a function that lists the rules for a saved path, the literal ones first. A shell may pass thousands of those. */
 function ruleFinder(rules: readonly PathRule[]) {
-  const literals = rules.filter(({ glob }) => glob === undefined).reverse();
   const patterns = rules.filter(({ glob }) => glob !== undefined);
-  const byName = new Map(literals.map((rule) => [rule.name, rule]));
-  const byPlace = new Map(literals.map((rule) => [rule.absolute, rule]));
+  const [byName, byPlace] = [new Map<string, PathRule[]>(), new Map<string, PathRule[]>()];
+  for (const rule of rules.filter(({ glob }) => glob === undefined)) {
+    byName.set(rule.name, [...(byName.get(rule.name) ?? []), rule]);
+    byPlace.set(rule.absolute, [...(byPlace.get(rule.absolute) ?? []), rule]);
+  }
   return (name: string, place: string, isDirectory: boolean): PathRule[] => [
-    ...[byName.get(name) ?? byPlace.get(place) ?? []].flat(),
+    ...(byName.get(name) ?? byPlace.get(place) ?? []),
     ...patterns.filter(({ anchor, matches }) => matches(pathBelow(anchor, place), isDirectory)),
   ];
 }
@@ -102,16 +106,22 @@ function pathFor(rule: PathRule, root: EntryRoot, place: string): EntryPath {
 }
 
 /** A link above a path is followed only if the rule spells it out, and no rule allows an entry to write it. */
-function refuseLinks({ name, absolute }: EntryPath, rule: PathRule, rules: readonly PathRule[]): void {
-  const mayWrite = (link: string, { realAnchor, matches }: PathRule) =>
-    [link, ...ancestorsOf(link)].some((path) => matches(pathBelow(realAnchor, path), path !== link));
-  const followed = [...ancestorsOf(absolute).reverse(), ...(absolute === rule.anchor ? [absolute] : [])];
-  const link = followed.find(
-    (path) =>
-      isLink(path) && (!contains(path, rule.anchor) || rules.some((each) => mayWrite(withRealParents(path), each))),
-  );
-  if (link !== undefined)
-    throw new CairnError('invalid_argument', `its path ${listOf([name])} is behind the link ${listOf([link])}`);
+function linkGuard(rules: readonly PathRule[]): (path: EntryPath, rule: PathRule) => void {
+  const trusted = new Set<string>();
+  const isTrusted = (link: string) => {
+    if (trusted.has(link)) return true;
+    const real = withRealParents(link);
+    const mayWrite = (path: string) =>
+      rules.some(({ realAnchor, matches }) => matches(pathBelow(realAnchor, path), path !== real));
+    if (![real, ...ancestorsOf(real)].some(mayWrite)) trusted.add(link);
+    return trusted.has(link);
+  };
+  return ({ name, absolute }, { anchor }) => {
+    const followed = [...ancestorsOf(absolute).reverse(), ...(absolute === anchor ? [absolute] : [])];
+    const link = followed.find((path) => isLink(path) && !(contains(path, anchor) && isTrusted(path)));
+    if (link !== undefined)
+      throw new CairnError('invalid_argument', `its path ${listOf([name])} is behind the link ${listOf([link])}`);
+  };
 }
 
 function warningsOf(selected: readonly SelectedRoot[], leftOut: readonly EntryRoot[]): string[] {

@@ -81,6 +81,11 @@ it.each<{ paths: string; kept: string; other?: string; restored?: string; script
   { paths: 'p/*/nm !p/b', kept: 'p/a/nm/x', other: 'p/b/nm/x' },
   { paths: 'p/a p/b !p/b', kept: 'p/a', other: 'p/b', warns: 'p/b' },
   { paths: '~/c !~/c/key !**/*.lock', kept: '../home/c/x', other: '../home/c/key ../home/c/d/x.lock' },
+  { paths: '~/c !**/c/key', kept: '../home/c/x', other: '../home/c/key' },
+  { paths: '~/c/**/*.jar !**/own/**', kept: '../home/c/a.jar', other: '../home/c/own/b.jar' },
+  { paths: 'a {b/x,c/y} !{a/key,a/b}', kept: 'a/x b/x c/y', other: 'a/key a/b b/y' },
+  { paths: 'a b ./b/', kept: 'a/x', warns: 'does not exist' },
+  { paths: 'a **/l l/.', kept: 'a/x', script: 'ln -s ../out l', warns: 'l' },
   { paths: 'a !l/key', kept: 'a/x', other: 'a/key', script: 'ln -s a l' },
   { paths: 'a !a/key', kept: 'a/x !a/key', other: 'a/key' },
   { paths: 'a !a/typo', kept: 'a/x', warns: '!a/typo' },
@@ -100,6 +105,7 @@ it.each([
   ['a !', 'invalid_argument'],
   ['*/../a', 'invalid_argument'],
   ['a !key', 'invalid_argument'],
+  ['a/* !key', 'invalid_argument'],
   ['a !k*', 'invalid_argument'],
 ])('refuses to save %s', async (paths, code) => {
   expect(await (await machine('a/key')).save(paths).catch(errorCode)).toBe(code);
@@ -190,6 +196,7 @@ describe('a hand-made entry', () => {
     { roots: 'a/nm', omitted: 'a', paths: 'a a/nm', script: 'ln -s ../out a' },
     { roots: 'a/l/nm', omitted: 'a', paths: 'a a/l/*', script: 'mkdir a; ln -s ../../out a/l' },
     { roots: 'b/l/nm', omitted: 'a', paths: 'a b/l/nm', script: 'mkdir a; ln -s a b; ln -s ../../out a/l' },
+    { roots: '**/nm nm/c', paths: '**/nm nm/c', script: 'ln -s ../out nm' },
     { roots: 'a>../out', paths: 'a/.' },
     { roots: 'a>../out', paths: 'a/**' },
     { roots: '.>out', paths: '**' },
