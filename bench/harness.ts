@@ -76,6 +76,20 @@ export async function measure(scenario: Pick<Scenario, 'subjects'>, { warmUps, r
   });
 }
 
+/**
+ * Returns the measurements of each round, in the order of the subjects. Each round begins with another subject. Ratios within
+ * a round resolve smaller differences than ratios of medians do.
+ */
+export async function measureRounds(subjects: readonly Subject[], { warmUps, runs }: Effort): Promise<Measurement[][]> {
+  const rounds: Measurement[][] = [];
+  for (let round = 0; round < warmUps + runs; round++) {
+    const rotated = subjects.map((_, at) => subjects[(at + round) % subjects.length]!);
+    const measured = await measure({ subjects: rotated }, { warmUps: 0, runs: 1 });
+    rounds.push(subjects.map((subject) => measured[rotated.indexOf(subject)]!));
+  }
+  return rounds.slice(warmUps);
+}
+
 async function processorSecondsOf({ server = process }: Subject): Promise<number> {
   const each = await Promise.all([server].flat().map(processorSeconds));
   return each.reduce((sum, seconds) => sum + seconds, 0);

@@ -1,23 +1,49 @@
 // Starts MinIO on one disk, where it verifies checksums as Cairn does; undefined if it is not installed.
 
+import { execFile } from 'node:child_process';
+import { cp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
 import aws4 from 'aws4';
-import { startMinio } from '../../test/support/minio.js';
-import type { ServerProcess } from '../processes.js';
+import { freePorts } from '../../test/support/free-ports.js';
+import { minioVariables, startMinio } from '../../test/support/minio.js';
+import { type ServerProcess, spawnPeer } from '../processes.js';
 import { findProgram } from '../programs.js';
+import type { Certificate } from '../self-signed.js';
 
 export interface MinioPeer extends ServerProcess {
   readonly directory: string;
   /** A presigned URL of an object. */
-  urlFor(method: 'GET' | 'PUT', key: string): string;
+  urlFor(method: string, key: string): string;
 }
 
 export async function spawnMinio(): Promise<MinioPeer | undefined> {
   const program = findProgram('minio');
   if (program === undefined) return undefined;
-  const { url, pid, directory, variables, stop } = await startMinio(program);
-  const keys = { accessKeyId: variables.AWS_ACCESS_KEY_ID!, secretAccessKey: variables.AWS_SECRET_ACCESS_KEY! };
+  const { url, pid, directory, stop } = await startMinio(program);
+  return peerOf({ url, pid: pid!, close: stop, kill: stop }, directory);
+}
+
+/** Serves a copy of another MinIO's objects with TLS, from `directory`. Requires curl. */
+export async function spawnSecureCopy(plain: MinioPeer, directory: string, tls: Certificate): Promise<MinioPeer> {
+  const [data, certificates] = [join(directory, 'data'), join(directory, 'certificates')];
+  await cp(join(plain.directory, 'data'), data, { recursive: true, filter: (path) => !path.endsWith('.sys/tmp') });
+  await cp(tls.cert, join(certificates, 'public.crt'));
+  await cp(tls.key, join(certificates, 'private.key'));
+  const host = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const args = ['server', '--quiet', '--address', host, '--certs-dir', certificates, data];
+  const peer = peerOf((await spawnPeer('minio', args, `https://${host}`, minioVariables(directory)))!, directory);
+  // It accepts connections before it serves objects.
+  await promisify(execFile)('curl', ['-sSf', '--retry', '6', '--cacert', tls.cert, peer.urlFor('GET', '')]);
+  return peer;
+}
+
+function peerOf(server: ServerProcess, directory: string): MinioPeer {
+  const { url } = server;
+  const variables = minioVariables(directory);
+  const keys = { accessKeyId: variables.MINIO_ROOT_USER!, secretAccessKey: variables.MINIO_ROOT_PASSWORD! };
   const request = { host: new URL(url).host, service: 's3', region: 'us-east-1', signQuery: true };
   const urlFor = (method: string, key: string) =>
     url + aws4.sign({ ...request, method, path: `/cairn/${key}` }, keys).path;
-  return { url, pid: pid!, directory, urlFor, close: stop, kill: stop };
+  return { ...server, directory, urlFor };
 }

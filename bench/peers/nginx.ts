@@ -12,6 +12,7 @@ export async function spawnNginx(
   directory: string,
   root: string,
   tls?: Certificate,
+  env?: Readonly<Record<string, string>>,
 ): Promise<ServerProcess | undefined> {
   await mkdir(directory, { recursive: true });
   // Started by root, nginx would drop the rights that it needs to read the bench's directory.
@@ -30,7 +31,7 @@ export async function spawnNginx(
        server { listen 127.0.0.1:${port}${ssl}; root ${root}; } }\n`,
   );
   const url = `${tls ? 'https' : 'http'}://127.0.0.1:${port}`;
-  const master = await spawnPeer('nginx', ['-c', config, '-p', directory, '-e', 'stderr'], url);
+  const master = await spawnPeer('nginx', ['-c', config, '-p', directory, '-e', 'stderr'], url, env);
   if (master === undefined) return undefined;
   // The worker process does the work, so its CPU time is the one to measure.
   return { ...master, pid: Number(await readFile(`/proc/${master.pid}/task/${master.pid}/children`, 'utf8')) };

@@ -1,4 +1,5 @@
-// Random ranges by tree, file name and link beside those by digest, and by digest beside nginx, plain and with TLS.
+// Random ranges by tree, file name and link beside those by digest, and beside nginx, plain and with TLS. The requests of
+// real readers, and cold ranges, are replayed on the same servers.
 
 import { randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -8,18 +9,30 @@ import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { concurrently, type Effort, type Subject } from '../harness.js';
-import { rangeScript, wrkSubject } from '../load.js';
+import { put, rangeScript, wrk, wrkSubject } from '../load.js';
+import { type MinioPeer, spawnMinio, spawnSecureCopy } from '../peers/minio.js';
 import { spawnNginx } from '../peers/nginx.js';
 import { closeAll, type ServerProcess, spawnCairn } from '../processes.js';
-import { missingPrograms } from '../programs.js';
+import { describeMissing, missingPrograms } from '../programs.js';
+import {
+  coldRanges,
+  connections,
+  type FileServer,
+  fileOf,
+  rangeBytes,
+  realReaders,
+  requestVariants,
+} from '../readers/sections.js';
+import { slowDiskVariables } from '../readers/slow-disk.js';
+import { readers, readTrace } from '../readers/trace.js';
 import { compare } from '../report.js';
 import { type SecuredCairn, spawnSecuredCairn, withToken } from '../secured-cairn.js';
 import { selfSigned, tlsFlags } from '../self-signed.js';
 import { defaultThreads } from '../servers.js';
 
-const [rangeBytes, connections] = [2 ** 16, 32];
-const [byDigest, nginxName] = ['by digest', 'nginx, one worker'];
+const [byDigest, byName, nginxName] = ['by digest', 'by file name', 'nginx, one worker'];
 const [ofDigestMin, ofNginxMin] = [0.85, 0.7];
+const nameOfNginxMin = { plain: 0.6, tls: 0.9 };
 
 export interface RangesByNameSize {
   /** The size of the one large file, and of the many small ones together. */
@@ -56,6 +69,11 @@ export async function rangesByName(directory: string, size: RangesByNameSize, ef
     const scenario = { about, unit: 'responses', baselineCount: 1, missing, subjects, close: async () => {} };
     return compare({ title: `Ranges of 64 KiB ${title}, ${connections} connections`, ...scenario }, effort);
   };
+  const cairnOf = (server: ServerProcess): FileServer => ({
+    name: 'Cairn',
+    server,
+    file: (name) => ({ urlFor: () => `${server.url}/files/${name}`, headers: plain.headers }),
+  });
   try {
     const one = await store(directory, plain, 'one', 1, mebibytes * 2 ** 20);
     const many = await store(directory, plain, 'many', namesCount, Math.floor((mebibytes * 2 ** 20) / namesCount));
@@ -67,24 +85,67 @@ export async function rangesByName(directory: string, size: RangesByNameSize, ef
     const sections = [
       await section('by name: one name', `${about} The content has ${mebibytes} MiB.`, one, [
         ...besideNginx(one, plain, nginx),
-        ...namedRows(one, plain),
+        ...namedRows(one, plain, nginx && { [nginxName]: nameOfNginxMin.plain }),
       ]),
       await section(`by name: ${names}`, `Each has its own content of ${Math.round(many.bytes / 1024)} KiB.`, many, [
         ...besideNginx(many, plain, undefined),
         ...namedRows(many, plain),
       ]),
     ];
-    await closeAll(servers);
+    const large = { name: 'one-0', bytes: one.bytes };
+    sections.push(await requestVariants(cairnOf(plain), large, effort));
+
+    const traces = await Promise.all(readers.map(readTrace));
+    const minio = await spawnMinio();
+    servers.push(minio);
+    for (const [name, bytes] of new Map(traces.map((trace) => [fileOf(trace), trace.fileBytes]))) {
+      const content = randomBytes(bytes);
+      await writeFile(join(root, name), content, { flush: true });
+      await put(`${plain.url}/files/${name}`, content, plain.headers);
+      if (minio) await put(minio.urlFor('PUT', name), content);
+    }
+    if (nginx) sections.push(await realReaders([cairnOf(plain), ...peersOf(nginx, minio)], traces, false, effort));
+
     const tls = await selfSigned(directory);
+    const secureMinio = minio && (await spawnSecureCopy(minio, join(directory, 'minio'), tls));
+    await closeAll(servers.splice(0, servers.length, secureMinio));
     const secure = await spawnCairn(data, [defaultThreads, ...tlsFlags(tls)]);
     servers.push(secure);
     const secureNginx = await spawnNginx(join(directory, 'nginx'), root, tls);
     servers.push(secureNginx);
-    sections.push(await section('with TLS', 'Both use TLS 1.3.', one, besideNginx(one, secure, secureNginx)));
-    return sections.join('\n');
+    const atLeast = secureNginx ? { [nginxName]: nameOfNginxMin.tls } : {};
+    const named = { name: byName, server: secure, paths: one.paths[byName]!, atLeast };
+    sections.push(
+      await section('with TLS', 'Both use TLS 1.3.', one, [...besideNginx(one, secure, secureNginx), named]),
+    );
+    if (secureNginx)
+      sections.push(await realReaders([cairnOf(secure), ...peersOf(secureNginx, secureMinio)], traces, true, effort));
+    await closeAll(servers.splice(0));
+
+    if (missingPrograms(['wrk', 'nginx', 'gcc']).length === 0) {
+      const env = slowDiskVariables(directory);
+      const slow = await spawnCairn(data, [defaultThreads], { env });
+      const slowNginx = (await spawnNginx(join(directory, 'nginx'), root, undefined, env))!;
+      servers.push(slow, slowNginx);
+      // V8 compiles the server while it reads the other files.
+      const script = join(directory, 'warm-up.lua');
+      await writeFile(script, rangeScript(many.bytes, rangeBytes, many.paths[byName]));
+      await wrk({ url: slow.url, connections, seconds, script, headers: plain.headers });
+      sections.push(await coldRanges([cairnOf(slow), ...peersOf(slowNginx)], large, [data, root], effort));
+    }
+    return [...sections, ...missingPrograms(['minio', 'gcc']).map((name) => `${describeMissing(name)}\n`)].join('\n');
   } finally {
     await closeAll(servers);
   }
+}
+
+function peersOf(nginx: ServerProcess, minio?: MinioPeer): FileServer[] {
+  const peers: FileServer[] = [
+    { name: nginxName, server: nginx, file: (name) => ({ urlFor: () => `${nginx.url}/${name}` }) },
+  ];
+  if (minio)
+    peers.push({ name: 'MinIO', server: minio, file: (name) => ({ urlFor: (method) => minio.urlFor(method, name) }) });
+  return peers;
 }
 
 function besideNginx({ paths }: Stored, server: ServerProcess, nginx: ServerProcess | undefined): Row[] {
@@ -96,9 +157,14 @@ function besideNginx({ paths }: Stored, server: ServerProcess, nginx: ServerProc
   ];
 }
 
-function namedRows({ paths }: Stored, server: ServerProcess): Row[] {
+function namedRows({ paths }: Stored, server: ServerProcess, nameAtLeast?: Row['atLeast']): Row[] {
   const named = Object.entries(paths).filter(([name]) => name !== byDigest);
-  return named.map(([name, paths]) => ({ name, server, paths, atLeast: { [byDigest]: ofDigestMin } }));
+  return named.map(([name, paths]) => ({
+    name,
+    server,
+    paths,
+    atLeast: { [byDigest]: ofDigestMin, ...(name === byName && nameAtLeast) },
+  }));
 }
 
 /** Stores random content as a named tree, whose files are blobs, and as files with links. */
@@ -126,7 +192,7 @@ async function store(
       links.push(new URL((await access.createLink({ file: name }, 3600)).url).pathname);
     });
     await client.sync(folder, { name: tree, cache: false });
-    return { bytes, paths: { [byDigest]: blobs, 'in a tree': trees, 'by file name': files, 'by a link': links } };
+    return { bytes, paths: { [byDigest]: blobs, 'in a tree': trees, [byName]: files, 'by a link': links } };
   } finally {
     client.close();
     fileClient.close();

@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { buildOutput } from '../build-outputs.js';
 import type { Effort, Subject } from '../harness.js';
 import { curl, rangeScript, wrkSubject } from '../load.js';
+import { dropFromPageCache } from '../page-cache.js';
 import { type MinioPeer, spawnMinio } from '../peers/minio.js';
 import { spawnNginx } from '../peers/nginx.js';
 import { cairn, closeAll, type ServerProcess } from '../processes.js';
@@ -75,20 +76,7 @@ async function incompressible(setup: Setup): Promise<string[]> {
     ];
     const about = `The client is wrk. Cairn runs ${withToken}, and MinIO checks a presigned URL. Both verify checksums; nginx does not. Cold means after \`cairn gc\`. A file is always stored as chunks. All requests of a row have the same name, so they share its lookups.`;
     const folders = [directory, ...(minio ? [minio.directory] : [])];
-    const evict = async () => {
-      await run('find', [
-        ...folders,
-        '-size',
-        '+2M',
-        '-exec',
-        'dd',
-        'if={}',
-        'iflag=nocache',
-        'count=0',
-        'status=none',
-        ';',
-      ]);
-    };
+    const evict = () => dropFromPageCache(...folders);
     return [
       await section(setup, 'incompressible data', about, rows),
       await section(

@@ -25,7 +25,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
     'Small',
     'Ranges',
     'Latency',
-    ...Array(6).fill('Ranges'),
+    ...Array(10).fill('Ranges'),
     'Verified',
     'Verified',
     'Verified',

@@ -20,6 +20,21 @@ export interface Minio extends Seaweed {
   send(request: { method: string; path: string; service?: string; body?: string }): Promise<Response>;
 }
 
+export function minioVariables(home: string): Record<string, string> {
+  const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY } = seaweedVariables('');
+  return {
+    HOME: home,
+    MINIO_ROOT_USER: AWS_ACCESS_KEY_ID,
+    MINIO_ROOT_PASSWORD: AWS_SECRET_ACCESS_KEY,
+    MINIO_KMS_SECRET_KEY: `test:${Buffer.alloc(32, 1).toString('base64')}`,
+    MINIO_BROWSER: 'off',
+    MINIO_UPDATE: 'off',
+    MINIO_CALLHOME_ENABLE: 'off',
+    // Allows the data on the root disk, and preallocates less memory.
+    MINIO_CI_CD: 'on',
+  };
+}
+
 /** Resolves when it serves. */
 export async function startMinio(program: string): Promise<Minio> {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-minio-'));
@@ -36,17 +51,7 @@ export async function startMinio(program: string): Promise<Minio> {
   const server = localProcess({
     url,
     command: [program, 'server', '--quiet', '--address', host, join(directory, 'data')],
-    variables: {
-      HOME: directory,
-      MINIO_ROOT_USER: accessKeyId,
-      MINIO_ROOT_PASSWORD: secretAccessKey,
-      MINIO_KMS_SECRET_KEY: `test:${Buffer.alloc(32, 1).toString('base64')}`,
-      MINIO_BROWSER: 'off',
-      MINIO_UPDATE: 'off',
-      MINIO_CALLHOME_ENABLE: 'off',
-      // Allows the data on the root disk, and preallocates less memory.
-      MINIO_CI_CD: 'on',
-    },
+    variables: minioVariables(directory),
     isServing: async () => [200, 409].includes((await send({ method: 'PUT', path: '/cairn' })).status),
   });
   await server.start();
