@@ -50,6 +50,8 @@ export class KvState {
   readonly #recentWrites: { readonly from: number; readonly headKeys: readonly Uint8Array[] }[] = [];
   #recentKeysCount = 0;
   #durableIndex: number;
+  /** Whether the database may show a write that `#state` lacks. */
+  #mayBeAhead = false;
   #isApplying = false;
   #isClosed = false;
 
@@ -126,9 +128,10 @@ export class KvState {
     if (revision !== undefined) {
       return { ...(await this.#at(revision, (reader) => readPageAt(reader, range, revision, options))), revision };
     }
+    const before = this.#state;
     return this.#withSnapshot(async (reader) => {
-      // The snapshot may be newer than `this.revision`.
-      const state = await readState(reader);
+      // The snapshot may or may not have a concurrent write.
+      const state = this.#mayBeAhead || this.#state !== before ? await readState(reader) : before;
       return { ...(await readPage(reader, range, options)), revision: state.revision };
     });
   }
@@ -203,7 +206,9 @@ export class KvState {
     const isFar = state.appliedIndex - this.#durableIndex >= kvUnwrittenEntriesMax;
     // Entries that changed nothing are safe to replay, so most of them need no write.
     if (isChanged || isFar) {
+      this.#mayBeAhead = true;
       await this.#db.write([...rows, ...more, { key: stateKey, value: encodeState(state) }]);
+      this.#mayBeAhead = false;
       this.#durableIndex = state.appliedIndex;
     }
     if (state.revision !== revision) {

@@ -22,6 +22,10 @@ import {
   versionsUpTo,
 } from './rows.js';
 
+/** Values per database read, after a read that has found only small ones. */
+const smallValuesReadCountMax = 96;
+const smallValueBytesMax = 1024;
+
 const noBytes = new Uint8Array(0);
 
 /** Returns one result per `headKey`, in order. */
@@ -40,6 +44,12 @@ export async function readValues(reader: RowReader, keys: readonly PresentKey[])
     if (row === undefined) throw new CairnError('corrupt', 'the value of a metadata key is missing');
     return decodeVersion(rowKeys[i]!, row).value;
   });
+}
+
+/** How many values to read after these. Their sizes are unknown, but neighbors are usually alike. */
+export function nextValuesCount(last: readonly (Uint8Array | undefined)[]): number {
+  const areSmall = last.length > 0 && last.every((value) => (value?.length ?? 0) <= smallValueBytesMax);
+  return areSmall ? smallValuesReadCountMax : metadataLimits.kvValuesReadCountMax;
 }
 
 /**
@@ -72,15 +82,18 @@ export async function readKeyAt(reader: RowReader, key: Uint8Array, revision: nu
 export async function readPage(reader: RowReader, range: KeyRange, options: PageOptions): Promise<Page> {
   const { limit = metadataLimits.kvPageCountMax, after, keysOnly = false } = options;
   const found = await presentKeys(reader, spanOf(range, after), limit + 1);
-  const page = new PageBuilder(limit);
-  for (let i = 0; i < found.length && !page.hasMore; i += metadataLimits.kvValuesReadCountMax) {
-    const step = found.slice(i, i + metadataLimits.kvValuesReadCountMax);
-    const values = keysOnly ? [] : await readValues(reader, step);
-    for (const [k, { key, head }] of step.entries()) {
-      page.add({ key, value: values[k] ?? noBytes, ...head });
+  const page = new PageBuilder(limit, found.splice(limit).length > 0);
+  let values: Uint8Array[] = [];
+  while (found.length > 0 && !page.isFull) {
+    const step = found.splice(0, nextValuesCount(values));
+    if (!keysOnly) values = await readValues(reader, step);
+    for (const [at, { key, head }] of step.entries()) {
+      const { createRevision, revision, version } = head;
+      page.add({ key, value: values[at] ?? noBytes, createRevision, revision, version });
     }
   }
-  return page.end();
+  const { items, more } = page.end();
+  return { items, more: more || found.length > 0 };
 }
 
 export async function readPageAt(

@@ -1,6 +1,6 @@
 // The state machine alone, with batches of any size, crashes at any write, and disks that lose data.
 
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import type { KvEntry, KvOutcome } from '../../src/meta/apply-entries.js';
 import { everyKey, spanOf, textKey } from '../../src/meta/keys.js';
@@ -10,6 +10,7 @@ import { put } from '../conformance/kv-kit.js';
 import { ForgetfulRowDb } from '../support/forgetful-row-db.js';
 import { itRandom } from '../support/it-random.js';
 import { KvModel, plain, RandomTxns } from '../support/kv-model.js';
+import { MemoryRowDb } from '../support/memory-row-db.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 
 interface Life {
@@ -250,6 +251,35 @@ describe('a failed write', () => {
     expect(state.appliedIndex).toBe(1);
     await state.close();
   });
+});
+
+function putEntry(index: number, bytes: number): KvEntry {
+  const success: Operation[] = [{ kind: 'put', key: Uint8Array.of(index), value: new Uint8Array(bytes) }];
+  return { index, command: { kind: 'txn', txn: { success } } };
+}
+
+it('gives a page the revision of a write that it sees before that write has ended', async () => {
+  const db = new MemoryRowDb();
+  const state = await KvState.open(db);
+  let page: unknown;
+  vi.spyOn(db, 'write').mockImplementationOnce(async (rows) => {
+    await db.write(rows);
+    page = await state.range(everyKey, {});
+  });
+  await state.apply([putEntry(1, 1)]);
+  expect(page).toMatchObject({ revision: 2, items: [{ revision: 2 }] });
+});
+
+it('reads only a few large values at a time', async () => {
+  const db = new MemoryRowDb();
+  const state = await KvState.open(db);
+  await state.apply(Array.from({ length: 200 }, (_, at) => putEntry(at + 1, 16_384)));
+  const reads = vi.spyOn(db, 'getMany');
+  const { batches, through } = await state.changes(2, spanOf(everyKey));
+  expect([batches.length, through]).toEqual([64, 65]);
+  expect(reads.mock.calls.map(([keys]) => keys.length)).toEqual([32, 32]);
+  const { items, more } = await state.range(everyKey, {});
+  expect([items.length, more]).toEqual([64, true]);
 });
 
 it('remembers the keys of recent changes only, and never lists a part of them', async () => {

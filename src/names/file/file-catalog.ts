@@ -3,11 +3,12 @@
 // it can keep them from starving each other.
 
 import type { BlobHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { fileLimits } from '../../base/limits/file.js';
 import { checkKeepRule, type KeepRule, type PruneVersionsOptions } from '../../base/names/keep-rule.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import { versionsToPrune } from '../../base/names/version-history.js';
+import { localState } from '../../meta/commit-retry.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, ReadOptions } from '../../meta/kv.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
@@ -17,6 +18,7 @@ import {
   type FileCounts,
   type FileInfo,
   fileNotFound,
+  nameNotFound,
   type PageOf,
   type PageRequest,
 } from './file-info.js';
@@ -133,8 +135,8 @@ export class FileCatalog {
     return { info: fileInfo(row, found), manifest: found.manifest };
   }
 
-  async findByName(name: string, options?: ReadOptions): Promise<FileInfo | undefined> {
-    const found = await this.#read(fileKeys.byName(name), options);
+  async findByName(name: string): Promise<FileInfo | undefined> {
+    const found = await this.#read(fileKeys.byName(name));
     return found && fileInfo(found.row, found.row.latest);
   }
 
@@ -255,6 +257,21 @@ export class FileCatalog {
   /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
   delete(fileId: string, when?: Condition): Promise<void> {
     return this.#remover.delete(fileId, when);
+  }
+
+  /** Like `delete`, for the file that has this name at the time of the change. */
+  async deleteByName(name: string, when?: Condition): Promise<void> {
+    const remove = async (options?: ReadOptions) => {
+      const found = await this.#read(fileKeys.byName(name), options);
+      if (found === undefined) throw nameNotFound(name);
+      const check: Condition = (current) => {
+        if (current?.name !== name) throw nameNotFound(name);
+        when?.(current);
+      };
+      await this.#remover.delete(found.row.fileId, check, found);
+    };
+    // The local state may lack the name, or have it for an earlier file.
+    await remove(localState).catch((error) => (errorCode(error) === 'not_found' ? remove() : Promise.reject(error)));
   }
 
   #release(manifests: readonly BlobHash[]): void {

@@ -1,15 +1,16 @@
 // Deletes files with all their versions, using optimistic concurrency and group commit.
 //
 // Files uploaded together share a counter shard and are often deleted together. So deletions queue behind the in-flight
-// transaction of their shard and share the next one, but succeed or fail individually. After a conflict, the first
-// deletion is retried alone, so that one frequently changing file cannot fail the others.
+// transaction of their shard and share the next one, but succeed or fail individually. After repeated conflicts,
+// the first deletion is retried alone, so that one frequently changing file cannot fail the others.
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../base/digest.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { localState, readChecked } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore, Operation, ReadOptions } from '../../meta/kv.js';
-import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
+import { type CountsRow, hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
 import { fileNotFound } from './file-info.js';
 import { countsRowOf, decodeVersionRow, encodeCounts, type FileRow, fileInfo, fileKeys } from './file-rows.js';
 import type { FoundFile } from './put-versions.js';
@@ -17,6 +18,8 @@ import type { Condition, VersionAdder } from './version-adder.js';
 
 /** Files deleted per transaction. Each uses three of `kvOperationsCountMax`. */
 const filesDeletedPerTxnCountMax = 32;
+/** Most conflicts are on the counters, with another server's deletions, so the whole batch is worth a retry. */
+const batchAttemptsCountMax = 3;
 
 export interface FileRemoverDeps {
   readonly kv: KvStore;
@@ -30,6 +33,8 @@ export interface FileRemoverDeps {
 interface Removal {
   readonly fileId: string;
   readonly when: Condition | undefined;
+  /** The row that the caller has read, until an attempt has used it. */
+  known: FoundFile | undefined;
   resolve(row: FileRow): void;
   reject(error: unknown): void;
 }
@@ -44,19 +49,20 @@ export class FileRemover {
 
   constructor(private readonly deps: FileRemoverDeps) {}
 
-  /** Throws `not_found` if there is no such file. */
-  async delete(fileId: string, when?: Condition): Promise<void> {
-    const row = await this.#enqueue(fileId, when);
+  /** Throws `not_found` if there is no such file. `known` saves a read, and may be outdated. */
+  async delete(fileId: string, when?: Condition, known?: FoundFile): Promise<void> {
+    const row = await this.#enqueue(fileId, when, known);
     if (!fitsOneTxn(row)) await this.#deleteVersions(fileId);
   }
 
-  #enqueue(fileId: string, when: Condition | undefined): Promise<FileRow> {
+  #enqueue(fileId: string, when: Condition | undefined, known: FoundFile | undefined): Promise<FileRow> {
     const countsRow = countsRowOf(fileId);
     const waiting = this.#waiting.get(countsRow) ?? new Set();
     return new Promise((resolve, reject) => {
       const removal: Removal = {
         fileId,
         when,
+        known,
         resolve: (row) => waiting.delete(removal) && resolve(row),
         reject: (error) => waiting.delete(removal) && reject(error),
       };
@@ -68,15 +74,20 @@ export class FileRemover {
   /** Never rejects. */
   async #removeAll(countsRow: string, waiting: Set<Removal>): Promise<void> {
     this.#waiting.set(countsRow, waiting);
+    // Deletions that arrive in the same turn of the event loop share the first transaction.
+    await nextTurn();
     while (waiting.size > 0) {
+      let tries = 0;
       let taken: Removal[] = [];
       try {
         await this.deps.adder.change(async () => {
-          const isFirst = taken.length === 0;
-          taken = take(waiting, isFirst ? filesDeletedPerTxnCountMax : 1);
-          return (
-            (await this.#remove(await this.#readAllowed(taken, isFirst), isFirst ? localState : undefined)) || undefined
-          );
+          const isFirst = ++tries === 1;
+          taken = take(waiting, tries <= batchAttemptsCountMax ? filesDeletedPerTxnCountMax : 1);
+          const [files, counts] = await Promise.all([
+            this.#readAllowed(taken, isFirst),
+            readCounts(this.deps.kv, taken[0]!.fileId, isFirst ? localState : undefined),
+          ]);
+          return (await this.#remove(files, counts)) || undefined;
         });
       } catch (error) {
         for (const { reject } of taken) reject(error);
@@ -88,7 +99,10 @@ export class FileRemover {
   /** Rejects the removals that fail their checks, and leaves queued those that exceed the transaction's limit. */
   async #readAllowed(removals: readonly Removal[], isFirst: boolean): Promise<AllowedRemoval[]> {
     const read = async (removal: Removal): Promise<AllowedRemoval[]> => {
-      const find = (options?: ReadOptions) => this.deps.find(removal.fileId, options);
+      const { known } = removal;
+      removal.known = undefined;
+      const find = async (options?: ReadOptions) =>
+        (options?.stale && known) || this.deps.find(removal.fileId, options);
       const check = (found: FoundFile | undefined) => {
         if (found === undefined) throw fileNotFound(removal.fileId);
         removal.when?.(fileInfo(found.row, found.row.latest));
@@ -109,11 +123,10 @@ export class FileRemover {
   }
 
   /** Returns false if a file or the counters changed since they were read. */
-  async #remove(files: readonly AllowedRemoval[], options?: ReadOptions): Promise<boolean> {
+  async #remove(files: readonly AllowedRemoval[], counts: CountsRow): Promise<boolean> {
     if (files.length === 0) return true;
     const { kv, release } = this.deps;
     const rows = files.map(({ row }) => row);
-    const counts = await readCounts(kv, rows[0]!.fileId, options);
     const left = rows
       .map(({ versions, chunks, bytes }) => ({ files: -1, versions: -versions, chunks: -chunks, bytes: -bytes }))
       .reduce(sumCounts, counts.counts);

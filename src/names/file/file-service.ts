@@ -5,15 +5,13 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
 import type { KeepRule, PruneVersionsOptions } from '../../base/names/keep-rule.js';
 import type { Within } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import type { Chunking } from '../../format/chunk/chunking.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
-import { localState } from '../../meta/commit-retry.js';
-import type { KvStore, ReadOptions } from '../../meta/kv.js';
+import type { KvStore } from '../../meta/kv.js';
 import { ReaderHold } from '../../store/gc/reader-hold.js';
 import { checkSha256 } from './check-sha256.js';
 import { FileCatalog } from './file-catalog.js';
@@ -24,7 +22,6 @@ import {
   type FileCounts,
   type FileInfo,
   manifestOfFile,
-  nameNotFound,
   type PageOf,
   type PageRequest,
   type StoredFile,
@@ -233,17 +230,8 @@ export class FileService {
   }
 
   /** Like `delete`, for the file that has this name at the time of the change. */
-  async deleteByName(name: string, when?: Condition): Promise<void> {
-    const remove = async (options?: ReadOptions) => {
-      const found = await this.#catalog.findByName(name, options);
-      if (found === undefined) throw nameNotFound(name);
-      await this.#catalog.delete(found.fileId, (current) => {
-        if (current?.name !== name) throw nameNotFound(name);
-        when?.(current);
-      });
-    };
-    // The local state may lack the name, or have it for an earlier file.
-    await remove(localState).catch((error) => (errorCode(error) === 'not_found' ? remove() : Promise.reject(error)));
+  deleteByName(name: string, when?: Condition): Promise<void> {
+    return this.#catalog.deleteByName(name, when);
   }
 
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */

@@ -1,33 +1,41 @@
-// `KvStore` across the thread channel. The watcher pulls one batch at a time, so a slow watcher delays no other call.
+// `KvStore` across the thread channel. The watcher pulls a few batches at a time, so a slow watcher delays no other call.
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRange, KvStore, RangeOptions, RangePage, WatchBatch, WatchOptions } from '../../meta/kv.js';
+import type { KeyRange, KeyValue, KvStore, RangeOptions, RangePage, WatchBatch, WatchOptions } from '../../meta/kv.js';
 import type { Remote } from './channel.js';
+
+/** Events that end the batches of one message. */
+const sentEventsCountMax = 256;
+const numbersPerRow = 5;
 
 /** A page with all keys and values in one array, because each typed array costs a buffer on both sides. */
 interface PackedPage extends Omit<RangePage, 'items'> {
   readonly bytes: Uint8Array;
-  readonly rows: readonly (readonly [
-    keyBytes: number,
-    valueBytes: number,
-    createRevision: number,
-    revision: number,
-    version: number,
-  ])[];
+  /** For each row: the lengths of its key and value, and its `createRevision`, `revision` and `version`. */
+  readonly numbers: Float64Array;
 }
 
 export interface KvService extends Omit<KvStore, 'range' | 'watch' | 'close'> {
   range(range: KeyRange, options?: RangeOptions): Promise<PackedPage>;
   /** Returns the id of the new watch. */
   openWatch(range: KeyRange, options: Omit<WatchOptions, 'signal'>): number;
-  nextBatch(id: number): Promise<WatchBatch>;
+  /** Waits for one batch, and adds those that are ready with it. */
+  nextBatches(id: number): Promise<WatchBatch[]>;
   closeWatch(id: number): void;
+}
+
+interface OpenWatch {
+  readonly batches: AsyncIterator<WatchBatch>;
+  readonly end: AbortController;
+  /** A batch or a failure that the last message has left for the next. */
+  pending?: Promise<IteratorResult<WatchBatch>> | undefined;
 }
 
 /** `exited` aborts when the calling thread has died, which ends its watches. */
 export function kvService(kv: KvStore, exited?: AbortSignal): KvService {
-  const watches = new Map<number, { readonly batches: AsyncIterator<WatchBatch>; readonly end: AbortController }>();
+  const watches = new Map<number, OpenWatch>();
   exited?.addEventListener('abort', () => {
     for (const { end } of watches.values()) end.abort();
   });
@@ -45,12 +53,25 @@ export function kvService(kv: KvStore, exited?: AbortSignal): KvService {
       watches.set(nextId, { batches, end });
       return nextId++;
     },
-    nextBatch: async (id) => (await watches.get(id)!.batches.next()).value,
+    nextBatches: (id) => readyBatches(watches.get(id)!),
     closeWatch(id) {
       watches.get(id)?.end.abort();
       watches.delete(id);
     },
   };
+}
+
+async function readyBatches(watch: OpenWatch): Promise<WatchBatch[]> {
+  const ready: WatchBatch[] = [];
+  let next: IteratorResult<WatchBatch> | undefined = await (watch.pending ?? watch.batches.next());
+  const turnEnded = nextTurn(undefined);
+  for (let eventsCount = 0; next !== undefined; ) {
+    ready.push(next.value);
+    eventsCount += Math.max(1, next.value.events.length);
+    watch.pending = eventsCount < sentEventsCountMax ? watch.batches.next() : undefined;
+    next = await Promise.race([turnEnded, watch.pending?.catch(() => undefined)]);
+  }
+  return ready;
 }
 
 /** The proxy has no `close`: the thread that owns the store closes it. */
@@ -66,13 +87,16 @@ export function kvProxy(remote: Remote<KvService>): Omit<KvStore, 'close'> {
     async *watch(keys, { signal, ...options }): AsyncGenerator<WatchBatch, never> {
       throwIfCanceled(signal);
       const id = await remote.openWatch(keys, options);
-      // Closing the watch also ends a pending `nextBatch`. It fails only if the other thread has exited.
+      // Closing the watch also ends a pending `nextBatches`. It fails only if the other thread has exited.
       const close = () => void remote.closeWatch(id).catch(() => {});
       signal?.addEventListener('abort', close);
       try {
         for (;;) {
           throwIfCanceled(signal);
-          yield await remote.nextBatch(id);
+          for (const batch of await remote.nextBatches(id)) {
+            throwIfCanceled(signal);
+            yield batch;
+          }
         }
       } finally {
         signal?.removeEventListener('abort', close);
@@ -83,27 +107,32 @@ export function kvProxy(remote: Remote<KvService>): Omit<KvStore, 'close'> {
 }
 
 function packed({ items, ...page }: RangePage): PackedPage {
-  return {
-    ...page,
-    bytes: concatBytes(items.flatMap(({ key, value }) => [key, value])),
-    rows: items.map((item) => [item.key.length, item.value.length, item.createRevision, item.revision, item.version]),
-  };
+  const pieces: Uint8Array[] = [];
+  const numbers: number[] = [];
+  for (const { key, value, createRevision, revision, version } of items) {
+    pieces.push(key, value);
+    numbers.push(key.length, value.length, createRevision, revision, version);
+  }
+  return { bytes: concatBytes(pieces), numbers: new Float64Array(numbers), ...page };
 }
 
-function unpacked({ bytes, rows, ...page }: PackedPage): RangePage {
+function unpacked({ bytes, numbers, ...page }: PackedPage): RangePage {
   let end = 0;
   const next = (length: number) => {
     end += length;
     return bytes.subarray(end - length, end);
   };
-  const items = rows.map(([keyBytes, valueBytes, createRevision, revision, version]) => ({
-    key: next(keyBytes),
-    value: next(valueBytes),
-    createRevision,
-    revision,
-    version,
-  }));
-  return { ...page, items };
+  const items: KeyValue[] = [];
+  for (let at = 0; at < numbers.length; at += numbersPerRow) {
+    items.push({
+      key: next(numbers[at]!),
+      value: next(numbers[at + 1]!),
+      createRevision: numbers[at + 2]!,
+      revision: numbers[at + 3]!,
+      version: numbers[at + 4]!,
+    });
+  }
+  return { items, ...page };
 }
 
 function throwIfCanceled(signal: AbortSignal | undefined): void {

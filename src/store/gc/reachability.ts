@@ -2,8 +2,8 @@
 // else reads all roots and marks their blobs in memory, by root group. Later queries only apply the metadata's changes.
 //
 // Marks are never removed individually. When a group loses a root, its marks may be stale, so a query that depends on
-// them marks the group again from scratch. Each result is exact for one revision of the metadata. Queries must not
-// overlap.
+// them marks the group again from scratch, or drops it if the changes have deleted all its roots. Each result is exact for
+// one revision of the metadata. Queries must not overlap.
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest, hashKey } from '../../base/digest.js';
@@ -203,19 +203,22 @@ export class Reachability {
     return reached ?? this.#readChanged(saved.revision, pause);
   }
 
-  /** Applies changes from `last` to at least `revision`. Returns the revision reached, or undefined if compacted. */
-  async #follow(last: number, revision: number): Promise<number | undefined> {
+  /**
+   * Applies changes from `last` to at least `revision`. Returns the revision reached, or undefined if compacted. During a
+   * scan, a deleted root may never have been marked.
+   */
+  async #follow(last: number, revision: number, { isScanning = false } = {}): Promise<number | undefined> {
     if (last === revision) return revision;
     try {
       let reached = last;
       const events: KvEvent[] = [];
       for await (const batch of changesBetween(this.deps.kv, this.deps.clock, last + 1, revision)) {
         for (const event of batch.events) {
-          if (events.push(event) === replayedChangesCountMax) await this.#apply(events.splice(0));
+          if (events.push(event) === replayedChangesCountMax) await this.#apply(events.splice(0), isScanning);
         }
         reached = batch.revision;
       }
-      await this.#apply(events);
+      await this.#apply(events, isScanning);
       return Math.max(reached, revision);
     } catch (error) {
       if (errorCode(error) === 'out_of_range') return undefined;
@@ -225,12 +228,12 @@ export class Reachability {
   }
 
   /** Marks the new roots concurrently. Their groups are still created in the order of the events. */
-  async #apply(events: readonly KvEvent[]): Promise<void> {
+  async #apply(events: readonly KvEvent[], isScanning: boolean): Promise<void> {
     await Promise.all(
       events.map(async (event) => {
-        const isPut = event.kind === 'put';
-        if (!isPut || event.item.version > 1) this.#recordLostRoot(isPut ? event.item.key : event.key);
-        if (isPut) await this.#mark(event.item);
+        if (event.kind === 'delete') return this.#recordLostRoot(event.key, !isScanning);
+        if (event.item.version > 1) this.#recordLostRoot(event.item.key, false);
+        await this.#mark(event.item);
       }),
     );
   }
@@ -277,12 +280,12 @@ export class Reachability {
         await visit(items);
         // Catch up before the history is compacted.
         if (this.deps.clock.monotonic() - followedAt < metadataLimits.kvHistoryMilliseconds / 2) continue;
-        reached = await this.#follow(reached, await currentRevision(this.deps.kv));
+        reached = await this.#follow(reached, await currentRevision(this.deps.kv), { isScanning: true });
         if (reached === undefined) return undefined;
         followedAt = this.deps.clock.monotonic();
       }
     }
-    return this.#follow(reached, await currentRevision(this.deps.kv));
+    return this.#follow(reached, await currentRevision(this.deps.kv), { isScanning: true });
   }
 
   #groupOf(key: Uint8Array): { readonly kind: RootKind; readonly prefix: string } | undefined {
@@ -302,10 +305,12 @@ export class Reachability {
     await this.#marked.mark(group, found.kind.root(item));
   }
 
-  #recordLostRoot(key: Uint8Array): void {
+  #recordLostRoot(key: Uint8Array, discounts: boolean): void {
     const found = this.#groupOf(key);
     const group = found && this.#marked.find(found.prefix);
-    if (group !== undefined) this.#marked.recordLostRoot(group);
+    if (group === undefined) return;
+    this.#marked.recordLostRoot(group);
+    if (discounts) this.#marked.discountRoot(group);
   }
 
   /** Marks a group from scratch, and records the blobs that `search` is looking for. */
@@ -314,6 +319,10 @@ export class Reachability {
     revision: number,
     { search, pause }: { readonly search?: Search; readonly pause?: Pause | undefined },
   ): Promise<void> {
+    if (!this.#marked.mayHaveRoots(old)) {
+      this.#isSaved = false;
+      return this.#marked.drop(old);
+    }
     const [kind, prefix] = [this.#marked.kindOf(old), this.#marked.prefixOf(old)];
     const group = this.#marked.begin(kind, prefix);
     let isEmpty = true;

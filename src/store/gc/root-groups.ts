@@ -24,7 +24,7 @@ interface Block {
   /** The concatenated prefixes in UTF-8, and the offset at which each ends. */
   prefixes: Buffer;
   readonly ends: Uint32Array;
-  /** How many times a root was marked in each group: at least once for each of its roots. */
+  /** An upper bound of each group's roots: the times that one was marked, less the known deletions. */
   readonly rootCounts: Uint32Array;
 }
 
@@ -111,6 +111,15 @@ export class RootGroups {
 
   protected countRoot(group: number): void {
     this.#blockOf(group)!.rootCounts[group % groupsPerBlock]!++;
+  }
+
+  /** Only for the deletion of a root that the group has counted. */
+  discountRoot(group: number): void {
+    this.#blockOf(group)!.rootCounts[group % groupsPerBlock]!--;
+  }
+
+  mayHaveRoots(group: number): boolean {
+    return this.#blockOf(group)!.rootCounts[group % groupsPerBlock]! > 0;
   }
 
   /** Roots that are marked after this call are not part of the census. */

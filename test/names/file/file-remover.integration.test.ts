@@ -103,11 +103,32 @@ it('deletes the other files when one conflicts on every attempt', () =>
     expect(outcomes).toEqual(['deleted', 'deleted', 'deleted', 'conflict', 'deleted', 'deleted']);
   }));
 
+it('retries a whole batch after a conflict, with the current rows', () =>
+  withFiles(async (served) => {
+    const { files, deps } = served;
+    const stored = await storeAlike(served, 6);
+    const commit = deps.kv.txn.bind(deps.kv);
+    const txn = vi.spyOn(deps.kv, 'txn').mockImplementationOnce(async (asked) => {
+      await files.upload('name 3', Buffer.from('second'));
+      txn.mockClear();
+      return commit(asked);
+    });
+    await Promise.all(stored.map(({ name }) => files.deleteByName(name)));
+    expect(txn).toHaveBeenCalledTimes(1);
+    expect(await files.counts()).toEqual(nothing);
+    expect(await rowsLeft(deps.kv)).toBe(0);
+  }));
+
 it('continues with the queued deletions after a failed transaction', () =>
   withFiles(async (served) => {
     const stored = await storeAlike(served, 3);
-    vi.spyOn(served.deps.kv, 'txn').mockRejectedValueOnce(new CairnError('unavailable', 'no leader'));
-    const outcomes = await Promise.all(stored.map(({ fileId }) => outcomeOf(served.files.delete(fileId))));
+    const remove = ({ fileId }: FileInfo) => outcomeOf(served.files.delete(fileId));
+    let queued: Promise<string>[] = [];
+    vi.spyOn(served.deps.kv, 'txn').mockImplementationOnce(async () => {
+      queued = stored.slice(1).map(remove);
+      throw new CairnError('unavailable', 'no leader');
+    });
+    const outcomes = [await remove(stored[0]!), ...(await Promise.all(queued))];
     expect(outcomes).toEqual(['unavailable', 'deleted', 'deleted']);
     await served.files.delete(stored[0]!.fileId);
     expect(await served.files.counts()).toEqual(nothing);

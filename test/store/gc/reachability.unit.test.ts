@@ -55,6 +55,15 @@ itRandom('finds exactly the reachable blobs after random changes', 2, async (ran
   }
 });
 
+it('keeps the marks of a group that has lost a root before the scan reached it', async () => {
+  const { put, remove, reachability } = await begin();
+  await put('file/a/1', 0);
+  await put('tree/a/1', 1);
+  await put('tree/a/2', 2);
+  const pause = async () => void (await remove('tree/a/1'));
+  expect(await reachability.findUnreachable(blobs.slice(0, 3), pause)).toEqual([blobs[1]]);
+});
+
 it('reads all roots once, and then only the changes and the groups that may reference a blob', async () => {
   const { kinds, put, remove, reachability } = await begin();
   const [files] = kinds;
