@@ -38,13 +38,17 @@ export function dateAt(milliseconds: number): Date {
 }
 
 /** Caches the last result, since listings often format the same second many times. */
-let written = { second: Number.NaN, text: '' };
+/** A listing has many times of one day, and `toISOString` is slow. */
+let written = { day: Number.NaN, text: '' };
+const daySeconds = 86_400;
+const twoDigits = (value: number) => `${value < 10 ? '0' : ''}${Math.floor(value)}`;
 
 /** Formats a time as RFC 3339, to the second: `2026-01-05T10:00:00Z`. */
 export function formatTime(milliseconds: number): string {
-  const second = Math.floor(milliseconds / 1000);
-  if (second !== written.second) written = { second, text: `${new Date(milliseconds).toISOString().slice(0, 19)}Z` };
-  return written.text;
+  const day = Math.floor(milliseconds / 1000 / daySeconds);
+  if (day !== written.day) written = { day, text: new Date(milliseconds).toISOString().split('T')[0]! };
+  const second = Math.floor(milliseconds / 1000) - day * daySeconds;
+  return `${written.text}T${twoDigits(second / 3600)}:${twoDigits((second / 60) % 60)}:${twoDigits(second % 60)}Z`;
 }
 
 let httpDate = { second: Number.NaN, text: '' };

@@ -115,3 +115,8 @@ it('formats the HTTP date of each second, also after the clock has jumped back',
   const dates = [0, 999, 1000, 0].map((milliseconds) => formatHttpDate(Date.UTC(2026, 0, 5, 10) + milliseconds));
   expect(dates).toEqual([0, 0, 1, 0].map((second) => `Mon, 05 Jan 2026 10:00:0${second} GMT`));
 });
+
+it('formats the times around a midnight as `Date` does', () => {
+  const times = Array.from({ length: 2000 }, (_, at) => Date.UTC(2026, 0, 5) + (at - 1000) * 97_001);
+  expect(times.map(formatTime)).toEqual(times.map((time) => `${new Date(time).toISOString().slice(0, 19)}Z`));
+});

@@ -69,6 +69,15 @@ describe.each(['0', '1'])('with %s workers', (workers) => {
     expect(Buffer.concat(pieces.map(({ data }) => data)).equals(content)).toBe(true);
   });
 
+  it('lists files with one read round, on the leader and on followers', async () => {
+    for (const url of cluster().group.urls) {
+      await expectWork(
+        () => request(`${url}/api/v1/files?after=&page_size=100`, 'GET'),
+        (work) => expect(work).toMatchObject({ rounds: 1, commits: 0 }),
+      );
+    }
+  });
+
   for (const { client, needs, prepare } of transferClients.slice(0, workers === '0' ? undefined : 1)) {
     describeWith(client, needs, installed(needs), () => {
       let transfer: Transfer;

@@ -9,7 +9,7 @@ import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { Permission } from '../../auth/principal.js';
 import { blobTag, changeConditions, checkConditions, conditionOf, requireConditions } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
-import { type HttpResponse, jsonResponse } from '../response.js';
+import { type HttpResponse, jsonBody, jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
 import { checkShape, invalidParameter } from './check-shape.js';
 import { readJson, readUnexpectedFields } from './json-body.js';
@@ -130,7 +130,12 @@ export function envelopeOf(data: unknown): object {
 
 /** The ETag of a response with this data. */
 export function dataTag(data: unknown): string {
-  return blobTag(digestBlob(Buffer.from(JSON.stringify(envelopeOf(data)))).hash);
+  return bodyTag(jsonBody(envelopeOf(data)));
+}
+
+/** Leaves out the final newline, so that servers of all releases agree. */
+function bodyTag(body: Uint8Array): string {
+  return blobTag(digestBlob(body.subarray(0, -1)).hash);
 }
 
 /** Wraps `data` in the success envelope. A read gets the body's hash as its ETag, for conditional requests. */
@@ -139,10 +144,11 @@ function successResponse(exchange: Exchange, data: unknown): HttpResponse {
   if (exchange.method !== 'GET' && exchange.method !== 'HEAD') {
     return jsonResponse(200, envelope, { 'cache-control': 'no-store' });
   }
-  const etag = dataTag(data);
+  const response = jsonResponse(200, envelope);
+  const etag = bodyTag(response.body);
   const headers = { 'cache-control': 'no-cache', etag };
   const isUnmodified = checkConditions(exchange, etag) === 'not_modified';
-  return isUnmodified ? { status: 304, headers } : jsonResponse(200, envelope, headers);
+  return isUnmodified ? { status: 304, headers } : { ...response, headers: { ...response.headers, ...headers } };
 }
 
 /** Decodes a path segment. Throws `invalid_argument` unless it is percent-encoded UTF-8. */
