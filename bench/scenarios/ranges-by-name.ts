@@ -13,7 +13,7 @@ import { put, rangeScript, wrk, wrkSubject } from '../load.js';
 import { type MinioPeer, spawnMinio, spawnSecureCopy } from '../peers/minio.js';
 import { spawnNginx } from '../peers/nginx.js';
 import { closeAll, type ServerProcess, spawnCairn } from '../processes.js';
-import { describeMissing, missingPrograms } from '../programs.js';
+import { describeMissing, missingPrograms, type Program } from '../programs.js';
 import {
   coldRanges,
   connections,
@@ -105,6 +105,7 @@ export async function rangesByName(directory: string, size: RangesByNameSize, ef
       if (minio) await put(minio.urlFor('PUT', name), content);
     }
     if (nginx) sections.push(await realReaders([cairnOf(plain), ...peersOf(nginx, minio)], traces, false, effort));
+    else sections.push(omitted('of real readers', ['nginx']));
 
     const tls = await selfSigned(directory);
     const secureMinio = minio && (await spawnSecureCopy(minio, join(directory, 'minio'), tls));
@@ -120,9 +121,12 @@ export async function rangesByName(directory: string, size: RangesByNameSize, ef
     );
     if (secureNginx)
       sections.push(await realReaders([cairnOf(secure), ...peersOf(secureNginx, secureMinio)], traces, true, effort));
+    else sections.push(omitted('of real readers, with TLS', ['nginx']));
     await closeAll(servers.splice(0));
 
-    if (missingPrograms(['wrk', 'nginx', 'gcc']).length === 0) {
+    const missingForDisk = missingPrograms(['wrk', 'nginx', 'gcc']);
+    if (missingForDisk.length > 0) sections.push(omitted('of 64 KiB from a slow disk', missingForDisk));
+    else {
       const env = slowDiskVariables(directory);
       const slow = await spawnCairn(data, [defaultThreads], { env });
       const slowNginx = (await spawnNginx(join(directory, 'nginx'), root, undefined, env))!;
@@ -133,10 +137,15 @@ export async function rangesByName(directory: string, size: RangesByNameSize, ef
       await wrk({ url: slow.url, connections, seconds, script, headers: plain.headers });
       sections.push(await coldRanges([cairnOf(slow), ...peersOf(slowNginx)], large, [data, root], effort));
     }
-    return [...sections, ...missingPrograms(['minio', 'gcc']).map((name) => `${describeMissing(name)}\n`)].join('\n');
+    if (minio === undefined) sections.push(`${describeMissing('minio')}\n`);
+    return sections.join('\n');
   } finally {
     await closeAll(servers);
   }
+}
+
+function omitted(title: string, missing: readonly Program[]): string {
+  return `## Ranges ${title}\n\n${missing.map(describeMissing).join('\n\n')}\n`;
 }
 
 function peersOf(nginx: ServerProcess, minio?: MinioPeer): FileServer[] {
