@@ -74,7 +74,10 @@ async function restore(
 ): Promise<void> {
   const { client, json, output, log, endWith } = context;
   const { result, ...cost } = await measured(context, 'restore', flags, (how) =>
-    client.restoreCache(key, paths, { fallbacks: flags.fallback, ...how }),
+    client.restoreCache(key, paths, {
+      fallbacks: flags.fallback?.flatMap((lines) => lines.match(/[^\r\n]+/g) ?? lines),
+      ...how,
+    }),
   );
   if (!result?.isExact) endWith(exitCodes.notFound);
   if (json) return output.line(JSON.stringify({ key: null, isExact: false, ...result, ...cost }));

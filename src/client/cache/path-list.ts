@@ -51,7 +51,7 @@ export async function parsePathList({ words, base }: GivenPaths, saved?: Readonl
   // In `!../../a`, the second component would cancel the first.
   const isLiteral = (text: string) =>
     !/(^!|[\n*?]).*\/\.\.(\/|$)/s.test(text) && (exists(text) || saved?.has(absoluteOf(text, base)) === true);
-  const lines = words.flatMap((word) => (word.includes('\n') && !isLiteral(word) ? linesOf(word) : word));
+  const lines = words.flatMap((word) => (hasLines(word) && !isLiteral(word) ? linesOf(word) : word));
   const list: PathList = { included: [], excluded: [] };
   for (const text of new Set(lines)) {
     const path = text.startsWith('~') && !exists(text) ? withHome(text) : text;
@@ -61,7 +61,7 @@ export async function parsePathList({ words, base }: GivenPaths, saved?: Readonl
     const isSibling = isPath && isNegated && !negated.includes('/') && (negated === '' || lines.includes(negated));
     if (isNegated && !isSibling) list.excluded.push(...(await parseExclusion(text, base)));
   }
-  for (const text of lines.filter((line) => line.includes('\n')).flatMap(linesOf))
+  for (const text of lines.filter(hasLines).flatMap(linesOf))
     if (text.startsWith('!')) list.excluded.push(...(await parseExclusion(text, base)));
   if (list.included.length === 0)
     throw wrongArgument('paths', 'must name a file or directory, and not only exclusions');
@@ -70,8 +70,10 @@ export async function parsePathList({ words, base }: GivenPaths, saved?: Readonl
 
 /** What the literal rules would mean if no path had their names. An earlier restore may have read them so. */
 export function otherMeanings(rules: readonly PathRule[], base: string): Promise<PathRule[]> {
-  const texts = rules.filter(({ glob, text }) => !glob && (/^~|\n/.test(text) || wildcard.test(text)));
-  const lines = texts.flatMap(({ text }) => (text.includes('\n') ? linesOf(text) : text));
+  const texts = rules.filter(
+    ({ glob, text }) => !glob && (text.startsWith('~') || hasLines(text) || wildcard.test(text)),
+  );
+  const lines = texts.flatMap(({ text }) => (hasLines(text) ? linesOf(text) : text));
   return Promise.all(lines.map((text) => parseRule(text, withHome(text), base, false)));
 }
 
@@ -85,6 +87,11 @@ function parseExclusion(text: string, base: string): Promise<PathRule[]> {
 
 function withHome(text: string): string {
   return expandHome(text === '~' ? '~/' : text);
+}
+
+/** A shell that splits a list from Windows leaves a carriage return on each word. */
+function hasLines(text: string): boolean {
+  return /\n|\r$/.test(text);
 }
 
 function linesOf(text: string): string[] {

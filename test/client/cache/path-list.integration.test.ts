@@ -86,6 +86,7 @@ it.each<{ paths: string; kept: string; other?: string; restored?: string; script
   { paths: 'a {b/x,c/y} !{a/key,a/b}', kept: 'a/x b/x c/y', other: 'a/key a/b b/y' },
   { paths: 'a b ./b/', kept: 'a/x', warns: 'does not exist' },
   { paths: 'a **/l l/.', kept: 'a/x', script: 'ln -s ../out l', warns: 'l' },
+  { paths: 'a\r !a/key\r', kept: 'a/x', other: 'a/key' },
   { paths: 'a !l/key', kept: 'a/x', other: 'a/key', script: 'ln -s a l' },
   { paths: 'a !a/key', kept: 'a/x !a/key', other: 'a/key' },
   { paths: 'a !a/typo', kept: 'a/x', warns: '!a/typo' },

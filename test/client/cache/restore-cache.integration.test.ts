@@ -149,7 +149,7 @@ it('exits with 0 only for the exact key, and prints the restored one', async () 
   const stdout = 'cli/@types/n-1\n';
   expect(await cache('save', 'cli/@types/n-1', 'deps')).toMatchObject({ code: 0 });
   expect(await cache('restore', 'cli/@types/n-1', 'deps')).toMatchObject({ code: 0, stdout });
-  expect(await cache('restore', 'cli/2', 'deps', '--fallback=cli/@types/n-', '--fallback=x/')).toMatchObject({
+  expect(await cache('restore', 'cli/2', 'deps', '--fallback=y/\ncli/@types/n-\n', '--fallback=x/')).toMatchObject({
     code: 3,
     stdout,
   });
