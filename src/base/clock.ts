@@ -37,7 +37,6 @@ export function dateAt(milliseconds: number): Date {
   return new Date(milliseconds);
 }
 
-/** Caches the last result, since listings often format the same second many times. */
 /** A listing has many times of one day, and `toISOString` is slow. */
 let written = { day: Number.NaN, text: '' };
 const daySeconds = 86_400;

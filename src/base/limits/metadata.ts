@@ -27,7 +27,7 @@ export const metadataLimits = {
   postgresAttemptMillisecondsMax: 8000,
   /** Rows that one PostgreSQL request counts or sweeps. */
   postgresStepRowsMax: 5000,
-  /** Values per database read. Each may be as large as a transaction. */
+  /** Values per database read, unless those before them were small. Each may be as large as a transaction. */
   kvValuesReadCountMax: 32,
   /** Transactions per group commit. */
   kvBatchCountMax: 1024,

@@ -116,7 +116,11 @@ export class FileRemover {
       }
     };
     let versions = 0;
+    const names = new Set<string>();
     return (await Promise.all(removals.map(read))).flat().filter(({ row }, at) => {
+      // An outdated row may have the name of another file, and a transaction must not write a key twice.
+      if (names.has(row.name)) return false;
+      names.add(row.name);
       versions += row.versions;
       return at === 0 || versions <= metadataLimits.kvDeletedCountMax;
     });

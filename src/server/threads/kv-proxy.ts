@@ -36,8 +36,15 @@ interface OpenWatch {
 /** `exited` aborts when the calling thread has died, which ends its watches. */
 export function kvService(kv: KvStore, exited?: AbortSignal): KvService {
   const watches = new Map<number, OpenWatch>();
+  const closeWatch = (id: number) => {
+    const watch = watches.get(id);
+    watches.delete(id);
+    watch?.end.abort();
+    // A watch that waits for its reader does not see the signal.
+    watch?.batches.return?.().catch(() => {});
+  };
   exited?.addEventListener('abort', () => {
-    for (const { end } of watches.values()) end.abort();
+    for (const id of watches.keys()) closeWatch(id);
   });
   let nextId = 0;
   return {
@@ -54,10 +61,7 @@ export function kvService(kv: KvStore, exited?: AbortSignal): KvService {
       return nextId++;
     },
     nextBatches: (id) => readyBatches(watches.get(id)!),
-    closeWatch(id) {
-      watches.get(id)?.end.abort();
-      watches.delete(id);
-    },
+    closeWatch,
   };
 }
 

@@ -274,18 +274,20 @@ export class Reachability {
     visit: (items: readonly KeyValue[]) => Promise<unknown>,
   ): Promise<number | undefined> {
     let reached: number | undefined = await currentRevision(this.deps.kv);
+    const catchUp = async (last: number) =>
+      this.#follow(last, await currentRevision(this.deps.kv), { isScanning: true });
     let followedAt = this.deps.clock.monotonic();
     for (const { prefix } of this.deps.kinds) {
       for await (const items of rootRows(this.deps.kv, prefix, options)) {
         await visit(items);
         // Catch up before the history is compacted.
         if (this.deps.clock.monotonic() - followedAt < metadataLimits.kvHistoryMilliseconds / 2) continue;
-        reached = await this.#follow(reached, await currentRevision(this.deps.kv), { isScanning: true });
+        reached = await catchUp(reached);
         if (reached === undefined) return undefined;
         followedAt = this.deps.clock.monotonic();
       }
     }
-    return this.#follow(reached, await currentRevision(this.deps.kv), { isScanning: true });
+    return catchUp(reached);
   }
 
   #groupOf(key: Uint8Array): { readonly kind: RootKind; readonly prefix: string } | undefined {
