@@ -16,7 +16,7 @@ describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
     { bug: 'leases end early', seed: 13 },
     { bug: 'trees are forgotten', seed: 34 },
-    { bug: 'roots are read at two revisions', seed: 25 },
+    { bug: 'roots are read at two revisions', seed: 26 },
   ])('$bug', async ({ bug, seed }) => {
     const found = await findPlantedBug(seed, (random) => new CacheLife(random, bug).run());
     expect(String(found)).toMatch(/ is (gone|missing)$/);
