@@ -171,8 +171,38 @@ export class RaftNode implements PeerHost {
       watch,
     });
     this.#log = store;
+    await this.#listen(identity.id);
+    this.#machine = await this.#openMachine();
+    const { group } = this.#machine;
+    if (identity.hasBegun) {
+      const start = { incarnation: this.incarnation, isAdvertised: options.advertise !== undefined };
+      this.self = { ...this.self, address: await chooseOwnAddress(this.#addressContext(), start) };
+    }
+    await writeSecretFile(fs, this.secretPath, { secret: group.groupId, port: this.#listener.port }).catch(
+      (err: unknown) => logger.warn({ err }, "failed to write the group's secret file"),
+    );
+    if (stored === undefined) {
+      if (identity.hasBegun) {
+        throw new CairnError(
+          'corrupt',
+          `${options.name} has lost its Raft log: run \`cairn cluster replace ${options.name}\` on another node, then start it with an empty data directory and --join`,
+        );
+      }
+      await store.begin(emptyLog(group));
+      const isOnProbation = (this.bootstrap.names.length === 1 && this.deps.metadata === undefined) || undefined;
+      identity = { ...identity, hasBegun: true, isOnProbation };
+      await writeNodeFile(fs, directory, identity);
+    }
+    this.#start(stored ?? emptyLog(group));
+    if (identity.isOnProbation) await this.#startProbation(identity);
+    await this.#join(group);
+  }
+
+  /** Peers can call from here on, although the node has no state yet. */
+  async #listen(id: NodeId): Promise<void> {
+    const { options, clock, logger } = this.deps;
     this.#links = new PeerLinks({
-      id: identity.id,
+      id,
       incarnation: this.incarnation,
       ownAddress: () => this.self.address,
       groupId: () => this.group?.groupId ?? '',
@@ -186,7 +216,7 @@ export class RaftNode implements PeerHost {
     });
     this.#listener = await listenToPeers(this, { listen: options.listen, tls: this.#tls });
     this.self = {
-      id: identity.id,
+      id,
       name: options.name,
       address: options.advertise ?? `${options.listen.host}:${this.#listener.port}`,
     };
@@ -198,7 +228,12 @@ export class RaftNode implements PeerHost {
     );
     this.#listener.serve();
     this.#reportWaiting();
-    this.#machine = await KvStateMachine.open(
+  }
+
+  /** A node without a state first bootstraps its group, or asks a member for it. */
+  #openMachine(): Promise<KvStateMachine> {
+    const { options, directory, fs, clock, makeSpace, watch } = this.deps;
+    return KvStateMachine.open(
       {
         fs,
         directory: join(directory, 'state'),
@@ -218,51 +253,27 @@ export class RaftNode implements PeerHost {
         return resolveGroup(this.#joinContext(given?.secret));
       },
     );
-    const { group } = this.#machine;
-    const hints = [...options.initialMembers.map(({ address }) => address), ...options.join];
-    const located = { group: () => this.group!, hints, logger };
-    if (identity.hasBegun) {
-      const start = { incarnation: this.incarnation, isAdvertised: options.advertise !== undefined };
-      this.self = { ...this.self, address: await chooseOwnAddress({ ...located, ...this.#joinContext() }, start) };
-    }
-    await writeSecretFile(fs, this.secretPath, { secret: group.groupId, port: this.#listener.port }).catch(
-      (err: unknown) => logger.warn({ err }, "failed to write the group's secret file"),
-    );
-    if (stored === undefined) {
-      if (identity.hasBegun) {
-        throw new CairnError(
-          'corrupt',
-          `${options.name} has lost its Raft log: run \`cairn cluster replace ${options.name}\` on another node, then start it with an empty data directory and --join`,
-        );
-      }
-      await store.begin(emptyLog(group));
-      const isOnProbation = (this.bootstrap.names.length === 1 && this.deps.metadata === undefined) || undefined;
-      identity = { ...identity, hasBegun: true, isOnProbation };
-      await writeNodeFile(fs, directory, identity);
-    }
-    this.#start(stored ?? emptyLog(group));
-    if (identity.isOnProbation) await this.#startProbation(identity);
+  }
+
+  /** Waits until a new node is admitted. The node then updates its address and its role in the background. */
+  async #join(group: Group): Promise<void> {
     if (membersOf(group.configuration).length === 0) {
       await requestJoin(this.#joinContext(), {
         group: () => this.group!,
         met: (members) => {
           for (const member of members) this.#earlyMembers.set(member.id, member);
         },
-        onRefused: (err) => logger.info({ err }, 'not admitted to the group yet; retrying'),
+        onRefused: (err) => this.deps.logger.info({ err }, 'not admitted to the group yet; retrying'),
       });
     }
+    const change = (changes: readonly MemberRequest[]) => this.changeMembers(changes);
     void followAddresses({
-      ...located,
-      ...this.#joinContext(),
+      ...this.#addressContext(),
       addresses: this.addresses,
       hasLeader: () => this.#driver!.leader !== noNode,
-      change: (changes) => this.changeMembers(changes),
+      change,
     });
-    void requestRole(
-      this.#joinContext(),
-      () => this.group!,
-      (changes) => this.changeMembers(changes),
-    );
+    void requestRole(this.#joinContext(), () => this.group!, change);
   }
 
   async #startProbation(identity: NodeIdentity): Promise<void> {
@@ -335,6 +346,12 @@ export class RaftNode implements PeerHost {
     const { options, metadata, clock, fs } = this.deps;
     const context = { links: this.#links, clock, signal: this.#closing.signal, self: this.self, fs, secret };
     return { options, metadata, context, bootstrap: this.bootstrap, versionMax: this.#versionMax };
+  }
+
+  #addressContext() {
+    const { options, logger } = this.deps;
+    const hints = [...options.initialMembers.map(({ address }) => address), ...options.join];
+    return { group: () => this.group!, hints, logger, ...this.#joinContext() };
   }
 
   #start(stored: StoredLog): void {
