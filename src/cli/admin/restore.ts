@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import type { BackupRepository } from '../../backup/repository.js';
 import type { RestoreTarget } from '../../backup/restore-all.js';
 import type { RestoreItemDeps } from '../../backup/restore-item.js';
-import type { BackedUpFile } from '../../backup/restore-name.js';
+import type { BackedUpFile, BackedUpTree } from '../../backup/restore-name.js';
 import type { BackupSnapshot } from '../../backup/snapshot.js';
 import { type BlobHash, type Digest, formatHash, isHashText, parseHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -167,71 +167,77 @@ async function restoreNames(
   snapshot: BackupSnapshot,
   names: readonly string[],
 ): Promise<void> {
-  const { clock, signal, output, json, fail, startProgress } = context;
+  const { clock } = context;
   const { filesInFolder, findFile, findTree } = await import('../../backup/restore-name.js');
-  const show = (kind: 'tree' | 'file', name: string, version: number) =>
-    output.line(json ? JSON.stringify({ kind, name, version }) : [kind, formatPath(name), version].join('\t'));
   const find = async (text: string, only?: string) => ({
     tree: only === 'file' ? undefined : await findTree(store, snapshot, text),
     file: only === 'tree' ? undefined : await findFile(store, snapshot, text, clock),
   });
-  const restoreFile = async (files: FileClient, { name, size, contentType, pieces }: BackedUpFile) => {
-    const { version } = await files.uploadStream(name, size, pieces(), { contentType, signal });
-    show('file', name, version);
-  };
-  const failed =
-    (name: string) =>
-    (error: unknown): undefined => {
-      if (!(error instanceof CairnError) || signal.aborted) throw error;
-      fail(new CairnError(error.code, `${JSON.stringify(name)}: ${error.message}`, { cause: error }), { name });
-    };
-  const restoreFolder = (folder: string) =>
-    withFileClient(context, async (files) => {
-      let isFound = false;
-      for await (const file of filesInFolder(store, snapshot, folder, clock)) {
-        isFound = true;
-        await restoreFile(files, file).catch((error: unknown) => {
-          // Any other error would repeat for every file.
-          if (!['corrupt', 'already_exists'].includes(errorCode(error))) throw error;
-          failed(file.name)(error);
-        });
-      }
-      return isFound;
-    });
   // Chunks come first, because the server forgets those of a blob that is restored whole.
   const digests: string[] = [];
   for (const text of names.filter(isHashText)) if (!Object.values(await find(text)).some(Boolean)) digests.push(text);
-  const chunks = await restoreAsChunks(context, source, snapshot, digests).catch(failed(digests.join(' ')));
+  const chunks = await restoreAsChunks(context, source, snapshot, digests).catch(failItem(context, digests.join(' ')));
   for (const text of names) {
     if (chunks?.includes(text)) {
-      showOther(context, 'blob', text);
+      showItem(context, 'blob', text);
       continue;
     }
     const plain = await find(text);
     const [, kind, name] = /^(file|tree):(.+)$/s.exec(text) ?? [];
     const { tree, file } = name === undefined || plain.tree || plain.file ? plain : await find(name, kind);
     if (tree === undefined && file === undefined) {
-      const isFolder = text.endsWith('/') && (await restoreFolder(kind === 'file' ? name! : text));
-      if (!isFolder) await restoreOther(context, source, snapshot, text).catch(failed(text));
+      const folder = kind === 'file' ? name! : text;
+      const isFolder =
+        text.endsWith('/') && (await restoreFolder(context, filesInFolder(store, snapshot, folder, clock)));
+      if (!isFolder) await restoreOther(context, source, snapshot, text).catch(failItem(context, text));
     }
-    if (tree !== undefined) {
-      const progress = startProgress(formatPath(tree.name));
-      await intoServer(context, async (to) => {
-        const onLost = ({ hash }: Digest) =>
-          fail(new CairnError('corrupt', `${formatHash(hash)} is damaged or missing in the backup`));
-        const copy = { from: source, to: to.store, collectable: true, signal, progress, onLost } as const;
-        await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
-        const trees = await context.client.namedTrees();
-        const { version } = await trees.set(tree.name, tree.tree, {
-          host: hostname(),
-          omissions: tree.omissions,
-          signal,
-        });
-        show('tree', tree.name, version);
+    if (tree !== undefined) await restoreTree(context, source, tree);
+    if (file !== undefined) await withFileClient(context, (files) => restoreFile(context, files, file));
+  }
+}
+
+/** Returns a handler that reports the error of one item, so that the command continues with the others. */
+function failItem({ signal, fail }: CommandContext, name: string): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof CairnError) || signal.aborted) throw error;
+    fail(new CairnError(error.code, `${JSON.stringify(name)}: ${error.message}`, { cause: error }), { name });
+  };
+}
+
+async function restoreTree(context: CommandContext, from: CopySource, tree: BackedUpTree): Promise<void> {
+  const { client, signal, fail, startProgress } = context;
+  const { name, omissions } = tree;
+  const progress = startProgress(formatPath(name));
+  const onLost = ({ hash }: Digest) =>
+    fail(new CairnError('corrupt', `${formatHash(hash)} is damaged or missing in the backup`));
+  await intoServer(context, async (to) => {
+    const copy = { from, to: to.store, collectable: true, signal, progress, onLost } as const;
+    await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
+    const { version } = await (await client.namedTrees()).set(name, tree.tree, { host: hostname(), omissions, signal });
+    showItem(context, 'tree', name, version);
+  });
+}
+
+async function restoreFile(context: CommandContext, files: FileClient, file: BackedUpFile): Promise<void> {
+  const { name, size, contentType, pieces } = file;
+  const { version } = await files.uploadStream(name, size, pieces(), { contentType, signal: context.signal });
+  showItem(context, 'file', name, version);
+}
+
+/** Returns whether the folder has any file. */
+function restoreFolder(context: CommandContext, folder: AsyncIterable<BackedUpFile>): Promise<boolean> {
+  return withFileClient(context, async (files) => {
+    let isFound = false;
+    for await (const file of folder) {
+      isFound = true;
+      await restoreFile(context, files, file).catch((error: unknown) => {
+        // Any other error would repeat for every file.
+        if (!['corrupt', 'already_exists'].includes(errorCode(error))) throw error;
+        failItem(context, file.name)(error);
       });
     }
-    if (file !== undefined) await withFileClient(context, (files) => restoreFile(files, file));
-  }
+    return isFound;
+  });
 }
 
 /** Returns the digests that it has restored as parts of other blobs. */
@@ -291,9 +297,11 @@ async function restoreOther(
       : "`cairn backup REPOSITORY --contents` lists its items, and a folder's name ends with /";
     throw new CairnError('not_found', `not found in the backup: ${hint}`);
   }
-  showOther(context, kind.name, name);
+  showItem(context, kind.name, name);
 }
 
-function showOther({ output, json }: CommandContext, kind: string, name: string): void {
-  output.line(json ? JSON.stringify({ kind, name }) : `${kind}\t${formatPath(name)}`);
+function showItem({ output, json }: CommandContext, kind: string, name: string, version?: number): void {
+  output.line(
+    json ? JSON.stringify({ kind, name, version }) : [kind, formatPath(name), version ?? []].flat().join('\t'),
+  );
 }
