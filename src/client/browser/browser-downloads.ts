@@ -4,16 +4,10 @@
 import { parseHash } from '../../base/digest.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
 import type { DownloadFileOptions } from '../files/basic-file-client.js';
-import {
-  type FileCheck,
-  manifestNamedBy,
-  type NamedManifest,
-  openFileCheck,
-  refuseForeignContent,
-  wantsManifest,
-} from '../files/checked-download.js';
+import { type FileCheck, type NamedManifest, openFileCheck, wantsManifest } from '../files/checked-download.js';
 import { DirectRoute, leaveToFallback } from '../files/direct-route.js';
-import { checkTag, type Download, emptyDownload, type FileVersion, pathOf, versionNamedBy } from '../files/download.js';
+import { type Download, emptyDownload, pathOf } from '../files/download.js';
+import { type FileIdentity, fileIdentity } from '../files/file-identity.js';
 import type { FileDetails } from '../files/file-shapes.js';
 import { filePath, getCall, isFileId, query } from '../files/http-call.js';
 import { checkFileRange, classifyResponse, extractRange, isWhole, rangeHeader } from '../files/requested-range.js';
@@ -25,12 +19,7 @@ export interface BrowserDownloadsDeps {
   idOf(file: string, signal: AbortSignal | undefined): Promise<string>;
 }
 
-interface FileResponse extends OpenedDownload {
-  /** The path under which the rest can be requested. It names the version, if that is known. */
-  readonly path: string;
-  readonly version: FileVersion | undefined;
-  readonly manifest: NamedManifest | undefined;
-}
+type FileResponse = OpenedDownload & FileIdentity;
 
 export class BrowserDownloads {
   readonly #route = new DirectRoute();
@@ -111,18 +100,13 @@ export class BrowserDownloads {
     const headers = isDirect && isWhole(part) ? wantsManifest : rangeHeader(part);
     const response = await this.deps.caller.call({ method: 'GET', path, headers, isIdempotent: !isDirect, signal });
     const header = (name: string) => response.headers.get(name) ?? undefined;
-    const version = versionNamedBy(header);
     try {
-      refuseForeignContent(header);
-      const found = checkTag(header('etag'), tag);
+      const identity = fileIdentity(header, path, tag);
       const isPart = classifyResponse(response.status, header('content-range'), part) === 'part';
       const pieces = isPart ? response.body : extractRange(response.body, part);
       return {
-        tag: found,
         body: { [Symbol.asyncIterator]: () => pieces[Symbol.asyncIterator](), destroy: response.giveUp },
-        path: version === undefined ? path : pathOf(version),
-        version,
-        manifest: manifestNamedBy(header),
+        ...identity,
       };
     } catch (error) {
       response.giveUp();

@@ -3,11 +3,11 @@
 import { interruptible } from '../../base/async/interruptible.js';
 import { type Bytes, concatBytes } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { systemRandom } from '../../base/random.js';
 import { wrongType } from '../arguments.js';
+import { collect } from '../blobs/collect.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from '../files/basic-file-client.js';
 import { allPieces, consume, type DownloadConsumer } from '../files/download.js';
@@ -92,16 +92,7 @@ export class FileClient extends BasicFileClient {
   }
 }
 
-async function gather(source: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+function gather(source: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const bytesMax = clientLimits.unnamedSourceBytesMax;
-  const pieces: Uint8Array[] = [];
-  let size = 0;
-  for await (const piece of source) {
-    size += piece.length;
-    if (size > bytesMax)
-      throw new CairnError('too_large', `the stream exceeds ${bytesMax} bytes: pass a Blob, or use uploadStream`);
-    // The source may reuse its buffer.
-    pieces.push(new Uint8Array(piece));
-  }
-  return concatBytes(pieces);
+  return collect(source, bytesMax, `the stream exceeds ${bytesMax} bytes: pass a Blob, or use uploadStream`);
 }

@@ -1,6 +1,5 @@
-// What the downloads of Node and browsers share: the version that a response names, and the option `to`.
+// What the downloads of Node and browsers share: the path of a version, and the option `to`.
 
-import { CairnError } from '../../base/errors.js';
 import type { Resumption } from '../transport/resumption.js';
 import type { FileEntry } from './file-shapes.js';
 import { filePath, query } from './http-call.js';
@@ -9,20 +8,6 @@ export type FileVersion = Pick<FileEntry, 'file_id' | 'version'>;
 
 export function pathOf({ file_id, version }: FileVersion): string {
   return filePath(file_id) + query({ version });
-}
-
-/** Undefined if the server is older than these headers, or a proxy has dropped them. */
-export function versionNamedBy(header: (name: string) => string | null | undefined): FileVersion | undefined {
-  const [file_id, version] = [header('x-file-id'), Number(header('cairn-file-version'))];
-  return file_id && version > 0 ? { file_id, version } : undefined;
-}
-
-/** Returns the response's ETag. Throws `conflict` if it differs from `expected`. */
-export function checkTag(etag: string | null | undefined, expected: string | undefined): string | undefined {
-  // A weak ETag means the same content, compressed in transit.
-  const found = etag?.replace(/^W\//, '');
-  if (expected === undefined || found === expected) return found;
-  throw new CairnError('conflict', 'the file changed during the download');
 }
 
 /** Both are undefined for a range. */

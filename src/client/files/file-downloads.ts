@@ -15,27 +15,11 @@ import type { Resumption } from '../transport/resumption.js';
 import { AdaptiveBody, streamOf, type WholeResponse } from './adaptive-body.js';
 import type { DownloadFileOptions } from './basic-file-client.js';
 import { type BatchDownloaded, downloadParts } from './batch.js';
-import {
-  type CheckDeps,
-  manifestNamedBy,
-  type NamedManifest,
-  openFileCheck,
-  refuseForeignContent,
-  wantsManifest,
-} from './checked-download.js';
+import { type CheckDeps, openFileCheck, wantsManifest } from './checked-download.js';
 import { DirectRoute, leaveToFallback } from './direct-route.js';
-import {
-  allPieces,
-  checkTag,
-  consume,
-  type Download,
-  type DownloadConsumer,
-  emptyDownload,
-  type FileVersion,
-  pathOf,
-  versionNamedBy,
-} from './download.js';
+import { allPieces, consume, type Download, type DownloadConsumer, emptyDownload, pathOf } from './download.js';
 import type { FileDeltas } from './file-deltas.js';
+import { type FileIdentity, fileIdentity } from './file-identity.js';
 import type { FileDetails, FileEntry } from './file-shapes.js';
 import { filePath, getCall, isFileId, query } from './http-call.js';
 import type { HttpCaller } from './http-caller.js';
@@ -65,11 +49,7 @@ export interface FileDownloadsDeps {
   idOf(file: string, signal: AbortSignal | undefined): Promise<string> | string;
 }
 
-interface FileResponse extends OpenedDownload, WholeResponse {
-  /** The path under which the rest can be requested. It names the version, if that is known. */
-  readonly path: string;
-  readonly version: FileVersion | undefined;
-  readonly manifest: NamedManifest | undefined;
+interface FileResponse extends OpenedDownload, WholeResponse, FileIdentity {
   /** The length of the content in the body, if the response declares it. */
   readonly size: number | undefined;
 }
@@ -261,18 +241,14 @@ export class FileDownloads {
     const response = await this.deps.caller.call({ method: 'GET', path, headers, isIdempotent: retries, signal });
     const header = (name: string) => response.headers[name] as string | undefined;
     const [encoding, bodyBytes] = [header('content-encoding'), header('content-length')];
-    const version = versionNamedBy(header);
     try {
-      refuseForeignContent(header);
+      const identity = fileIdentity(header, path, tag);
       return {
-        tag: checkTag(header('etag'), tag),
         body: rangeOfResponse(response, part),
-        path: version === undefined ? path : pathOf(version),
-        version,
-        manifest: manifestNamedBy(header),
         size: encoding === undefined && bodyBytes !== undefined ? Number(bodyBytes) : undefined,
         askedForZstd,
         isZstd: encoding === 'zstd',
+        ...identity,
       };
     } catch (error) {
       response.body.destroy();
