@@ -10,19 +10,20 @@ import {
   readHoldIdBytes,
   readHoldRenewalMilliseconds,
 } from '../../base/held-content.js';
-import { envelopeOf, tags } from '../../base/network/envelope.js';
+import { encodeEnvelope, type Fields } from '../../base/network/protobuf.js';
 import { systemRandom } from '../../base/random.js';
 import type { PendingCalls } from '../pending-calls.js';
 import type { Call } from '../transport/blob-connection.js';
 
 const method = '/cairn.v1.RetentionService/HoldContent';
-const contentTags = { tree: tags.bytes2, manifest: tags.bytes3, blob: 0x22 } as const;
+/** Fields 2 to 4 of the request. */
+const contentKinds = ['tree', 'manifest', 'blob'] as const;
 
 /** How long a finished read waits for its hold to end. The hold then expires instead. */
 const endMillisecondsMax = 2000;
 
 export class ReadHold {
-  readonly #idField = [tags.bytes1, readHoldIdBytes, ...systemRandom.bytes(readHoldIdBytes)];
+  readonly #id = systemRandom.bytes(readHoldIdBytes);
   readonly #ended = new AbortController();
   readonly #wasClosed: () => boolean;
   #latest: Promise<ErrorCode | undefined> = Promise.resolve(undefined);
@@ -72,13 +73,13 @@ export class ReadHold {
 
   #take(): void {
     const { kind, hash } = this.content;
-    this.#latest = this.#send([contentTags[kind], hash.length, ...hash]);
+    this.#latest = this.#send(contentKinds.map((each) => (each === kind ? hash : undefined)));
   }
 
-  async #send(contentField: readonly number[]): Promise<ErrorCode | undefined> {
+  async #send(content: Fields): Promise<ErrorCode | undefined> {
     // A call would reconnect a client that was closed during the read.
     if (this.#wasClosed()) return 'canceled';
-    const request = envelopeOf(Uint8Array.of(...this.#idField, ...contentField));
+    const request = encodeEnvelope([this.#id, ...content]);
     return this.client.call(method, request, this.#ended.signal).then(() => undefined, errorCode);
   }
 }

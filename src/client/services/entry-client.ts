@@ -1,14 +1,13 @@
 // The client for CacheService. Its codecs are hand-written, because every CI job would wait for the generated code to load.
 
-import { concatBytes } from '../../base/bytes.js';
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { EntryLimit } from '../../base/names/cache-entry.js';
 import type { Writer } from '../../base/names/writer.js';
-import { EnvelopeWriter, envelopeHeadBytes, envelopeOf, numberLength } from '../../base/network/envelope.js';
+import { encodeEnvelope, type FieldReader, type Fields } from '../../base/network/protobuf.js';
 import type { Call } from '../transport/blob-connection.js';
 import { called } from '../transport/called.js';
-import { encodeBytes, Reader } from '../transport/message.js';
+import { readFields } from '../transport/message.js';
 
 /** See `FindEntryRequest`. */
 interface EntryQuery {
@@ -24,10 +23,6 @@ export interface FoundEntry {
   readonly isExact: boolean;
 }
 
-type Value = string | number | Uint8Array;
-/** The fields of a message, from number 1. */
-type Fields = readonly (Value | Value[] | undefined)[];
-
 export class EntryClient {
   constructor(private readonly call: Call) {}
 
@@ -37,7 +32,7 @@ export class EntryClient {
   ): Promise<FoundEntry | undefined> {
     const field = await this.#call(
       'FindEntry',
-      [key, [...prefixes], Number(skipsNamespaceFallback), [...skippedKeys]],
+      [textField(key), textFields(prefixes), skipsNamespaceFallback, textFields(skippedKeys)],
       signal,
     );
     const hash = field(2)?.bytes();
@@ -51,7 +46,7 @@ export class EntryClient {
   }
 
   async check(key: string, signal: AbortSignal): Promise<EntryLimit> {
-    const field = await this.#call('CheckEntry', [key], signal);
+    const field = await this.#call('CheckEntry', [textField(key)], signal);
     return {
       bytesMax: field(1)?.number ?? Number.POSITIVE_INFINITY,
       quotaNamespace: textOf(field(2)),
@@ -61,39 +56,31 @@ export class EntryClient {
   }
 
   async save(key: string, { hash, size }: Digest, signal: AbortSignal, writer?: Writer): Promise<void> {
-    await this.#call('SaveEntry', [key, hash, size, writer && encodeWriter(writer)], signal);
+    await this.#call('SaveEntry', [textField(key), hash, size, writer && writerFields(writer)], signal);
   }
 
   /** Resolves to a function that finds a field of the response. */
-  async #call(method: string, fields: Fields, signal: AbortSignal): Promise<(field: number) => Reader | undefined> {
-    const calling = this.call(`/cairn.v1.CacheService/${method}`, envelopeOf(encodeFields(fields)), signal);
+  async #call(
+    method: string,
+    fields: Fields,
+    signal: AbortSignal,
+  ): Promise<(field: number) => FieldReader | undefined> {
+    const calling = this.call(`/cairn.v1.CacheService/${method}`, encodeEnvelope(fields), signal);
     const response = await called(calling, signal).catch(explainOldServer);
     return (field) => {
-      const reader = new Reader(response);
+      const reader = readFields(response);
       while (reader.next()) if (reader.field === field) return reader;
       return undefined;
     };
   }
 }
 
-const textOf = (field: Reader | undefined) => new TextDecoder().decode(field?.bytes());
+const textOf = (field: FieldReader | undefined) => new TextDecoder().decode(field?.bytes());
+const textField = (text: string | undefined) => (text === undefined ? undefined : Buffer.from(text));
+const textFields = (texts: readonly string[]) => ({ each: texts.map((text) => Buffer.from(text)) });
 
-function encodeWriter({ account, credential, run, caller }: Writer): Uint8Array {
-  return encodeFields([account, credential, run, caller && encodeWriter(caller)]);
-}
-
-function encodeFields(fields: Fields): Uint8Array {
-  const envelopes = fields.flatMap((values = [], index) =>
-    [values].flat().map((value) => encodeField(index + 1, value)),
-  );
-  return concatBytes(envelopes.map((envelope) => envelope.subarray(envelopeHeadBytes)));
-}
-
-function encodeField(field: number, value: Value): Uint8Array {
-  if (typeof value !== 'number') return encodeBytes(Buffer.from(value), 8 * field + 2);
-  const writer = new EnvelopeWriter(numberLength(value));
-  writer.tag(8 * field, value);
-  return writer.finish();
+function writerFields({ account, credential, run, caller }: Writer): Fields {
+  return [textField(account), textField(credential), textField(run), caller && writerFields(caller)];
 }
 
 function explainOldServer(cause: unknown): never {

@@ -13,6 +13,7 @@ import {
   tags,
   withFlag2,
 } from '../../base/network/envelope.js';
+import { encodeEnvelope, FieldReader } from '../../base/network/protobuf.js';
 import type { ByteRange } from '../../base/range.js';
 
 /** `NegotiateBlobsRequest`. */
@@ -110,13 +111,7 @@ export function encodeResource(digest: Digest, range?: ByteRange): Uint8Array {
 
 /** `ReadSliceRequest`. */
 export function encodeSliceRequest(hash: BlobHash, { start, end }: ByteRange): Uint8Array {
-  const length = end - start;
-  const writer = new EnvelopeWriter(fieldLength(hashLength) + numberLength(start) + numberLength(length));
-  writer.tag(tags.bytes1, hashLength);
-  writer.bytes(hash);
-  writer.tag(tags.number2, start);
-  writer.tag(tags.number3, length);
-  return writer.finish();
+  return encodeEnvelope([hash, start, end - start]);
 }
 
 /** The flags of `StatRequest`, in the order of their field numbers, which start at 3. */
@@ -151,7 +146,7 @@ export function encodeChunk(bytes: Uint8Array): Uint8Array {
 
 /** Returns the data of a `DownloadResponse` or `ReadSliceResponse`, as a view into the message. */
 export function decodeData(message: Uint8Array): Uint8Array {
-  const reader = new Reader(message);
+  const reader = readFields(message);
   while (reader.next()) if (reader.field === 1) return reader.bytes();
   return new Uint8Array(0);
 }
@@ -159,7 +154,7 @@ export function decodeData(message: Uint8Array): Uint8Array {
 /** `UploadPartResponse`. */
 export function decodePart(message: Uint8Array): { offset: number; existed: boolean } {
   const response = { offset: 0, existed: false };
-  for (const reader = new Reader(message); reader.next(); ) {
+  for (const reader = readFields(message); reader.next(); ) {
     if (reader.field === 1) response.offset = reader.number;
     else if (reader.field === 2) response.existed = reader.number !== 0;
   }
@@ -168,7 +163,7 @@ export function decodePart(message: Uint8Array): { offset: number; existed: bool
 
 /** `UploadResponse`. */
 export function decodeCommittedSize(message: Uint8Array): number {
-  const reader = new Reader(message);
+  const reader = readFields(message);
   while (reader.next()) if (reader.field === 1) return reader.number;
   return 0;
 }
@@ -176,7 +171,7 @@ export function decodeCommittedSize(message: Uint8Array): number {
 /** `NegotiateBlobsResponse`. The hashes are copies. */
 export function decodeDigests(message: Uint8Array): Digest[] {
   const digests: Digest[] = [];
-  const reader = new Reader(message);
+  const reader = readFields(message);
   while (reader.next()) if (reader.field === 1) digests.push(decodeDigest(reader.bytes()));
   return digests;
 }
@@ -191,7 +186,7 @@ export interface BatchItemResult {
 /** `BatchWriteResponse`. */
 export function decodeBatchResults(message: Uint8Array): BatchItemResult[] {
   const results: BatchItemResult[] = [];
-  const reader = new Reader(message);
+  const reader = readFields(message);
   while (reader.next()) if (reader.field === 1) results.push(decodeBatchResult(reader.bytes()));
   return results;
 }
@@ -199,11 +194,11 @@ export function decodeBatchResults(message: Uint8Array): BatchItemResult[] {
 /** `BatchReadResponse`. The data are views into the message. */
 export function decodeBatchItems(response: Uint8Array): { data: Uint8Array; code: number; message: string }[] {
   const items: ReturnType<typeof decodeBatchItems> = [];
-  const reader = new Reader(response);
+  const reader = readFields(response);
   while (reader.next()) {
     if (reader.field !== 1) continue;
     const item = { data: response.subarray(0, 0), code: 0, message: '' };
-    const fields = new Reader(reader.bytes());
+    const fields = reader.message();
     while (fields.next()) {
       if (fields.field === 2) item.data = fields.bytes();
       else if (fields.field === 3) readStatus(fields.bytes(), item);
@@ -223,7 +218,7 @@ interface StatItem {
 /** `StatResponse`. An item is undefined if its blob does not exist. */
 export function decodeStats(message: Uint8Array): (StatItem | undefined)[] {
   const items: (StatItem | undefined)[] = [];
-  const reader = new Reader(message);
+  const reader = readFields(message);
   while (reader.next()) if (reader.field === 1) items.push(decodeStat(reader.bytes()));
   return items;
 }
@@ -231,7 +226,7 @@ export function decodeStats(message: Uint8Array): (StatItem | undefined)[] {
 /** `CheckTreeResponse`. */
 export function decodeTreeCheck(message: Uint8Array): { complete: boolean; missing: Digest[] } {
   const check = { complete: false, missing: [] as Digest[] };
-  const reader = new Reader(message);
+  const reader = readFields(message);
   while (reader.next()) {
     if (reader.field === 1) check.complete = reader.number !== 0;
     else if (reader.field === 2) check.missing.push(decodeDigest(reader.bytes()));
@@ -242,7 +237,7 @@ export function decodeTreeCheck(message: Uint8Array): { complete: boolean; missi
 /** `TransportDetails`, without the address. */
 export function decodeTransportDetails(message: Uint8Array): { authToken: string; recommendedConcurrency: number } {
   const details = { authToken: '', recommendedConcurrency: 0 };
-  const reader = new Reader(message);
+  const reader = readFields(message);
   while (reader.next()) {
     if (reader.field === 2) details.authToken = new TextDecoder().decode(reader.bytes());
     else if (reader.field === 3) details.recommendedConcurrency = reader.number;
@@ -252,7 +247,7 @@ export function decodeTransportDetails(message: Uint8Array): { authToken: string
 
 function decodeBatchResult(item: Uint8Array): BatchItemResult {
   const result = { existed: false, code: 0, message: '' };
-  const reader = new Reader(item);
+  const reader = readFields(item);
   while (reader.next()) {
     if (reader.field === 3) result.existed = reader.number !== 0;
     else if (reader.field === 2) readStatus(reader.bytes(), result);
@@ -262,7 +257,7 @@ function decodeBatchResult(item: Uint8Array): BatchItemResult {
 
 /** `ItemStatus`. */
 function readStatus(status: Uint8Array, into: { code: number; message: string }): void {
-  const reader = new Reader(status);
+  const reader = readFields(status);
   while (reader.next()) {
     if (reader.field === 1) into.code = reader.number;
     else if (reader.field === 2) into.message = new TextDecoder().decode(reader.bytes());
@@ -274,7 +269,7 @@ function decodeStat(item: Uint8Array): StatItem | undefined {
   let localPath: string | undefined;
   let checkedSince: number | undefined;
   let isUnleased = false;
-  const reader = new Reader(item);
+  const reader = readFields(item);
   while (reader.next()) {
     if (reader.field === 2) size = reader.number;
     else if (reader.field === 3) localPath = new TextDecoder().decode(reader.bytes());
@@ -287,7 +282,7 @@ function decodeStat(item: Uint8Array): StatItem | undefined {
 function decodeDigest(bytes: Uint8Array): Digest {
   let size = 0;
   let hash = new Uint8Array(0);
-  const reader = new Reader(bytes);
+  const reader = readFields(bytes);
   while (reader.next()) {
     if (reader.field === 1) size = reader.number;
     else if (reader.field === 2) hash = new Uint8Array(reader.bytes());
@@ -295,48 +290,9 @@ function decodeDigest(bytes: Uint8Array): Digest {
   return toDigest(toHash(hash), size);
 }
 
-/** Iterates over the fields of a protobuf message. Throws `internal` if it is truncated or malformed. */
-export class Reader {
-  field = 0;
-  /** The field's value, or the length of its bytes. */
-  number = 0;
-  #wireType = 0;
-  #at = 0;
-  #valueAt = 0;
-
-  constructor(private readonly message: Uint8Array) {}
-
-  next(): boolean {
-    if (this.#at >= this.message.length) return false;
-    const tag = this.#varint();
-    this.field = Math.floor(tag / 8);
-    this.#wireType = tag % 8;
-    this.number = 0;
-    if (this.#wireType === 0) this.number = this.#varint();
-    else if (this.#wireType === 2) this.number = this.#varint();
-    else if (this.#wireType === 1 || this.#wireType === 5) this.number = this.#wireType === 1 ? 8 : 4;
-    else throw malformed();
-    this.#valueAt = this.#at;
-    if (this.#wireType !== 0) this.#at += this.number;
-    if (this.#at > this.message.length) throw malformed();
-    return true;
-  }
-
-  /** Returns the field's bytes, as a view into the message. */
-  bytes(): Uint8Array {
-    if (this.#wireType !== 2) throw malformed();
-    return this.message.subarray(this.#valueAt, this.#valueAt + this.number);
-  }
-
-  #varint(): number {
-    let value = 0;
-    for (let factor = 1; ; factor *= 128) {
-      const byte = this.message[this.#at++];
-      if (byte === undefined || factor > 2 ** 63) throw malformed();
-      value += (byte & 127) * factor;
-      if (byte < 128) return value;
-    }
-  }
+/** The reader throws `internal` if the server's message is truncated or malformed. */
+export function readFields(message: Uint8Array): FieldReader {
+  return new FieldReader(message, malformed);
 }
 
 function malformed(): CairnError {

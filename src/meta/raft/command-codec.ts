@@ -1,13 +1,14 @@
 // The Protocol Buffers encoding of metadata commands and their outcomes, for the Raft log and for forwarding.
 
 import { CairnError, errorCodes } from '../../base/errors.js';
+import { encodeFields, type Fields } from '../../base/network/protobuf.js';
 import {
   Compare_Comparison as ComparisonNumber,
   Compare_Target as TargetNumber,
 } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { KvCommand, KvOutcome } from '../apply-entries.js';
 import type { Compare, Comparison, KeyRange, KeyValue, Operation, OperationResult } from '../kv.js';
-import { encodeFields, type Fields, WireMessage } from './wire.js';
+import { WireMessage } from './wire.js';
 
 const comparisonNumbers: Readonly<Record<Comparison, ComparisonNumber>> = {
   '=': ComparisonNumber.EQUAL,

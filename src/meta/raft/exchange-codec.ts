@@ -3,10 +3,11 @@
 import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
 import { smallBytes } from '../../base/memory/small-bytes.js';
+import { encodeEnvelope, type Fields } from '../../base/network/protobuf.js';
 import { type Hail, HailSchema } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import type { Message } from '../../lib/raft/message.js';
 import { decodeGroup, encodeGroup, entryFields, entryOf } from './raft-messages.js';
-import { encodeEnvelope, type Fields, WireMessage } from './wire.js';
+import { WireMessage } from './wire.js';
 
 /** An encoded command on its way to the leader, or its encoded outcome on the way back. */
 export interface Forwarded {

@@ -5,6 +5,7 @@
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
+import { encodeFields } from '../../base/network/protobuf.js';
 import { mib } from '../../base/units.js';
 import type { AppendObserver } from '../../lib/log/append-batch.js';
 import { Log, type LogDeps } from '../../lib/log/log.js';
@@ -14,7 +15,7 @@ import type { Entry, HardState } from '../../lib/raft/entry.js';
 import type { LogBase, WriteBatch } from '../../lib/raft/raft-core.js';
 import type { StoredLog } from '../../lib/raft/recovery.js';
 import { entryFields, entryOf } from './raft-messages.js';
-import { encodeFields, WireMessage } from './wire.js';
+import { WireMessage } from './wire.js';
 
 const recordType = 1;
 const recordVersion = 1;

@@ -3,10 +3,11 @@
 
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
+import type { Fields } from '../../base/network/protobuf.js';
 import { EntryKind as EntryKindNumber, GroupSchema, type Group as WireGroup } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { Entry, EntryKind } from '../../lib/raft/entry.js';
 import type { Group, Member } from './group.js';
-import type { Fields, WireMessage } from './wire.js';
+import type { WireMessage } from './wire.js';
 
 const kindNumbers: Readonly<Record<EntryKind, EntryKindNumber>> = {
   noop: EntryKindNumber.NOOP,

@@ -4,6 +4,7 @@
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
+import { FieldReader, wireTypes } from '../../../base/network/protobuf.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import { digestAt } from './remote-digest.js';
 
@@ -34,71 +35,30 @@ const messages = {
 
 export type NamingMessage = keyof typeof messages;
 
-const [varint, fixed64, delimited, fixed32] = [0, 1, 2, 5];
-
 /** Throws `invalid_argument` for a malformed message or digest, and `too_large` for too many digests. */
 export function namedDigests(message: NamingMessage, bytes: Uint8Array): NamedDigests {
-  const scanner = new Scanner(message, bytes);
-  scanner.scan(messages[message], bytes.length);
-  return scanner.found;
+  const found: NamedDigests = { files: [], trees: [], directories: [] };
+  const malformed = () => new CairnError('invalid_argument', `the blob is not a valid ${message}`);
+  scan(bytes, new FieldReader(bytes, malformed), messages[message], found);
+  return found;
 }
 
-class Scanner {
-  readonly found: NamedDigests = { files: [], trees: [], directories: [] };
-  #at = 0;
-  /** The end of the field whose tag was read last, and its value if it is a number. */
-  #fieldEnd = 0;
-  #value = 0;
-
-  constructor(
-    private readonly message: NamingMessage,
-    private readonly bytes: Uint8Array,
-  ) {}
-
-  scan(fields: Fields, end: number): void {
-    while (this.#at < end) {
-      const tag = this.#tag(end);
-      const fieldEnd = this.#fieldEnd;
-      const field = tag % 8 === delimited ? fields.get(Math.floor(tag / 8)) : undefined;
-      if (typeof field === 'string') {
-        refuseTooMany(this.found[field].push(this.#digest(fieldEnd)), gatewayLimits.remoteOutputsCountMax, 'outputs');
-      } else if (field !== undefined) this.scan(field, fieldEnd);
-      this.#at = fieldEnd;
-    }
+function scan(bytes: Uint8Array, reader: FieldReader, fields: Fields, found: NamedDigests): void {
+  while (reader.next()) {
+    const field = reader.wireType === wireTypes.bytes ? fields.get(reader.field) : undefined;
+    if (typeof field === 'string') {
+      const count = found[field].push(readDigest(bytes, reader.message()));
+      refuseTooMany(count, gatewayLimits.remoteOutputsCountMax, 'outputs');
+    } else if (field !== undefined) scan(bytes, reader.message(), field, found);
   }
+}
 
-  #digest(end: number): Digest {
-    let [hashStart, hashEnd, size] = [0, 0, 0];
-    for (; this.#at < end; this.#at = this.#fieldEnd) {
-      const tag = this.#tag(end);
-      if (tag === 8 + delimited) [hashStart, hashEnd] = [this.#at, this.#fieldEnd];
-      else if (tag === 16 + varint) size = this.#value;
-    }
-    return digestAt(this.bytes, hashStart, hashEnd, size);
+function readDigest(bytes: Uint8Array, reader: FieldReader): Digest {
+  let [hashStart, hashEnd, size] = [0, 0, 0];
+  while (reader.next()) {
+    const { field, wireType, start, number } = reader;
+    if (field === 1 && wireType === wireTypes.bytes) [hashStart, hashEnd] = [start, start + number];
+    else if (field === 2 && wireType === wireTypes.varint) size = number;
   }
-
-  /** Reads a field's tag, and stops before its content. The field must end by `end`. */
-  #tag(end: number): number {
-    const tag = this.#number(end);
-    const type = tag % 8;
-    if (type === varint || type === delimited) this.#value = this.#number(end);
-    else if (type !== fixed64 && type !== fixed32) throw this.#malformed();
-    this.#fieldEnd = this.#at + (type === delimited ? this.#value : type === fixed64 ? 8 : type === fixed32 ? 4 : 0);
-    if (tag < 8 || this.#fieldEnd > end) throw this.#malformed();
-    return tag;
-  }
-
-  /** A varint. Above 2⁵³ it is inexact, and too large for any use. */
-  #number(end: number): number {
-    for (let value = 0, unit = 1; this.#at < end && unit < 2 ** 64; unit *= 128) {
-      const byte = this.bytes[this.#at++]!;
-      value += (byte & 0x7f) * unit;
-      if (byte < 0x80) return value;
-    }
-    throw this.#malformed();
-  }
-
-  #malformed(): CairnError {
-    return new CairnError('invalid_argument', `the blob is not a valid ${this.message}`);
-  }
+  return digestAt(bytes, hashStart, hashEnd, size);
 }
