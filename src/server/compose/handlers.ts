@@ -1,13 +1,9 @@
 // Builds the main thread's protocol handlers: RPC with its fast path, HTTP and LMOF for clients, and RPC for other nodes. They share
 // the memory budgets and one shutdown signal.
 
-import { setMaxListeners } from 'node:events';
 import type { Accounts } from '../../api/auth/accounts.js';
-import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Links } from '../../api/auth/links.js';
-import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
-import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
 import { callIds } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
 import { explainUnknownPath } from '../../api/gateway/gateways.js';
@@ -26,7 +22,6 @@ import type { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
 import { fileReadMethods, fileWriteMethods } from '../../api/rpc/fast-path/file-methods.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
-import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
 import { rpcServices, type ServiceDeps } from '../../api/rpc/rpc-services.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
@@ -36,9 +31,7 @@ import { type TierServiceDeps, tierService } from '../../api/tier/tier-service.j
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHash } from '../../base/digest.js';
-import { callLimits } from '../../base/limits/call.js';
 import type { History } from '../../base/monitoring/history.js';
-import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
@@ -50,13 +43,13 @@ import { admittingReplica } from '../backend/write-space.js';
 import type { ListenAddress } from '../config/config.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import type { Sharing } from '../threads/worker-services.js';
+import { callDeps } from './call-deps.js';
 import { readersElsewhere } from './cluster.js';
 import { composeCopies } from './copies.js';
 import type { Foundation } from './foundation.js';
 import type { Gateways } from './gateways.js';
 import type { NamesComposition } from './names.js';
 import { agentDepsOf, composeNodeCalls } from './node-calls.js';
-import { callObservers } from './observers.js';
 import type { RetentionComposition } from './retention.js';
 import { keptUntil } from './store-stack.js';
 
@@ -98,15 +91,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const { cluster, files, treeNames, apiRoutes } = deps.files;
   const { authorizer } = accounts;
 
-  const shutdown = new AbortController();
-  // Every call in flight listens to this signal.
-  setMaxListeners(0, shutdown.signal);
-  const calls = {
-    anonymous: new AnonymousRequests(),
-    proxies: new TrustedProxies(config.trustedProxies),
-    messageBudget: new ByteBudget(config.messageBudgetBytes, numbers.messageBytes),
-    ...callObservers(deps, callIds()),
-  };
+  const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
+  const { calls, shutdown, admitNode } = callDeps(deps, callIds(), verifyNode);
 
   const outboards = openOutboards(deps, backend.blobs, backend.outboards);
   closers.add(() => outboards.close());
@@ -122,10 +108,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     treeNames,
     readHolds,
     authorizer,
-    clock,
     budget,
     random,
-    logger,
     metrics,
     serving,
     explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
@@ -143,8 +127,6 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     ...calls,
     files,
     cluster: cluster.cluster,
-    clock,
-    logger,
     authorizer: tier?.guard.lmof(authorizer) ?? authorizer,
     budget: new ByteBudget(lmofHeldBytesMax),
   });
@@ -185,15 +167,13 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const fastPath = config.fastPath ? new FastPath(rpcDeps, methods) : undefined;
   const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, fastPath);
 
-  const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
-  const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
   const beginHold = async () => deps.retention.holds.begin();
   const nodeCalls = composeNodeCalls({
     config,
     clients: { ...rpcDeps, copies: copies?.ofNodes },
     store: admittingReplica(backend.nodeStore, config, deps.reclaimer),
     http,
-    admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyGeneration, clock })),
+    admit: admitNode,
     agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),
   });
 
@@ -225,12 +205,12 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
 
 /** The dependencies that only RPCs use. */
 function rpcDepsOf(deps: HandlersDeps) {
-  const { config, logger, clock, random, serving, tokens, budget, accounts, metadata } = deps;
+  const { config, clock, random, serving, tokens, budget, accounts, metadata } = deps;
   const { disk, soleStore } = deps.backend;
   const { cluster, files, treeNames, numberedFiles, streams } = deps.files;
   const { retaining } = deps.retention;
   const { kv, members } = metadata;
-  const { transportTokens, advertise, recommendedConcurrency, negotiateConcurrency, nodeId } = config;
+  const { transportTokens, advertise, recommendedConcurrency, nodeId } = config;
   const tokenHolders = new TokenHolders();
   const admit = admission({
     authorizer: accounts.authorizer,
@@ -240,8 +220,6 @@ function rpcDepsOf(deps: HandlersDeps) {
     transportTokens,
   });
   return {
-    logger,
-    clock,
     serving,
     kv,
     members,
@@ -253,7 +231,6 @@ function rpcDepsOf(deps: HandlersDeps) {
     budget,
     advertise,
     recommendedConcurrency,
-    negotiateConcurrency,
     admit: deps.tier?.guard.rpc(admit) ?? admit,
     isTier: deps.tier !== undefined,
     watchRevocation: accounts.authorizer.watch,
@@ -266,7 +243,6 @@ function rpcDepsOf(deps: HandlersDeps) {
     readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
-    lookups: new TurnBudget(callLimits.lookupSliceCountMax),
     completeTrees: soleStore && new CompleteTrees(() => soleStore.deletedCount),
   };
 }

@@ -2,14 +2,12 @@
 // and the uploads and downloads of files. It reads the main thread's store directly, or calls the replicas in a cluster. The main
 // thread resolves the names and links that the worker has not cached, and serves all other requests.
 
-import { setMaxListeners } from 'node:events';
-import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
+import type { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
-import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { TokenCache } from '../../api/auth/token-cache.js';
-import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
+import type { TrustedProxies } from '../../api/auth/trusted-proxies.js';
 import { hasTwoHosts } from '../../api/common/authority.js';
 import { callIds } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
@@ -25,7 +23,7 @@ import { batchUploadRoute } from '../../api/http/v1/batch-routes.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute } from '../../api/http/v1/file-upload-route.js';
 import { uploadPartRoute } from '../../api/http/v1/upload-routes.js';
-import { isWorkerRoute } from '../../api/http/worker-routes.js';
+import { workerRoutes } from '../../api/http/worker-routes.js';
 import { createCors } from '../../api/listener/cors.js';
 import {
   createPrecheck,
@@ -43,13 +41,10 @@ import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
 import { fileReadMethods, fileWriteMethods } from '../../api/rpc/fast-path/file-methods.js';
 import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
-import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { involvesTransportToken } from '../../api/rpc/token-admission.js';
 import { fastReadValue } from '../../api/tier/read-value.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { accessLimits } from '../../base/limits/access.js';
-import { callLimits } from '../../base/limits/call.js';
-import { TurnBudget } from '../../base/node/turn-budget.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
@@ -71,8 +66,8 @@ import { generationOf } from '../threads/name-generations.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
 import { uploadProxy } from '../threads/upload-proxy.js';
 import type { WorkerChannel } from '../threads/worker-services.js';
+import { callDeps } from './call-deps.js';
 import { gatewayBlobs, openUploads } from './gateways.js';
-import { callObservers } from './observers.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 
 /** The configuration without the settings that hold objects, which cannot be passed to a thread. */
@@ -117,25 +112,23 @@ export interface WorkerComposition {
 interface ClientHandlers {
   readonly fastPath: FastPath;
   readonly http: HttpHandler;
+  isWorkerRoute(request: NodeRequest): boolean;
 }
 
 export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
-  const { config, name, outboards, numbers, shares, channel, logger, clock, random, tracer, connections } = deps;
+  const { config, name, outboards, numbers, shares, channel, clock, random, tracer, connections } = deps;
   const serving = new ServingState();
   const metrics = createMetrics({ connections });
-  const shutdown = new AbortController();
-  setMaxListeners(0, shutdown.signal);
   const ids = callIds();
   const audit = config.auditLog === undefined ? undefined : channel.notifier('audit').record;
-  const { nextCallId, onCall } = callObservers(
-    { config, clock, logger, metrics, tracer, audit },
+  const auth = channel.proxy('auth');
+  const { calls, shutdown, admitNode } = callDeps(
+    { ...deps, metrics, audit },
     () => `${name}.${ids()}`,
+    auth.verifyNode,
   );
   const budget = new ByteBudget(config.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
-  const anonymous = new AnonymousRequests();
-  const proxies = new TrustedProxies(config.trustedProxies);
   const hasAccounts = () => Atomics.load(numbers.needsCredentials, 0) !== 0;
-  const auth = channel.proxy('auth');
   const readmit: Readmit = async (principal, permission) => {
     if (hasAccounts()) await auth.readmit(principal, permission);
   };
@@ -157,20 +150,12 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       ? admitInMainThread(method, header, caller, session)
       : authorizer.admit(caller, permissionOfMethod(method));
   const fastPathDeps = {
-    clock,
+    ...calls,
     budget,
-    logger,
     serving,
-    anonymous,
-    proxies,
-    nextCallId,
-    onCall,
     keptUntil: keptUntil(clock, numbers.leases),
     admit,
     shutdown: shutdown.signal,
-    negotiateConcurrency: config.negotiateConcurrency,
-    lookups: new TurnBudget(callLimits.lookupSliceCountMax),
-    messageBudget: new ByteBudget(config.messageBudgetBytes, numbers.messageBytes, shares.messageBytes),
   };
   const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
     storeStack({
@@ -205,7 +190,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     const over = { ...fastPathDeps, store, outboards, uploads };
     const files = { ...filesProxy(channel, { store, budget, clock }, names), upload: fileUploads.upload };
     const httpDeps = { ...over, authorizer, random, treeNames, readHolds: channel.proxy('readHolds') };
-    const apiRoutes = [
+    const fileRoutes = [
       ...routerRows([
         batchUploadRoute({ files, cluster: fileUploads }),
         fileContentRoute({ files, random }),
@@ -214,8 +199,8 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       ]),
       namedFileRoute({ files, random }),
       ...routerRows(uploadLinkPuts({ links, authorizer, files, uploads: fileUploads, cluster: fileUploads })),
-      ...linkRoutes({ ...httpDeps, files, links }),
     ];
+    const apiRoutes = [...fileRoutes, ...linkRoutes({ ...httpDeps, files, links })];
     const namedFiles = { files, sessions: fileUploads, refuseWrites: fileUploads.refuseWrites };
     const methods = [
       ...ownMethods(over),
@@ -227,6 +212,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     return {
       fastPath: new FastPath({ ...over, watchRevocation: authorizer.watch }, methods),
       http: httpHandler({ ...httpDeps, metrics, apiRoutes }),
+      isWorkerRoute: workerRoutes(fileRoutes, tracer !== undefined),
     };
   };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
@@ -254,15 +240,10 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     fastReadValue({ ...reading, authorizer }, { outboards, budget, clock }),
     ...enabledGateways(config.gateways).fastPathMethods(reading, fastPathDeps),
   ]);
-  const { http } = unreplicated;
+  const { http, isWorkerRoute } = unreplicated;
   let replicated: ClientHandlers | undefined;
-  const nodeAuthorizer = new NodeAuthorizer({
-    verify: auth.verifyNode,
-    keyGeneration: () => Atomics.load(numbers.keyGeneration, 0),
-    clock,
-  });
   const nodeFastPath = new FastPath(
-    { ...fastPathDeps, admit: nodeAdmission(nodeAuthorizer), watchRevocation: undefined },
+    { ...fastPathDeps, admit: admitNode, watchRevocation: undefined },
     ownMethods({
       ...fastPathDeps,
       outboards,
@@ -278,8 +259,8 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   return {
     serving,
     metrics,
-    anonymous,
-    proxies,
+    anonymous: calls.anonymous,
+    proxies: calls.proxies,
     shutdown,
     async settled() {
       await Promise.all([unreplicated.http.settled(), replicated?.http.settled()]);
@@ -298,7 +279,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       const enters = createPrecheck({ originCheck, cors, http, serving });
       const takesStream = fastPathStreams({ originCheck, cors, serving, fastPathFor });
       const httpFor = (request: NodeRequest) =>
-        protocol !== 'grpc' && isWorkerRoute(request, tracer !== undefined) ? currentHandlers()?.http : undefined;
+        protocol !== 'grpc' && isWorkerRoute(request) ? currentHandlers()?.http : undefined;
       return {
         lmof: protocol === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {
