@@ -173,7 +173,7 @@ itRandom(
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number; symptom: RegExp }>([
-    { bug: 'readers are not counted', seed: 27, symptom: /is damaged/ },
+    { bug: 'readers are not counted', seed: 28, symptom: /is damaged/ },
     { bug: 'chunks are not held', seed: 4, symptom: /is missing|was deleted/ },
     { bug: 'claims are never released', seed: 2, symptom: /remain/ },
   ])('$bug', async ({ bug, seed, symptom }) => {
