@@ -12,7 +12,6 @@ interface Choice {
 
 export interface ComparisonRow extends Choice, Figures {}
 
-const asJobs = { peer: 'tar, zstd and curl', conditions: 'Both use the same server, and keep nothing on the client.' };
 const asClusters = {
   peer: 'Garage',
   conditions: 'Both sync, and check credentials. Only Cairn runs consensus for names.',
@@ -30,12 +29,20 @@ const choices: readonly Choice[] = [
     conditions: 'Only Cairn checks a token and checksums. nginx has one worker.',
   },
   {
+    label: 'DuckDB on Parquet over TLS, ms',
+    peer: 'nginx',
+    conditions: 'Replayed requests. Only Cairn checks a token and checksums.',
+  },
+  {
     label: 'Bazel 9 build from the cache, actions per second',
     peer: 'bazel-remote',
     conditions: 'Both compress. Only Cairn checks a token and checksums.',
   },
-  { label: 'Restore of node_modules at 100 Mbit/s, seconds', ...asJobs },
-  { label: 'Save after one dependency has changed, seconds', ...asJobs },
+  {
+    label: 'Append to a file of 8 GiB, seconds',
+    peer: 'rsync',
+    conditions: 'Both sync. Only Cairn keeps the earlier version.',
+  },
   {
     label: 'Upload of a 4 MiB file, µs of CPU time',
     peer: 'MinIO',

@@ -88,6 +88,8 @@ const headlines: readonly Headline[] = [
     'nginx',
     rows('Ranges of 64 KiB by name: one', 'by file name'),
   ],
+  ['DuckDB on Parquet over TLS, ms', 'lower', 'nginx', columns('Ranges of real readers, with TLS', 'ms', 'DuckDB')],
+  ['Append to a file of 8 GiB, seconds', 'lower', 'rsync', steps('Large files: edits', 'append')],
   ['Upload at a round trip of 60 ms, MiB/s', 'higher', 'bazel-remote', columns('Distance', 'MiB', '96 MiB up | used')],
   [
     'Ranges of 64 KiB in a cold 4 GiB blob, per second',
@@ -157,11 +159,18 @@ function rows(title: string, ours: string): Lookup {
   return (results, peer) => [ours, peer].map((name) => cellsOf(tableOf(results, title, ''), name)[1]);
 }
 
+/** For a table with a row for each step and program. */
+function steps(title: string, step: string): Lookup {
+  return (results, peer) => ['Cairn', peer].map((name) => cellsOf(tableOf(results, title, ''), `${step} | ${name}`)[2]);
+}
+
 /** For a table with a column for each program. */
 function columns(title: string, head: string, row: string, ours = 'Cairn'): Lookup {
   return (results, peer) => {
     const table = tableOf(results, title, head);
-    return [ours, peer].map((name) => cellsOf(table, row)[cellsOf(table, head).indexOf(name)]);
+    return [ours, peer].map(
+      (name) => cellsOf(table, row)[cellsOf(table, head).findIndex((cell) => cell.startsWith(name))],
+    );
   };
 }
 
