@@ -80,7 +80,8 @@ function rowOf({ name, kind, size, modifiedAt, target }: IndexEntry): string {
   const label = escapeHtml(name) + slash;
   // A client would resolve these three names to another directory.
   const hasUrl = kind !== 'other' && !['', '.', '..'].includes(name);
-  const link = hasUrl ? `<a href="${encodeURIComponent(name)}${slash}">${label}</a>` : label;
+  // Readers of partitioned data look for `key=value` in the URL.
+  const link = hasUrl ? `<a href="${encodeURIComponent(name).replaceAll('%3D', '=')}${slash}">${label}</a>` : label;
   const cells = [
     target === undefined ? link : `${link} → ${escapeHtml(target)}`,
     size === undefined ? '' : formatBytes(size),

@@ -20,6 +20,8 @@ const cachedManifestChunksCountMin = 32;
 const nodeOverheadBytes = 1024;
 /** A full cache admits one of this many long leaves, because replacing one costs more than reading it. Prime, so that no short cycle of reads is left out. */
 const leafMissesPerAdmission = 61;
+/** The rows that one search may follow. A client can store a manifest with millions of chunks in a short range. */
+export const locatedRowsCountMax = 256;
 
 export type LocatedChunk = Pick<PlacedChunk, 'digest' | 'offset'>;
 
@@ -45,13 +47,16 @@ const recent = boundedMap<string, EncodedNode>(
 /** Shared by all synchronous reads of nodes. */
 const nodeScratch = new Uint8Array(protocolLimits.manifestNodeBytesMax);
 
-/** The chunks that overlap the range, in order. Throws `corrupt` for a node that is missing or does not fit its parent. */
+/**
+ * The chunks that overlap the range, in order. Undefined if they are too many, so that the caller must use `ManifestReader`.
+ * Throws `corrupt` for a node that is missing or does not fit its parent.
+ */
 export async function locateChunks(
   store: Pick<BlobStore, 'open'>,
   manifest: Manifest,
   range: ByteRange,
   cachesNodes = manifest.chunkCount >= cachedManifestChunksCountMin,
-): Promise<LocatedChunk[]> {
+): Promise<LocatedChunk[] | undefined> {
   const search = new ChunkSearch(manifest, range, cachesNodes);
   for (let hash = search.advance(); hash !== undefined; hash = search.advance()) {
     await withBuffer(nodeScratch.length, async (scratch) =>
@@ -78,8 +83,9 @@ export function locateChunksNow(
 
 /** A breadth-first search, whose caller reads the nodes. All leaves have the same depth, so it finds the chunks in order. */
 class ChunkSearch {
-  readonly chunks: LocatedChunk[] = [];
+  readonly #chunks: LocatedChunk[] = [];
   readonly #queue: Subtree[];
+  #rowsLeft = locatedRowsCountMax;
 
   constructor(
     { root, bytes }: Manifest,
@@ -89,9 +95,13 @@ class ChunkSearch {
     this.#queue = range.start < range.end ? [{ hash: root, offset: 0, bytes, level: undefined }] : [];
   }
 
+  get chunks(): LocatedChunk[] | undefined {
+    return this.#rowsLeft < 0 ? undefined : this.#chunks;
+  }
+
   /** Searches the cached nodes. Returns the hash of the node that `supply` must get next, or undefined at the end. */
   advance(): BlobHash | undefined {
-    while (this.#queue.length > 0) {
+    while (this.#queue.length > 0 && this.#rowsLeft >= 0) {
       const { hash } = this.#queue[0]!;
       const node = recent.get(hashKey(hash));
       if (node === undefined) return hash;
@@ -118,8 +128,9 @@ class ChunkSearch {
     for (let { row } = first, offset = subtree.offset + first.offset; row < rows && offset < end; row++) {
       const bytes = node.bytesOf(row);
       if (offset + bytes > start) {
+        if (--this.#rowsLeft < 0) return;
         const hash = toHash(new Uint8Array(node.hashOf(row)));
-        if (level === 0) this.chunks.push({ digest: toDigest(hash, bytes), offset });
+        if (level === 0) this.#chunks.push({ digest: toDigest(hash, bytes), offset });
         else this.#queue.push({ hash, offset, bytes, level: level - 1 });
       }
       offset += bytes;

@@ -106,7 +106,14 @@ async function readHeldIfSlow(
   try {
     if (prefetch) await prefetch.advance(range);
     const chunks = located ?? (await locateChunks(store, manifest, range, true));
-    return await readChunks(store, chunks, range, scratch);
+    if (chunks !== undefined) return await readChunks(store, chunks, range, scratch);
+    const joined = new Uint8Array(range.end - range.start);
+    let at = 0;
+    for await (const piece of readInPieces(deps, manifest, range, {})) {
+      joined.set(piece, at);
+      at += piece.length;
+    }
+    return joined;
   } finally {
     prefetch?.close();
     cancelHold();

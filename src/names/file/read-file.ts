@@ -115,9 +115,8 @@ async function* cutPieces(
 
 async function* chunksOf({ store, manifest, range }: ReadFileDeps): AsyncGenerator<LocatedChunk> {
   const isRandomRead = range.start > 0 && range.end - range.start <= locatedRangeBytesMax;
-  yield* isRandomRead
-    ? await locateChunks(store, manifest, range)
-    : new ManifestReader(store, manifest).chunksIn(range);
+  const located = isRandomRead ? await locateChunks(store, manifest, range) : undefined;
+  yield* located ?? new ManifestReader(store, manifest).chunksIn(range);
 }
 
 interface OpenedChunk {

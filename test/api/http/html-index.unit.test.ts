@@ -7,7 +7,7 @@ it.each([
   { name: 'streams many entries unsorted', count: sortedIndexCountMax + 3, path: '', isSorted: false },
   { name: 'streams long paths unsorted', count: 200, path: 'a/'.repeat(2000), isSorted: false },
 ])('$name', async ({ count, path, isSorted }) => {
-  const names = Array.from({ length: count }, (_, index) => `f${index}`);
+  const names = Array.from({ length: count }, (_, index) => `f=${index}`);
   async function* entries(): AsyncGenerator<IndexEntry> {
     for (const name of names.toSorted()) yield { name, kind: 'file' };
   }
@@ -15,5 +15,5 @@ it.each([
   const body = response.body as BodyPieces;
   let text = '';
   for (let piece = await body.next(); piece !== undefined; piece = await body.next()) text += Buffer.from(piece);
-  expect(text.match(/(?<=href=")f\d+/g)).toEqual(isSorted ? names : names.toSorted());
+  expect(text.match(/(?<=href=")f=\d+/g)).toEqual(isSorted ? names : names.toSorted());
 });

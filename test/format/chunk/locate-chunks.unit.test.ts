@@ -1,6 +1,11 @@
 import { expect, it, vi } from 'vitest';
 import { type BlobHash, hashKey, toDigest, toHash } from '../../../src/base/digest.js';
-import { type LocatedChunk, locateChunks, locateChunksNow } from '../../../src/format/chunk/locate-chunks.js';
+import {
+  type LocatedChunk,
+  locateChunks,
+  locateChunksNow,
+  locatedRowsCountMax,
+} from '../../../src/format/chunk/locate-chunks.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { readBlob } from '../../support/converted-blobs.js';
 import { MemoryStore } from '../../support/memory-store.js';
@@ -31,6 +36,12 @@ it('finds the chunks at every offset, and reads each node of a long manifest onc
   expect(await locateChunks(store, manifest, { start: 2, end: 2 })).toEqual([]);
 });
 
+it('gives up on a range with too many chunks', async () => {
+  const { store, manifest } = await stored(locatedRowsCountMax + 1);
+  expect(await locateChunks(store, manifest, { start: 1, end: manifest.bytes })).toHaveLength(locatedRowsCountMax);
+  expect(await locateChunks(store, manifest, { start: 0, end: manifest.bytes })).toBeUndefined();
+});
+
 it('reports a root of another size, and a missing one', async () => {
   const { store, manifest } = await stored(3);
   const range = { start: 0, end: 1 };
@@ -47,8 +58,8 @@ it('finds chunks in several leaves synchronously, if the store reads the nodes s
     target.set(node);
     return node.length;
   };
-  const range = { start: chunks[500]!.offset, end: chunks[1050]!.offset };
+  const range = { start: chunks[500]!.offset, end: chunks[700]!.offset };
   expect(locateChunksNow({}, manifest, range)).toBeUndefined();
-  expect(locateChunksNow({ readNow }, manifest, range)).toEqual(chunks.slice(500, 1050));
-  expect(locateChunksNow({}, manifest, range)).toEqual(chunks.slice(500, 1050));
+  expect(locateChunksNow({ readNow }, manifest, range)).toEqual(chunks.slice(500, 700));
+  expect(locateChunksNow({}, manifest, range)).toEqual(chunks.slice(500, 700));
 });

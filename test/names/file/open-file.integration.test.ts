@@ -90,6 +90,20 @@ describe.each(['the main thread', 'a worker'])('in %s', (thread) => {
     return { disk, directory, main, others, budget, file, read };
   }
 
+  it('reads a short range of very many chunks', async () => {
+    const { main: store, budget } = await stored();
+    const bytes = random.bytes(3000);
+    const manifest = await writeChunks(
+      store,
+      Array.from({ length: 300 }, (_, at) => named(bytes.subarray(10 * at, 10 * at + 10))),
+    );
+    const file = openFile(
+      { info: { size: 3000 } as FileInfo, manifest },
+      { store, budget, clock, hold: () => () => {} },
+    );
+    expect(Buffer.compare(await file.read({ start: 1, end: 3000 }, new Uint8Array(3000)), bytes.subarray(1))).toBe(0);
+  });
+
   it('reads a warm range with one call, and without a promise also across chunks', async () => {
     const { disk, read } = await stored();
     await read(100, 100 + 64 * kib);

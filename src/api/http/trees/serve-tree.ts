@@ -18,6 +18,7 @@ import {
 import { CairnError, errorReason, rethrowAsLost } from '../../../base/errors.js';
 import { heldReadBytesMin } from '../../../base/held-content.js';
 import { boundedMap } from '../../../base/memory/bounded-map.js';
+import { clampRange } from '../../../base/range.js';
 import { evictedTree } from '../../../format/tree/evicted-tree.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
@@ -35,7 +36,14 @@ import { type HeldResponseDeps, heldResponse, holdContent } from '../held-respon
 import { htmlIndex } from '../html-index.js';
 import { type ContentRequest, isWholeGet, type OpenContent } from '../open-content.js';
 import { passivePage } from '../passive-page.js';
-import { type BlobView, immutableHeaders, openBlobRange, type ReadBlobDeps, serveBlob } from '../read-blob.js';
+import {
+  type BlobView,
+  expectedRange,
+  immutableHeaders,
+  openBlobRange,
+  type ReadBlobDeps,
+  serveBlob,
+} from '../read-blob.js';
 import { type HttpResponse, jsonResponse, type ResponseHeaders } from '../response.js';
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
@@ -142,6 +150,9 @@ export async function openTreeRange(
   const parsed = parseTreePath(path);
   const found = await findEntry(deps, request, tree, parsed, path);
   if (!('file' in found)) return undefined;
+  // On a tier, opening a range that the handler must serve would fetch it twice.
+  const { start, end } = clampRange(expectedRange(request), found.file.size);
+  if (end - start >= heldReadBytesMin) return undefined;
   const view = viewOf(tree, found.file, parsed.names.at(-1)!);
   const { content, source } = await openBlobRange(deps.store, request, found.file.hash, view);
   // Only the handler takes a hold.

@@ -67,8 +67,10 @@ export class ChunkedBlob {
     if (window === undefined && start > 0) {
       const range = { start, end };
       const chunks = await locateChunks(this.deps.chunks, this.deps.manifest, range);
-      this.#window = { range, chunks };
-      return chunks;
+      if (chunks !== undefined) {
+        this.#window = { range, chunks };
+        return chunks;
+      }
     }
     if (window === undefined || start < window.range.start || end > window.range.end) {
       const range = { start, end: window === undefined ? end : Math.max(end, start + chunkWindowBytes) };
