@@ -32,13 +32,22 @@ export class PieceSize {
     this.#takenBytes += bytes;
   }
 
+  /** Starts with the largest size, if the budget is nearly idle. */
+  startLarge(): void {
+    this.#growTo(storeLimits.readBytesMax, memoryLimits.eagerBudgetBytes);
+  }
+
   /** Call once for each piece but the last. */
   grow(): void {
     const proven = this.#takenBytes >= provenReaderBytes;
     const grown = Math.min(2 * this.#bytes, proven ? storeLimits.readBytesMax : unprovenReadBytesMax);
+    this.#growTo(grown, proven ? undefined : memoryLimits.unprovenBudgetBytes);
+  }
+
+  #growTo(grown: number, totalBytesMax: number | undefined): void {
     // Two pieces are held: one is being sent while the next is read.
     const more = 2 * (grown - this.#bytes);
-    if (more <= 0 || !this.budget.take(more, proven ? undefined : memoryLimits.unprovenBudgetBytes)) return;
+    if (more <= 0 || !this.budget.take(more, totalBytesMax)) return;
     this.#grantedBytes += more;
     this.#bytes = grown;
   }

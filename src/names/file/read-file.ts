@@ -35,7 +35,7 @@ export interface ReadFileDeps {
   readonly readPiece?: ReadPiece | undefined;
 }
 
-/** Pieces start at 64 KiB and grow to 1 MiB if the budget allows. The caller owns them unless `recycles` is set. */
+/** Pieces usually start at 64 KiB and grow to 1 MiB if the budget allows. The caller owns them unless `recycles` is set. */
 export function readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const { chunkCount, bytes } = deps.manifest;
   return chunkCount === 1 && bytes <= memoryLimits.firstReadBytes ? readOnlyPiece(deps) : readPieces(deps);
@@ -52,6 +52,9 @@ async function* readOnlyPiece(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
 
 async function* readPieces(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const size = new PieceSize(deps.budget);
+  // A reader of columns wants all of its range. A video player abandons its long ones, which would waste large pieces.
+  const isLong = deps.range.end - deps.range.start > storeLimits.readBytesMax;
+  if (isLong && deps.recycles && !deps.readPiece && isRandomRead(deps.range)) size.startLarge();
   const scope = new BufferScope();
   const buffers = deps.recycles && new BufferPair(scope);
   const prefetch = prefetchOf(deps);
@@ -113,9 +116,12 @@ async function* cutPieces(
   }
 }
 
+function isRandomRead({ start, end }: ByteRange): boolean {
+  return start > 0 && end - start <= locatedRangeBytesMax;
+}
+
 async function* chunksOf({ store, manifest, range }: ReadFileDeps): AsyncGenerator<LocatedChunk> {
-  const isRandomRead = range.start > 0 && range.end - range.start <= locatedRangeBytesMax;
-  const located = isRandomRead ? await locateChunks(store, manifest, range) : undefined;
+  const located = isRandomRead(range) ? await locateChunks(store, manifest, range) : undefined;
   yield* located ?? new ManifestReader(store, manifest).chunksIn(range);
 }
 

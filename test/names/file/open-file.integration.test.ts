@@ -104,6 +104,19 @@ describe.each(['the main thread', 'a worker'])('in %s', (thread) => {
     expect(Buffer.compare(await file.read({ start: 1, end: 3000 }, new Uint8Array(3000)), bytes.subarray(1))).toBe(0);
   });
 
+  it('reads a range of a few MiB in whole chunks', async () => {
+    const { main: store, others, budget } = await stored();
+    const manifest = await writeChunks(store, others);
+    const file = openFile(
+      { info: { size: manifest.bytes } as FileInfo, manifest },
+      { store, budget, clock, hold: () => () => {} },
+    );
+    const lengths: number[] = [];
+    for await (const { length } of file.bytes({ start: kib, end: 1800 * kib }, { recycles: true }))
+      lengths.push(length / kib);
+    expect([lengths, budget.takenBytes]).toEqual([[599, 600, 600], 0]);
+  });
+
   it('reads a warm range with one call, and without a promise also across chunks', async () => {
     const { disk, read } = await stored();
     await read(100, 100 + 64 * kib);
