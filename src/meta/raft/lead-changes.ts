@@ -46,7 +46,7 @@ export async function changeMembersAsLeader(
   );
 }
 
-/** See `RaftNode.raiseVersion`. */
+/** See `RaftRequests.raiseVersion`. */
 export async function raiseVersionAsLeader(leader: Leader, group: Group, version: number): Promise<void> {
   if (group.clusterVersion >= version) return;
   const { role, peers } = leader.status();

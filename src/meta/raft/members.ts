@@ -34,20 +34,20 @@ export function membersOf(node: RaftNode): Members {
     async remove(name) {
       // Release 0.2.0 allowed duplicate member names. The duplicate that lags most is the one without a live node.
       const duplicates = node.group?.members.filter((each) => each.name === name && each.id !== node.self.id) ?? [];
-      const progress = duplicates.length > 1 ? await node.progress() : [];
+      const progress = duplicates.length > 1 ? await node.requests.progress() : [];
       const matchOf = ({ id }: Member) => progress.find((each) => each.id === id)?.matchIndex ?? 0;
       const member = duplicates.sort((a, b) => matchOf(a) - matchOf(b))[0] ?? find(name);
-      return listed(await node.changeMembers([{ kind: 'remove', member }]));
+      return listed(await node.requests.changeMembers([{ kind: 'remove', member }]));
     },
     async transferLeadership(name) {
-      if (node.transferLeadership(find(name).id)) return;
+      if (node.requests.transferLeadership(find(name).id)) return;
       const leader = node.group!.members.find(({ id }) => id === node.status().leader)?.name ?? 'no member';
       throw new CairnError(
         'failed_precondition',
         `${leader} leads: leadership can be transferred only by the leader, and only to another voter`,
       );
     },
-    requireReplicas: () => node.raiseVersion(replicationVersion),
+    requireReplicas: () => node.requests.raiseVersion(replicationVersion),
   };
 }
 

@@ -52,6 +52,10 @@ export interface PeerHost {
   /** Called when a member of another group expects another node of this name at this address. */
   onMistaken(callerAddress: string): void;
   receive(message: Message): void;
+  readonly requests: PeerRequests;
+}
+
+export interface PeerRequests {
   readonly forwarded: Pick<ForwardedProposals, 'opened' | 'receive'>;
   /** Resolves with the encoded outcome. `unavailable` means that it was not proposed; after `timeout` the outcome is unknown. */
   proposeForPeer(command: Uint8Array): Promise<Uint8Array>;
@@ -148,7 +152,7 @@ export function peerService(host: PeerHost): PeerHandlers {
       take({ hail, messages, forwarded }) {
         if (open === undefined) {
           const peer = greet(hail);
-          open = { peer, hail: hail!, close: host.forwarded.opened(peer.id, hail!.takesProposals) };
+          open = { peer, hail: hail!, close: host.requests.forwarded.opened(peer.id, hail!.takesProposals) };
         }
         const { peer } = open;
         // The sender may have been removed since its last request.
@@ -158,7 +162,7 @@ export function peerService(host: PeerHost): PeerHandlers {
         peer.heardAt = host.clock.monotonic();
         for (const message of messages)
           if (message.from === peer.id && message.to === host.self.id) host.receive(message);
-        for (const item of forwarded) host.forwarded.receive(peer.id, item);
+        for (const item of forwarded) host.requests.forwarded.receive(peer.id, item);
       },
       end() {
         open?.close();
@@ -210,13 +214,13 @@ export function peerService(host: PeerHost): PeerHandlers {
 
     async propose({ groupId, from, command }) {
       checkMember({ groupId, from });
-      return { result: fromBinary(CommandResultSchema, await host.proposeForPeer(command)) };
+      return { result: fromBinary(CommandResultSchema, await host.requests.proposeForPeer(command)) };
     },
 
     async progress({ groupId, from }) {
       checkMember({ groupId, from });
       try {
-        const members = host.progressHere().map(({ id, nextIndex, matchIndex }) => ({
+        const members = host.requests.progressHere().map(({ id, nextIndex, matchIndex }) => ({
           id: BigInt(id),
           nextIndex: BigInt(nextIndex),
           matchIndex: BigInt(matchIndex),
@@ -229,13 +233,13 @@ export function peerService(host: PeerHost): PeerHandlers {
 
     async raiseVersion({ groupId, from, version }) {
       checkMember({ groupId, from });
-      await host.raiseVersion(version).catch(throwConnect);
+      await host.requests.raiseVersion(version).catch(throwConnect);
       return {};
     },
 
     async changeMembers(request) {
       checkGroup(request.groupId);
-      return { group: groupMessage(await host.changeMembers(changesOf(request)).catch(throwConnect)) };
+      return { group: groupMessage(await host.requests.changeMembers(changesOf(request)).catch(throwConnect)) };
     },
   };
   return { calls, receiveExchange };

@@ -105,7 +105,7 @@ export class RaftKv implements KvStore {
     checkRevision(revision);
     await this.#propose({ kind: 'compact', revision });
     // Historical reads do not consult the leader, so this node must apply the compaction before the call returns.
-    await this.#node.readable();
+    await this.#node.requests.readable();
   }
 
   /** A read barrier for callers that cache rows. See `ChangedKeys`. */
@@ -120,7 +120,7 @@ export class RaftKv implements KvStore {
     const members = new Map(group?.members.map((member) => [member.id, member]));
     const { role, term, leader, commit, applied } = this.#node.status();
     // If the leader is unreachable, the other members' progress is unknown.
-    const progress = await this.#node.progress().catch(() => []);
+    const progress = await this.#node.requests.progress().catch(() => []);
     return {
       engine: 'raft',
       nodeId: self.name,
@@ -147,12 +147,12 @@ export class RaftKv implements KvStore {
     this.#refuseWhenClosed();
     // The state at a revision that this node has reached can no longer change.
     const isPast = revision !== undefined && revision <= this.#node.state.revision;
-    if (!stale && !isPast) await this.#node.readable();
+    if (!stale && !isPast) await this.#node.requests.readable();
   }
 
   async #propose(command: KvCommand): Promise<TxnResult | undefined> {
     this.#refuseWhenClosed();
-    const outcome = await this.#node.propose(command);
+    const outcome = await this.#node.requests.propose(command);
     if (outcome instanceof CairnError) throw outcome;
     return outcome;
   }

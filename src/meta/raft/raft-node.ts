@@ -1,6 +1,6 @@
-// One node of a Raft group: the driver wired to a real disk, network and clock. It reopens its directory, or bootstraps
-// or joins a group. Any node accepts commands and reads, and forwards leader-only operations. If its disk fails, the
-// node stops and reports it; only a restart, which rereads the disk, recovers.
+// Starts and stops one node of a Raft group: the driver wired to a real disk, network and clock. It reopens its directory,
+// or bootstraps or joins a group. If its disk fails, the node stops and reports it; only a restart, which rereads the disk,
+// recovers. raft-requests.ts serves its requests.
 
 import { setMaxListeners } from 'node:events';
 import { join, resolve as resolvePath } from 'node:path';
@@ -16,30 +16,24 @@ import type { Message } from '../../lib/raft/message.js';
 import { type NodeId, noNode } from '../../lib/raft/node-id.js';
 import type { RaftStatus } from '../../lib/raft/raft-core.js';
 import { emptyLog, type StoredLog } from '../../lib/raft/recovery.js';
-import type { KvCommand, KvOutcome } from '../apply-entries.js';
 import { prefixRange, textKey } from '../keys.js';
 import type { KvState } from '../kv-state.js';
 import { Bootstrap } from './bootstrap.js';
-import { decodeOutcome, encodeCommand, encodeOutcome } from './command-codec.js';
 import { CutOffDetector } from './cut-off-detector.js';
 import { fetchSnapshot } from './fetch-snapshot.js';
-import { ForwardedProposals } from './forwarded-proposals.js';
-import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
+import { type Group, type Member, newestVersion, refuseNewer } from './group.js';
 import { readSecretFile, secretPath, writeSecretFile } from './group-secret.js';
 import { type JoinContext, type JoinOptions, requestJoin, requestRole, resolveGroup } from './join-group.js';
 import { KvStateMachine } from './kv-state-machine.js';
-import { changeMembersAsLeader, raiseVersionAsLeader } from './lead-changes.js';
-import { LeaderCalls } from './leader-calls.js';
 import { chooseOwnAddress, followAddresses, MemberAddresses } from './member-addresses.js';
 import { type NodeIdentity, openNodeFile, writeNodeFile } from './node-file.js';
-import { changeRequest, groupOfResponse, isOtherGroupAt, proposeAt } from './peer-calls.js';
+import { isOtherGroupAt } from './peer-calls.js';
 import { PeerLinks, type PeerTls } from './peer-links.js';
 import { listenToPeers, type PeerListener } from './peer-listener.js';
-import type { MemberRequest, PeerHost, PeerProgress } from './peer-service.js';
+import type { MemberRequest, PeerHost } from './peer-service.js';
 import { Probation, probationAdvice } from './probation.js';
-import { noLeader, settled } from './proposal-outcome.js';
 import { RaftLogStore } from './raft-log-store.js';
-import { safeNumber } from './raft-messages.js';
+import { RaftRequests } from './raft-requests.js';
 import type { SnapshotFile } from './snapshot-file.js';
 import { SnapshotStore } from './snapshot-store.js';
 import { type NodeDriver, startDriver } from './start-driver.js';
@@ -80,17 +74,10 @@ export interface RaftNodeDeps {
 
 const accountRows = prefixRange(textKey('auth/account/'));
 
-function readsRows(command: KvCommand): boolean {
-  return (
-    command.kind === 'txn' && command.txn.success.concat(command.txn.failure ?? []).some(({ kind }) => kind === 'range')
-  );
-}
-
 export class RaftNode implements PeerHost {
   readonly #closing = new AbortController();
   readonly #replacedListeners = new Listeners();
   readonly #cutOff = new CutOffDetector();
-  readonly #leader: LeaderCalls;
   /** Members learned from a greeting, before the replicated group state lists them. */
   readonly #earlyMembers = new Map<NodeId, Member>();
   /** The senders of messages since the last `#reportWaiting`. */
@@ -99,8 +86,6 @@ export class RaftNode implements PeerHost {
   #probation: Probation | undefined;
   /** The address of a mistaken caller that came before the node had started. */
   #earlyCaller: string | undefined;
-  /** The error for all reads and writes, once the probation has failed. */
-  #refusal: CairnError | undefined;
   readonly #tls: PeerTls | undefined;
   #links!: PeerLinks;
   #listener!: PeerListener;
@@ -110,7 +95,7 @@ export class RaftNode implements PeerHost {
   readonly incarnation: string;
   readonly clock: Clock;
   readonly addresses = new MemberAddresses(() => this.group);
-  readonly forwarded: ForwardedProposals;
+  readonly requests: RaftRequests;
   hasBegun = false;
   self!: Member;
   snapshots!: SnapshotStore;
@@ -126,13 +111,13 @@ export class RaftNode implements PeerHost {
     this.incarnation = Buffer.from(deps.random.bytes(16)).toString('hex');
     // Every peer call during bootstrap or join adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
-    this.forwarded = new ForwardedProposals({
+    this.requests = new RaftRequests({
       ...deps,
+      id: () => this.self.id,
+      group: () => this.group!,
+      caller: () => this.#caller(),
+      driver: () => this.#driver,
       send: (to, item) => this.#links.send(to, item),
-      serve: (command) => this.proposeForPeer(command),
-    });
-    this.#leader = new LeaderCalls({
-      clock: deps.clock,
       status: () => this.status(),
       clientOf: (id) => {
         const address = this.#addressOf(id);
@@ -211,7 +196,7 @@ export class RaftNode implements PeerHost {
       tls: this.#tls,
       clock,
       onBroken: (to, err) => logger.warn({ err }, `${this.#describe(to)} is unreachable, or refuses this node`),
-      onEnded: (to) => this.forwarded.fail(to),
+      onEnded: (to) => this.requests.forwarded.fail(to),
       onRestored: (to) => logger.info({}, `${this.#describe(to)} is reachable again`),
     });
     this.#listener = await listenToPeers(this, { listen: options.listen, tls: this.#tls });
@@ -266,7 +251,7 @@ export class RaftNode implements PeerHost {
         onRefused: (err) => this.deps.logger.info({ err }, 'not admitted to the group yet; retrying'),
       });
     }
-    const change = (changes: readonly MemberRequest[]) => this.changeMembers(changes);
+    const change = (changes: readonly MemberRequest[]) => this.requests.changeMembers(changes);
     void followAddresses({
       ...this.#addressContext(),
       addresses: this.addresses,
@@ -283,9 +268,9 @@ export class RaftNode implements PeerHost {
       clock,
       isAlone: () => this.group!.members.length === 1,
       // A write is acknowledged before its rows can be read.
-      isClosed: () => this.readable().then(() => this.isClosed()),
+      isClosed: () => this.requests.readable().then(() => this.isClosed()),
       onFailed: (error) => {
-        this.#refusal = error;
+        this.requests.refusal = error;
         onWrongDirectory?.(error.message, probationAdvice(identity.name));
         this.#cutOff.cutOffPermanently();
       },
@@ -374,7 +359,7 @@ export class RaftNode implements PeerHost {
         discardSnapshot: ({ path }) => void fs.remove(path).catch(() => {}),
         afterTick: (driver) => {
           this.#cutOff.tick({ leader: driver.leader, isDiskStalled: driver.status().isDiskStalled });
-          this.#leader.endOthers(driver.leader);
+          this.requests.leaderCalls.endOthers(driver.leader);
         },
         onFailed: (err) => {
           logger.warn({ err }, 'this node has stopped participating in its Raft group');
@@ -442,107 +427,10 @@ export class RaftNode implements PeerHost {
     this.#driver?.receive(message);
   }
 
-  /** A failure is an outcome too, so that the peer can distinguish it from a broken connection. */
-  async proposeForPeer(command: Uint8Array): Promise<Uint8Array> {
-    const failed = (cause: unknown) =>
-      cause instanceof CairnError ? cause : new CairnError('internal', 'the leader failed');
-    return encodeOutcome(await this.#proposeHere(command).catch(failed));
-  }
-
-  #proposeHere(command: Uint8Array): Promise<KvOutcome> {
-    // The followers of a leader that restarts quickly call it before it has started.
-    if (this.#driver === undefined) return Promise.reject(noLeader());
-    return new Promise((resolve, reject) => {
-      this.#driver!.propose(command, firstVersion, settled(resolve, reject));
-    });
-  }
-
-  /** Proposes a command through the leader. After `timeout` or `unavailable` it may have been or still be applied. */
-  async propose(proposal: KvCommand): Promise<KvOutcome> {
-    if (this.#refusal !== undefined) throw this.#refusal;
-    const command = encodeCommand(proposal);
-    return this.#leader.call(
-      () => this.#proposeHere(command),
-      async (client, options, leader) => {
-        // The rows that a transaction reads could delay the heartbeats on a stream, or exceed its limit.
-        const streamed = readsRows(proposal) ? undefined : this.forwarded.propose(leader, command, options);
-        return decodeOutcome(await (streamed ?? proposeAt(client, { ...this.#caller(), command }, options)));
-      },
-      (outcome) => outcome instanceof CairnError && outcome.code === 'unavailable',
-    );
-  }
-
-  /** Resolves once the applied state includes every write that any node acknowledged before the call. */
-  readable(): Promise<void> {
-    if (this.#refusal !== undefined) return Promise.reject(this.#refusal);
-    return new Promise((resolve, reject) => {
-      this.#driver!.read((outcome) => {
-        if (outcome === 'ready') resolve();
-        else if (outcome === 'overloaded')
-          reject(new CairnError('overloaded', 'too many reads are waiting for the leader'));
-        else reject(noLeader());
-      });
-    });
-  }
-
-  async changeMembers(changes: readonly MemberRequest[]): Promise<Group> {
-    if (this.#refusal !== undefined) throw this.#refusal;
-    return this.#leader.call(
-      async () => {
-        await changeMembersAsLeader(this.#driver!, this.group!, changes);
-        return this.group!;
-      },
-      async (client, options) =>
-        groupOfResponse(await client.changeMembers(changeRequest(this.group!.groupId, changes), options)),
-    );
-  }
-
-  /**
-   * Permanently raises the cluster version, which locks out nodes that do not support it. Throws `failed_precondition`
-   * naming such members, or `unavailable` naming those that have not reported their version.
-   */
-  async raiseVersion(version: number): Promise<void> {
-    await this.#leader.call(
-      () => raiseVersionAsLeader(this.#driver!, this.group!, version),
-      async (client, options) => void (await client.raiseVersion({ ...this.#caller(), version }, options)),
-    );
-  }
-
-  progressHere(): readonly PeerProgress[] {
-    const { role, peers, lastIndex, stableIndex } = this.status();
-    if (role !== 'leader') throw noLeader();
-    const others = peers.map(({ id, next, match }) => ({ id, nextIndex: next, matchIndex: match }));
-    return [{ id: this.self.id, nextIndex: lastIndex + 1, matchIndex: stableIndex }, ...others];
-  }
-
-  /** The replication progress of the other members. Empty while there is no leader. */
-  async progress(): Promise<readonly PeerProgress[]> {
-    const { role, leader } = this.status();
-    const all = role === 'leader' ? this.progressHere() : await this.#progressAt(leader);
-    return all.filter(({ id }) => id !== this.self.id);
-  }
-
-  async #progressAt(leader: NodeId): Promise<readonly PeerProgress[]> {
-    const address = this.#addressOf(leader);
-    if (address === undefined) return [];
-    const options = { timeoutMs: metadataLimits.raftHelloMillisecondsMax };
-    const { members } = await this.#links.clientAt(address).progress(this.#caller(), options);
-    return members.map(({ id, nextIndex, matchIndex }) => ({
-      id: safeNumber(id),
-      nextIndex: safeNumber(nextIndex),
-      matchIndex: safeNumber(matchIndex),
-    }));
-  }
-
-  /** Returns false if this node does not lead or `to` has no vote. */
-  transferLeadership(to: NodeId): boolean {
-    return this.#driver!.transferLeadership(to);
-  }
-
   async close(): Promise<void> {
     this.#closing.abort();
     this.#probation?.close();
-    this.#leader.close();
+    this.requests.leaderCalls.close();
     this.#driver?.stop();
     this.#links?.close();
     await this.#listener?.close();

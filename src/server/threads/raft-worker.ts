@@ -117,7 +117,7 @@ async function untilReadable(node: RaftNode): Promise<void> {
   while (!stop.signal.aborted) {
     try {
       // A failed node refuses reads immediately, so retries would keep this thread from responding to its peers.
-      await (hasFailed ? once(stop.signal, 'abort') : node.readable());
+      await (hasFailed ? once(stop.signal, 'abort') : node.requests.readable());
       return;
     } catch (err) {
       if (startFailure !== undefined) throw startFailure;

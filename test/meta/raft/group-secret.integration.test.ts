@@ -20,7 +20,7 @@ function withGroup(count: number, work: (nodes: StartedNode[], directory: string
   return withDirectory(async (directory) => {
     const nodes = await bootstrapGroup(directory, count);
     try {
-      await expect.poll(() => nodes[0]!.node.readable().then(() => true)).toBe(true);
+      await expect.poll(() => nodes[0]!.node.requests.readable().then(() => true)).toBe(true);
       await work(nodes, directory);
     } finally {
       await Promise.all(nodes.map(({ kv }) => kv.close()));

@@ -16,16 +16,20 @@ const self = { id: 1, name: 'one', address: '127.0.0.1:1' };
 const other = { id: 2, name: 'two', address: '127.0.0.1:2' };
 const group: Group = { ...initialGroup([1, 2], 1), members: [self, other], groupId: 'ours' };
 
-let host: { group: Group; received: Message[] } & Pick<PeerHost, 'self' | 'proposeForPeer' | 'progressHere'>;
+let host: { group: Group; received: Message[] } & Pick<PeerHost, 'self'>;
 let now = 0;
 let client: ReturnType<typeof createClient<typeof PeerService>>;
 
 beforeEach(async () => {
   const received: Message[] = [];
-  host = { self, group, received, proposeForPeer: async () => new Uint8Array(0), progressHere: () => [] };
+  host = { self, group, received };
   const served = {
     ...host,
-    forwarded: { opened: () => () => {} },
+    requests: {
+      forwarded: { opened: () => () => {} },
+      proposeForPeer: async () => new Uint8Array(0),
+      progressHere: () => [],
+    },
     clock: { monotonic: () => now },
     get group() {
       return host.group;

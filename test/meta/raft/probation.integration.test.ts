@@ -33,7 +33,7 @@ const clock: Clock = {
 async function start(metadata?: string): Promise<void> {
   const options = { name: 'one', listen, initialMembers: [{ name: 'one', address: '' }] };
   one = await startNode(directory, options, metadata, undefined, undefined, { clock });
-  await one.node.readable();
+  await one.node.requests.readable();
 }
 
 async function restart(): Promise<void> {
@@ -65,7 +65,7 @@ async function writeAfterCall(given: { to?: bigint; toName?: string } = {}): Pro
   await expect(client.exchange(stream())).rejects.toThrow();
   sessionManager.abort();
   // The node reads its accounts before it decides, and rejects this read once it has stopped.
-  await one.node.readable().catch(() => {});
+  await one.node.requests.readable().catch(() => {});
   await one.node.isClosed();
   return put();
 }

@@ -100,7 +100,7 @@ it('does not wait for a hung leader once there is a new one', async () => {
   const hanging = vi.spyOn(first.node, 'proposeForPeer').mockReturnValue(new Promise(() => {}));
   const lost = write(second!.kv, 'key', 'lost').catch(errorCode);
   await expect.poll(() => hanging.mock.calls.length).toBe(1);
-  expect(first.node.transferLeadership(third!.node.self.id)).toBe(true);
+  expect(first.node.requests.transferLeadership(third!.node.self.id)).toBe(true);
   // When its time is up, a call fails with `timeout`.
   expect(await lost).toBe('unavailable');
   await write(second!.kv, 'key', 'found');
@@ -183,7 +183,7 @@ it('catches a node up by snapshot after log compaction', async () => {
 it('rejects a node that does not support the cluster version', async () => {
   nodes = await bootstrapGroup(directory, 3, { versionMax: 2 });
   const first = await leader();
-  await expect.poll(() => first.node.raiseVersion(2).catch(errorCode)).toBeUndefined();
+  await expect.poll(() => first.node.requests.raiseVersion(2).catch(errorCode)).toBeUndefined();
   const [port] = await freePorts(1);
   const older = { name: 'node-4', listen: { host: '127.0.0.1', port: port! }, join: [first.node.self.address] };
   await expect(startNode(directory, { ...older, versionMax: 1 })).rejects.toMatchObject({
@@ -191,7 +191,7 @@ it('rejects a node that does not support the cluster version', async () => {
   });
   // A node that skips its own check is refused by the leader, through a member that forwards the request.
   const member = { id: 4, name: 'node-4', address: '127.0.0.1:1' };
-  const asking = others(first)[0]!.node.changeMembers([{ kind: 'learner', member, versionMax: 1 }]);
+  const asking = others(first)[0]!.node.requests.changeMembers([{ kind: 'learner', member, versionMax: 1 }]);
   await expect(asking).rejects.toMatchObject({ code: 'failed_precondition' });
   expect(first.node.group?.members.length).toBe(3);
   // Nor can a member restart with an older release.
@@ -241,7 +241,7 @@ it('adds and removes members, and refuses non-members', async () => {
   await expect.poll(() => fourth.node.group?.configuration.voters.length).toBe(4);
 
   const gone = nodes[1]!;
-  await nodes[0]!.node.changeMembers([{ kind: 'remove', member: gone.node.self }]);
+  await nodes[0]!.node.requests.changeMembers([{ kind: 'remove', member: gone.node.self }]);
   await expect.poll(() => fourth.node.group?.configuration.voters.includes(gone.node.self.id)).toBe(false);
   expect(fourth.node.group?.members.map(({ name }) => name).sort()).toEqual(['node-1', 'node-3', 'node-4']);
   await expect.poll(() => write(gone.kv, 'late').catch(errorCode)).toBe('unavailable');
