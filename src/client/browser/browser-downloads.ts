@@ -5,13 +5,13 @@ import { parseHash } from '../../base/digest.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
 import type { DownloadFileOptions } from '../files/basic-file-client.js';
 import { type FileCheck, type NamedManifest, openFileCheck, wantsManifest } from '../files/checked-download.js';
-import { DirectRoute, leaveToFallback } from '../files/direct-route.js';
+import { DirectRoute, identified } from '../files/direct-route.js';
 import { type Download, emptyDownload, pathOf } from '../files/download.js';
 import { type FileIdentity, fileIdentity } from '../files/file-identity.js';
 import type { FileDetails } from '../files/file-shapes.js';
 import { filePath, getCall, isFileId, query } from '../files/http-call.js';
 import { checkFileRange, classifyResponse, extractRange, isWhole, rangeHeader } from '../files/requested-range.js';
-import { type OpenedDownload, resumedFrom, resumedRange } from '../files/resumed-download.js';
+import { continueDownload, type OpenedDownload } from '../files/resumed-download.js';
 import type { FetchCaller } from './fetch-caller.js';
 
 export interface BrowserDownloadsDeps {
@@ -36,53 +36,34 @@ export class BrowserDownloads {
 
   async #byName(path: string, options: DownloadFileOptions): Promise<Download | undefined> {
     const { version, signal } = options;
-    const first = await this.#request(path + query({ version }), options, undefined, true).catch(leaveToFallback);
-    if (first?.version === undefined || first.manifest === undefined) return void first?.body.destroy();
-    if (!isWhole(options)) return this.#readRange(first, options);
-    if (first.manifest.inline !== undefined) return this.#readWhole(first, undefined, signal);
+    const first = await identified(this.#request(path + query({ version }), options, undefined, true));
+    if (first === undefined) return undefined;
+    if (!isWhole(options) || first.manifest?.inline !== undefined) return this.#read(first, options);
     first.body.destroy();
     const check = await this.#openCheck(first.manifest, signal);
-    return this.#readWhole(await this.#request(first.path, options), check, signal);
+    return this.#read(await this.#request(first.path, options), options, check);
   }
 
   async #byId(fileId: string, options: DownloadFileOptions): Promise<Download> {
     const { version, signal } = options;
     const path = filePath(fileId);
     if (!isWhole(options) && options.length !== 0)
-      return this.#readRange(await this.#request(path + query({ version }), options), options);
+      return this.#read(await this.#request(path + query({ version }), options), options);
     const info = await this.deps.caller.data<FileDetails>(getCall(`${path}/info${query({ version })}`, signal));
     if (options.length === 0) return emptyDownload();
     // Servers of version 0.1.0 name the manifest only in the entity tag.
     const check =
       info.manifest === undefined ? undefined : await this.#openCheck({ root: parseHash(info.manifest) }, signal);
-    return this.#readWhole(await this.#request(pathOf(info), options), check, signal);
+    return this.#read(await this.#request(pathOf(info), options), options, check);
   }
 
-  #readRange(first: FileResponse, { start = 0, length, signal }: DownloadFileOptions): Download {
-    return resumedRange(first, { start, length }, signal, (rest, tag) =>
-      this.#request(first.path, { signal, ...rest }, tag),
-    );
-  }
-
-  async #readWhole(
-    first: FileResponse,
-    known: FileCheck | undefined,
-    signal: AbortSignal | undefined,
-  ): Promise<Download> {
-    try {
-      const { content, check } = known ?? (await this.#openCheck(first.manifest, signal));
-      const { pieces, destroy } = resumedFrom(first, {
-        size: content.size,
-        // The check reports a complete response that is too short.
-        mayBeShorter: true,
-        signal,
-        open: (start, tag) => this.#request(first.path, { start, signal }, tag),
-      });
-      return { content, pieces: check(pieces), destroy };
-    } catch (error) {
-      first.body.destroy();
-      throw error;
-    }
+  #read(first: FileResponse, options: DownloadFileOptions, known?: FileCheck): Promise<Download> {
+    const openWhole = async () => {
+      const { content, check } = known ?? (await this.#openCheck(first.manifest, options.signal));
+      // The check reports a complete response that is too short.
+      return { content, check, size: content.size, mayBeShorter: true };
+    };
+    return continueDownload(first, options, { request: this.#request.bind(this), openWhole });
   }
 
   #openCheck(manifest: NamedManifest | undefined, signal: AbortSignal | undefined): Promise<FileCheck> {

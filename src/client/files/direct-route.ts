@@ -3,6 +3,8 @@
 
 import { CairnError } from '../../base/errors.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
+import type { FileIdentity } from './file-identity.js';
+import type { OpenedDownload } from './resumed-download.js';
 
 /** Calls that go straight to the fallback once it was needed. The next one tries again, since servers get upgraded. */
 export const skippedCallsCount = 100;
@@ -31,8 +33,13 @@ export class DirectRoute {
   }
 }
 
-/** Handles the failure of a direct download. The fallback has the retries, and the errors of the file API. */
-export function leaveToFallback(error: unknown): undefined {
-  if (!(error instanceof CairnError) || error.code === 'canceled' || failedToConnect(error)) throw error;
-  return undefined;
+/**
+ * Returns the response to a direct download, if it names its version and manifest. It leaves most failures to the fallback,
+ * which has the retries, and the errors of the file API.
+ */
+export async function identified<T extends OpenedDownload & FileIdentity>(request: Promise<T>): Promise<T | undefined> {
+  const response = await request.catch((error: unknown) => {
+    if (!(error instanceof CairnError) || error.code === 'canceled' || failedToConnect(error)) throw error;
+  });
+  return response?.version !== undefined && response.manifest !== undefined ? response : void response?.body.destroy();
 }

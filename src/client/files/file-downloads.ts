@@ -16,7 +16,7 @@ import { AdaptiveBody, streamOf, type WholeResponse } from './adaptive-body.js';
 import type { DownloadFileOptions } from './basic-file-client.js';
 import { type BatchDownloaded, downloadParts } from './batch.js';
 import { type CheckDeps, openFileCheck, wantsManifest } from './checked-download.js';
-import { DirectRoute, leaveToFallback } from './direct-route.js';
+import { DirectRoute, identified } from './direct-route.js';
 import { allPieces, consume, type Download, type DownloadConsumer, emptyDownload, pathOf } from './download.js';
 import type { FileDeltas } from './file-deltas.js';
 import { type FileIdentity, fileIdentity } from './file-identity.js';
@@ -25,7 +25,7 @@ import { filePath, getCall, isFileId, query } from './http-call.js';
 import type { HttpCaller } from './http-caller.js';
 import { checkFileRange, isWhole, rangeHeader } from './requested-range.js';
 import { rangeOfResponse } from './response-range.js';
-import { type OpenedDownload, resumedDownload, resumedFrom, resumedRange } from './resumed-download.js';
+import { continueDownload, type OpenedDownload, resumedDownload } from './resumed-download.js';
 
 export interface DownloadAllOptions extends ReuseOptions {
   /** A local file that resembles this one, such as an earlier version. Only the chunks that it lacks are fetched. */
@@ -161,10 +161,8 @@ export class FileDownloads {
       return byInfo(id);
     };
     const byName = async (path: string) => {
-      const first = await this.#request(path + query({ version }), options, undefined, false).catch(leaveToFallback);
-      if (first?.version !== undefined && first.manifest !== undefined) return this.#read(first, options);
-      first?.body.destroy();
-      return undefined;
+      const first = await identified(this.#request(path + query({ version }), options, undefined, false));
+      return first && this.#read(first, options);
     };
     return isFileId(file) ? byId() : this.#route.use(file, byName, byId);
   }
@@ -178,33 +176,17 @@ export class FileDownloads {
     return this.#read(await this.#request(pathOf(file), options), options, file);
   }
 
-  /** Continues from the first response, and closes that on a failure. */
-  async #read(
-    first: FileResponse,
-    { start = 0, length, signal }: DownloadFileOptions,
-    file?: KnownFile,
-  ): Promise<Download> {
-    const { path } = first;
-    if (!isWhole({ start, length }))
-      return resumedRange(first, { start, length }, signal, (rest, tag) =>
-        this.#request(path, { signal, ...rest }, tag),
-      );
-    try {
-      const root = file?.manifest ?? first.manifest?.root ?? (file && (await this.#manifestOf(path, signal)));
+  #read(first: FileResponse, options: DownloadFileOptions, file?: KnownFile): Promise<Download> {
+    const { signal } = options;
+    const openWhole = async () => {
+      const root = file?.manifest ?? first.manifest?.root ?? (file && (await this.#manifestOf(first.path, signal)));
       const manifest =
         root === undefined ? undefined : { root: hashArgument(root, 'file.manifest'), inline: first.manifest?.inline };
       const { content, check } = await openFileCheck(manifest, this.#checkDeps(signal));
       const size = file?.file_size ?? first.size ?? content.size;
-      const { pieces, destroy } = resumedFrom(this.#adaptive(first, size, signal), {
-        size,
-        signal,
-        open: (start, tag) => this.#request(path, { start, signal }, tag),
-      });
-      return { content, path, pieces: check(pieces), destroy };
-    } catch (error) {
-      first.body.destroy();
-      throw error;
-    }
+      return { content, check, size, response: this.#adaptive(first, size, signal) };
+    };
+    return continueDownload(first, options, { request: this.#request.bind(this), openWhole });
   }
 
   /** Makes the response for a whole file follow the link's decision to compress. */

@@ -2,9 +2,11 @@
 
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import type { DownloadFileOptions } from './basic-file-client.js';
+import type { FileCheck } from './checked-download.js';
 import type { Download } from './download.js';
 import { bodyFailure } from './read-body.js';
-import type { RequestedRange } from './requested-range.js';
+import { isWhole } from './requested-range.js';
 
 /** A response body. The caller must consume or destroy it. */
 export interface DownloadBody extends AsyncIterable<Uint8Array> {
@@ -58,7 +60,7 @@ export async function* resumedDownload({
 }
 
 /** Like `resumedDownload`, from a response that is already open. `destroy` closes whichever response is current. */
-export function resumedFrom(
+function resumedFrom(
   first: OpenedDownload,
   { open, ...download }: ResumedDownload,
 ): { readonly pieces: AsyncGenerator<Uint8Array>; destroy(): void } {
@@ -81,21 +83,37 @@ export function resumedFrom(
   };
 }
 
-/** Resumes a range. Without an ETag it cannot, because the next response might belong to other content. */
-export function resumedRange(
-  first: OpenedDownload,
-  { start, length }: RequestedRange,
-  signal: AbortSignal | undefined,
-  open: (rest: RequestedRange, tag: string) => Promise<OpenedDownload>,
-): Download {
-  const resumed = resumedFrom(first, {
-    size: length ?? Number.POSITIVE_INFINITY,
-    mayBeShorter: true,
-    signal,
-    open(at, tag) {
-      if (tag === undefined) throw new CairnError('unavailable', 'the response was interrupted, and has no ETag');
-      return open({ start: start + at, length: length && length - at }, tag);
-    },
-  });
-  return { content: {}, ...resumed };
+/** What the clients for Node and browsers do differently. */
+export interface DownloadSteps {
+  request(path: string, options: DownloadFileOptions, tag: string | undefined): Promise<OpenedDownload>;
+  /** Called for a whole file. `response` replaces the first one. */
+  openWhole(): Promise<FileCheck & Pick<ResumedDownload, 'size' | 'mayBeShorter'> & { response?: OpenedDownload }>;
+}
+
+/** Continues a download from its first response, and closes that on a failure. Only a whole file is verified. */
+export async function continueDownload(
+  first: OpenedDownload & { readonly path: string },
+  { start = 0, length, signal }: DownloadFileOptions,
+  { request, openWhole }: DownloadSteps,
+): Promise<Download> {
+  const { path } = first;
+  const isRange = !isWhole({ start, length });
+  const open = (at: number, tag: string | undefined) => {
+    // The next response might belong to other content.
+    if (isRange && tag === undefined)
+      throw new CairnError('unavailable', 'the response was interrupted, and has no ETag');
+    return request(path, { start: start + at, length: length && length - at, signal }, tag);
+  };
+  if (isRange) {
+    const size = length ?? Number.POSITIVE_INFINITY;
+    return { content: {}, ...resumedFrom(first, { size, mayBeShorter: true, signal, open }) };
+  }
+  try {
+    const { content, check, response = first, ...extent } = await openWhole();
+    const { pieces, destroy } = resumedFrom(response, { signal, open, ...extent });
+    return { content, path, pieces: check(pieces), destroy };
+  } catch (error) {
+    first.body.destroy();
+    throw error;
+  }
 }
