@@ -42,6 +42,7 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
 
 export interface HttpHandler {
   readonly handler: RequestListener;
+  readonly router: Pick<Router, 'isForWorkers'>;
   /** The GET fast path. */
   readonly gets: GetListener;
   /** Sends an error response without routing the request. */
@@ -88,6 +89,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
   }
 
   return {
+    router,
     gets: {
       admits: wantsPlainContent,
       serve(get, socket) {

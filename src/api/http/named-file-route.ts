@@ -55,6 +55,7 @@ export function namedFileRoute(deps: NamedFileDeps): Route {
     methods: {
       GET: {
         need: 'read:name',
+        inWorkers: true,
         handle: (exchange, path) => serveName(deps, exchange, path),
         openRange: (request, path) => openName(deps, request, path),
       },

@@ -14,6 +14,7 @@ import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
 import { declaredBytes, takeBufferedBody } from './request-body.js';
 import { jsonResponse } from './response.js';
+import { plainWrites } from './router.js';
 import { type ApiRoute, apiRoute, envelopeOf } from './v1/api-route.js';
 import { invalidParameter } from './v1/check-shape.js';
 import { storedFile, storedFileData } from './v1/file-shapes.js';
@@ -29,6 +30,7 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
     method: 'PUT',
     path: '/files/{name...}',
     need: 'write:name',
+    inWorkers: plainWrites,
     isConditional: true,
     change: 'putFile',
     summary: 'Store the body as a file, or as a new version if the name exists',
@@ -57,6 +59,7 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
     method: 'DELETE',
     path: '/files/{name...}',
     need: 'delete:name',
+    inWorkers: plainWrites,
     isConditional: true,
     change: 'deleteFile',
     summary: 'Delete a file and all its versions',

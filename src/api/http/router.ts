@@ -7,7 +7,8 @@ import { CairnError } from '../../base/errors.js';
 import { type ChangeKind, refuseRestrictions } from '../../base/restrictions.js';
 import type { Permission } from '../auth/principal.js';
 import { noRouteMessage } from '../common/error-map.js';
-import { refuseConditions } from './conditions.js';
+import type { NodeRequest } from '../common/request-listener.js';
+import { changeConditions, refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
 import type { ContentRequest, OpenContent } from './open-content.js';
 import { type DescribeError, type HttpResponse, Refusal } from './response.js';
@@ -15,6 +16,13 @@ import { type DescribeError, type HttpResponse, Refusal } from './response.js';
 export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<HttpResponse> | HttpResponse;
 
 type OpenRange = (request: ContentRequest, ...parts: string[]) => Eventual<OpenContent | undefined>;
+
+/** Whether a worker thread that has the route serves a request itself. It forwards all others to the main thread. */
+export type WorkerRule = boolean | ((request: NodeRequest, isTracing: boolean, ...parts: string[]) => boolean);
+
+/** The rule for writes of files. The main thread evaluates a precondition within its commit, and a trace cannot reach it. */
+export const plainWrites: WorkerRule = ({ headers }, isTracing) =>
+  !isTracing && changeConditions.every((name) => headers[name] === undefined);
 
 export interface RouteMethod {
   /** The required permission. */
@@ -29,6 +37,7 @@ export interface RouteMethod {
   readonly isConditional?: boolean | undefined;
   /** Set if the handler deletes or overwrites, and reads no restriction from the query. The router then refuses them. */
   readonly change?: ChangeKind | undefined;
+  readonly inWorkers?: WorkerRule | undefined;
 }
 
 export interface Route {
@@ -37,6 +46,8 @@ export interface Route {
   /** If set, the route matches only requests whose Accept header names this type explicitly. */
   readonly accept?: string | undefined;
   readonly methods: Readonly<Record<string, RouteMethod>>;
+  /** For all methods without a rule of their own. */
+  readonly inWorkers?: WorkerRule | undefined;
   /** Formats errors for this route's clients. */
   readonly describeError?: DescribeError | undefined;
 }
@@ -107,6 +118,13 @@ export class Router {
       if (match !== null) return { name, need, openRange, parts: match.slice(1) };
     }
     return undefined;
+  }
+
+  isForWorkers(request: NodeRequest, isTracing: boolean): boolean {
+    const { method = '', url = '', headers } = request;
+    const { route, parts = [] } = this.#match(url.split('?', 1)[0]!, headers.accept ?? '') ?? {};
+    const rule = route?.methods[method === 'HEAD' ? 'GET' : method]?.inWorkers ?? route?.inWorkers ?? false;
+    return typeof rule === 'boolean' ? rule : rule(request, isTracing, ...parts);
   }
 
   #match(path: string, accept: string): { route: Route; parts: string[] } | undefined {

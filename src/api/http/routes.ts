@@ -29,11 +29,13 @@ export function routes(deps: RoutesDeps): Route[] {
   return [
     {
       path: '/blobs/{hash}',
+      inWorkers: true,
       accept: sliceType,
       methods: { GET: { need: 'read:blob', handle: (exchange, hash) => readSlice(deps, exchange, hash) } },
     },
     {
       path: '/blobs/{hash}',
+      inWorkers: true,
       methods: {
         GET: {
           need: 'read:blob',
@@ -49,17 +51,24 @@ export function routes(deps: RoutesDeps): Route[] {
         },
       },
     },
-    { path: '/blobs', methods: { POST: { need: 'write:blob', handle: (exchange) => postBlob(deps, exchange) } } },
+    {
+      path: '/blobs',
+      inWorkers: true,
+      methods: { POST: { need: 'write:blob', handle: (exchange) => postBlob(deps, exchange) } },
+    },
     {
       path: '/trees/{tree}.tar',
+      inWorkers: true,
       methods: { GET: { need: 'read:name', handle: (exchange, tree) => serveTreeArchive(deps, exchange, tree) } },
     },
     {
       path: '/trees/{tree}',
+      inWorkers: true,
       methods: { GET: { need: 'read:name', handle: (exchange, tree) => serveTree(deps, exchange, tree, '') } },
     },
     {
       path: '/trees/{tree}/{path...}',
+      inWorkers: true,
       methods: {
         GET: {
           need: 'read:name',

@@ -15,6 +15,7 @@ import { isEncoded } from './decoded-body.js';
 import { refuseOtherThanContent, storeBody } from './named-file-writes.js';
 import { declaredBytes } from './request-body.js';
 import { jsonResponse } from './response.js';
+import { plainWrites } from './router.js';
 import { type ApiCall, type ApiRoute, apiRoute, envelopeOf } from './v1/api-route.js';
 import { invalidParameter } from './v1/check-shape.js';
 import { listedFile, listedFileData } from './v1/file-shapes.js';
@@ -59,6 +60,7 @@ export function uploadLinkPuts(deps: UploadLinkDeps & UploadPartDeps): ApiRoute[
     method: 'PUT',
     path: linkPath,
     need: 'public',
+    inWorkers: plainWrites,
     change: 'putFile',
     summary: 'Store the body as the file of an upload link',
     takes: 'application/octet-stream',

@@ -23,7 +23,6 @@ import { batchUploadRoute } from '../../api/http/v1/batch-routes.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute } from '../../api/http/v1/file-upload-route.js';
 import { uploadPartRoute } from '../../api/http/v1/upload-routes.js';
-import { workerRoutes } from '../../api/http/worker-routes.js';
 import { createCors } from '../../api/listener/cors.js';
 import {
   createPrecheck,
@@ -112,11 +111,11 @@ export interface WorkerComposition {
 interface ClientHandlers {
   readonly fastPath: FastPath;
   readonly http: HttpHandler;
-  isWorkerRoute(request: NodeRequest): boolean;
 }
 
 export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const { config, name, outboards, numbers, shares, channel, clock, random, tracer, connections } = deps;
+  const isTracing = tracer !== undefined;
   const serving = new ServingState();
   const metrics = createMetrics({ connections });
   const ids = callIds();
@@ -190,7 +189,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     const over = { ...fastPathDeps, store, outboards, uploads };
     const files = { ...filesProxy(channel, { store, budget, clock }, names), upload: fileUploads.upload };
     const httpDeps = { ...over, authorizer, random, treeNames, readHolds: channel.proxy('readHolds') };
-    const fileRoutes = [
+    const apiRoutes = [
       ...routerRows([
         batchUploadRoute({ files, cluster: fileUploads }),
         fileContentRoute({ files, random }),
@@ -199,20 +198,19 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       ]),
       namedFileRoute({ files, random }),
       ...routerRows(uploadLinkPuts({ links, authorizer, files, uploads: fileUploads, cluster: fileUploads })),
+      ...linkRoutes({ ...httpDeps, files, links }),
     ];
-    const apiRoutes = [...fileRoutes, ...linkRoutes({ ...httpDeps, files, links })];
     const namedFiles = { files, sessions: fileUploads, refuseWrites: fileUploads.refuseWrites };
     const methods = [
       ...ownMethods(over),
       ...fileReadMethods(namedFiles),
       // A trace does not cross the channel to the main thread, which commits.
-      ...(tracer === undefined ? fileWriteMethods(namedFiles) : []),
+      ...(isTracing ? [] : fileWriteMethods(namedFiles)),
       ...gatewayMethods,
     ];
     return {
       fastPath: new FastPath({ ...over, watchRevocation: authorizer.watch }, methods),
       http: httpHandler({ ...httpDeps, metrics, apiRoutes }),
-      isWorkerRoute: workerRoutes(fileRoutes, tracer !== undefined),
     };
   };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
@@ -240,7 +238,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     fastReadValue({ ...reading, authorizer }, { outboards, budget, clock }),
     ...enabledGateways(config.gateways).fastPathMethods(reading, fastPathDeps),
   ]);
-  const { http, isWorkerRoute } = unreplicated;
+  const { http } = unreplicated;
   let replicated: ClientHandlers | undefined;
   const nodeFastPath = new FastPath(
     { ...fastPathDeps, admit: admitNode, watchRevocation: undefined },
@@ -279,7 +277,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       const enters = createPrecheck({ originCheck, cors, http, serving });
       const takesStream = fastPathStreams({ originCheck, cors, serving, fastPathFor });
       const httpFor = (request: NodeRequest) =>
-        protocol !== 'grpc' && isWorkerRoute(request) ? currentHandlers()?.http : undefined;
+        protocol !== 'grpc' && http.router.isForWorkers(request, isTracing) ? currentHandlers()?.http : undefined;
       return {
         lmof: protocol === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {

@@ -10,7 +10,7 @@ import type { Permission } from '../../auth/principal.js';
 import { blobTag, changeConditions, checkConditions, conditionOf, requireConditions } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
 import { type HttpResponse, jsonBody, jsonResponse } from '../response.js';
-import type { Route } from '../router.js';
+import type { Route, WorkerRule } from '../router.js';
 import { checkShape, invalidParameter } from './check-shape.js';
 import { readJson, readUnexpectedFields } from './json-body.js';
 import { keepAlive } from './keep-alive.js';
@@ -37,6 +37,7 @@ interface RouteHead {
   readonly isConditional?: true;
   /** Set if the route deletes or overwrites. It then refuses the restrictions that its schemas lack. */
   readonly change?: ChangeKind;
+  readonly inWorkers?: WorkerRule;
   /** The descriptions of the optional request headers that the handler reads, by name. */
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -91,6 +92,7 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
     const names = [...route.path.matchAll(/\{(\w+)/g)].map(([, name]) => name!);
     row.methods[route.method] = {
       need: route.need,
+      inWorkers: route.inWorkers,
       isConditional: route.isConditional,
       handle: (exchange, ...parts) => serveRoute(route, exchange, (name) => decodePart(parts[names.indexOf(name)]!)),
     };

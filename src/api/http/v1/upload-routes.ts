@@ -15,6 +15,7 @@ import { hasBodyDigest } from '../body-digest.js';
 import { isEncoded } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
+import { plainWrites } from '../router.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
@@ -230,6 +231,7 @@ export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute 
     method: 'PUT',
     path: '/api/v1/uploads/{upload_id}',
     need: 'write:name',
+    inWorkers: plainWrites,
     isConditional: true,
     summary: 'Append the next part to an upload',
     query: Type.Object({
