@@ -55,7 +55,10 @@ export class HeldBytes {
     if (this.#bytes + bytes <= bytesMax) {
       // A larger charge might never fit beside the requests of the stage before.
       const step = bounds[stage] - (stage === 'processing' ? bounds.body : bounds.piece);
-      const wanted = Math.max(bytes, Math.min(bytes + restBytesMax, Math.floor(step * bytesMax)));
+      const wanted = Math.max(
+        bytes,
+        Math.min(bytes + restBytesMax, Math.floor(step * bytesMax), bytesMax - this.#bytes),
+      );
       const totalBytesMax = this.isFromNode ? bytesMax : Math.max(bounds[stage] * bytesMax, this.#bytes + wanted);
       if (this.#tryTake(wanted, totalBytesMax)) return wanted;
       if (!this.#hasWaitedInVain && waitersCount < waitersCountMax) return this.#wait(bytes, wanted, totalBytesMax);

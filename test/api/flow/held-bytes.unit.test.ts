@@ -32,6 +32,12 @@ it('charges the rest of a body in advance only if memory is scarce', () => {
   expect([held.reserve('body', 10, 90), held.reserve('body', 10, 80)]).toEqual([10, 90]);
 });
 
+it('does not wait for more memory than the budget has', () => {
+  const held = budgetWith(0).request();
+  held.take(700);
+  expect(held.reserve('body', 10, 1000)).toBe(100);
+});
+
 it('leaves memory for the later stages, and for other nodes', () => {
   const { request } = budgetWith(500);
   expect(request().reserve('body', 1)).toBeInstanceOf(Promise);
