@@ -60,7 +60,7 @@ export function createPrecheck(deps: Pick<DispatcherDeps, 'originCheck' | 'cors'
   const { originCheck, cors, http, serving } = deps;
   return (request, response) => {
     // Close the connection, so that the client sends its next request to another server.
-    if (serving.status === 'draining' && 'shouldKeepAlive' in response) response.shouldKeepAlive = false;
+    if (serving.status === 'draining' && request.httpVersion !== '2.0') response.setHeader('Connection', 'close');
     normalizeTarget(request);
     normalizeAuthority(request);
     const refusal = hasTwoHosts(request)

@@ -227,9 +227,9 @@ function forwardEnd(from: ClientHttp2Stream, to: Http2Response): void {
 }
 
 function forwardResponse(reply: IncomingMessage, response: ServerResponse): void {
-  if (reply.headers.connection === 'close') response.shouldKeepAlive = false;
   // The client's connection has its own transfer encoding: HTTP/1.0 does not support chunked.
   const headers = endToEnd(reply.rawHeaders, 'transfer-encoding');
+  if (reply.headers.connection === 'close') headers.push('Connection', 'close');
   response.writeHead(reply.statusCode!, reply.statusMessage, headers);
   forwardBody(reply, response);
   // The main thread's timeout does not cover bytes that it has already sent to the worker.

@@ -63,3 +63,9 @@ it('forwards the response headers before the first byte of the body', async () =
     expect(await text(reply)).toBe('late');
   });
 });
+
+it("closes the client's connection if the main thread closes its own, and keeps repeated headers", async () => {
+  const headers = { connection: 'close', 'set-cookie': ['a=1', 'b=2'] };
+  const owner = createServer((_request, response) => response.writeHead(200, headers).end());
+  await throughWorker(owner, async ({ ask }) => expect((await ask()).headers).toMatchObject(headers));
+});
