@@ -143,7 +143,7 @@ describeWith('the album', 'chromium and nginx', nginxProgram && browserPath, (pr
 
   it('frees the quota of a canceled upload', async () => {
     const sessionsCount = async () => (await (await app.client.files()).listUploadSessions()).length;
-    await page.route(/session\?offset/, () => {});
+    await page.route(/session\?.*\boffset=/, () => {});
     await choose('d', 'image/png', photo);
     await expect.poll(sessionsCount).toBe(1);
     await page.getByRole('button', { name: 'Cancel' }).click();

@@ -97,7 +97,7 @@ it('does not wait for a hung leader once there is a new one', async () => {
   nodes = await bootstrapGroup(directory, 3);
   const first = await leader();
   const [second, third] = others(first);
-  const hanging = vi.spyOn(first.node, 'proposeForPeer').mockReturnValue(new Promise(() => {}));
+  const hanging = vi.spyOn(first.node.requests, 'proposeForPeer').mockReturnValue(new Promise(() => {}));
   const lost = write(second!.kv, 'key', 'lost').catch(errorCode);
   await expect.poll(() => hanging.mock.calls.length).toBe(1);
   expect(first.node.requests.transferLeadership(third!.node.self.id)).toBe(true);
