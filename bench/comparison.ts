@@ -29,7 +29,7 @@ const choices: readonly Choice[] = [
     conditions: 'Only Cairn checks a token and checksums. nginx has one worker.',
   },
   {
-    label: 'DuckDB on Parquet over TLS, ms',
+    label: 'Replay of DuckDB over TLS, ms',
     peer: 'nginx',
     conditions: 'Replayed requests. Only Cairn checks a token and checksums.',
   },

@@ -88,7 +88,7 @@ const headlines: readonly Headline[] = [
     'nginx',
     rows('Ranges of 64 KiB by name: one', 'by file name'),
   ],
-  ['DuckDB on Parquet over TLS, ms', 'lower', 'nginx', columns('Ranges of real readers, with TLS', 'ms', 'DuckDB')],
+  ['Replay of DuckDB over TLS, ms', 'lower', 'nginx', columns('Ranges of real readers, with TLS', 'ms', 'DuckDB')],
   ['Append to a file of 8 GiB, seconds', 'lower', 'rsync', steps('Large files: edits', 'append')],
   ['Upload at a round trip of 60 ms, MiB/s', 'higher', 'bazel-remote', columns('Distance', 'MiB', '96 MiB up | used')],
   [
