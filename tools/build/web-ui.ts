@@ -57,6 +57,8 @@ async function build(): Promise<void> {
     entryFileNames: 'ui/[name]-[hash].js',
     assetFileNames: 'ui/[name]-[hash][extname]',
   };
+  // That check reports a busy machine, and no fault.
+  const checks = { pluginTimings: false };
   const how = {
     outDir: made,
     emptyOutDir: false,
@@ -71,6 +73,7 @@ async function build(): Promise<void> {
     const rolldownOptions = {
       input: { [parse(specifier).name]: input },
       output,
+      checks,
       preserveEntrySignatures: 'strict',
     } as const;
     const built = (await bundle({ ...common, build: { ...how, rolldownOptions } })) as Rolldown.RolldownOutput;
@@ -84,8 +87,8 @@ async function build(): Promise<void> {
     ...common,
     plugins: [...plugins, { name: 'lazy-modules', resolveDynamicImport }],
     oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
-    worker: { format: 'es', plugins: () => plugins, rolldownOptions: { output } },
-    build: { ...how, rolldownOptions: { output } },
+    worker: { format: 'es', plugins: () => plugins, rolldownOptions: { output, checks } },
+    build: { ...how, rolldownOptions: { output, checks } },
   });
   // The service worker needs a stable name without a hash. The browser checks it for updates.
   await bundle({
@@ -94,6 +97,7 @@ async function build(): Promise<void> {
       ...how,
       rolldownOptions: {
         input: join(root, 'content/credentials-worker.ts'),
+        checks,
         output: { ...output, entryFileNames: 'ui/[name].js' },
       },
     },
