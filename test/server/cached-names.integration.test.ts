@@ -1,6 +1,6 @@
 // Workers cache names and links, and see each change as soon as it is acknowledged.
 
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Links } from '../../src/api/auth/links.js';
 import type { LinkTarget } from '../../src/client/services/access-client.js';
 import { prefixRange } from '../../src/meta/keys.js';
@@ -9,28 +9,50 @@ import { FileService } from '../../src/names/file/file-service.js';
 import { TreeNames } from '../../src/names/tree/tree-names.js';
 import { putNamed, rangeReader } from '../support/named-content.js';
 import { serve } from '../support/served.js';
-import { everything, startTeams, TeamCaller } from '../support/teams.js';
+import { suiteDirectory } from '../support/suite-directory.js';
+import { everything, startTeams, TeamCaller, type Teams } from '../support/teams.js';
 import { testDirectory } from '../support/tiers.js';
 
 const workers = 2;
-const [filePath, treePath] = ['/files/web/x', '/trees/@web%2Fx/a'];
+const sharedData = suiteDirectory('cached-names');
+let shared: Teams;
+let testsCount = 0;
+beforeAll(async () => {
+  shared = await startTeams(sharedData, { workers });
+});
+afterAll(() => shared.close());
 
 async function linkOf(caller: TeamCaller, target: LinkTarget): Promise<string> {
   return new URL((await (await caller.client.access()).createLink(target, 600)).url).pathname;
 }
 
-async function start() {
-  const teams = await startTeams(await testDirectory(), { workers });
-  onTestFinished(() => teams.close());
-  const ann = await teams.add('ann', [], [{ namespace: 'web', operations: everything }]);
-  const id = await putNamed(ann, 'web/x', 'one');
-  const links = [await linkOf(ann, { file: 'web/x' }), `${await linkOf(ann, { tree: 'web/x' })}a`];
+/** Adds an account, a file and a tree for one test. A test that changes the server for all callers needs its own. */
+async function start({ hasOwnServer = false } = {}) {
+  const teams = hasOwnServer ? await startTeams(await testDirectory(), { workers }) : shared;
+  if (hasOwnServer) onTestFinished(() => teams.close());
+  const account = `ann${++testsCount}`;
+  const name = `web/${account}`;
+  const [filePath, treePath] = [`/files/${name}`, `/trees/@${encodeURIComponent(name)}/a`];
+  const ann = await teams.add(account, [], [{ namespace: 'web', operations: everything }]);
+  const id = await putNamed(ann, name, 'one');
+  const links = [await linkOf(ann, { file: name }), `${await linkOf(ann, { tree: name })}a`];
   const [asAnn, asGuest] = [rangeReader(teams.url, 2 * workers, ann.token), rangeReader(teams.url, 2 * workers)];
   /** What all workers return for the file, the tree, the file's link and the tree's link. */
   const reads = async () =>
     [await asAnn(filePath), await asAnn(treePath), await asGuest(links[0]!), await asGuest(links[1]!)].flat();
   expect(await reads()).toEqual(['one', 'one', 'one', 'one']);
-  return { ...teams, ann, id, reads, asGuest, accounts: await teams.root.client.accounts() };
+  return {
+    ...teams,
+    ann,
+    account,
+    name,
+    id,
+    filePath,
+    treePath,
+    reads,
+    asGuest,
+    accounts: await teams.root.client.accounts(),
+  };
 }
 
 it('resolves known names and links without the main thread, also after writes of blobs', async () => {
@@ -48,16 +70,16 @@ it('resolves known names and links without the main thread, also after writes of
 });
 
 it('sees each change of a file or a tree', async () => {
-  const { ann, root, id, reads } = await start();
+  const { ann, root, account, name, id, reads } = await start();
   const trees = await ann.client.namedTrees();
   const api = `/api/v1/files/${id}`;
-  await putNamed(ann, 'web/x', 'two');
+  await putNamed(ann, name, 'two');
   expect(await reads()).toEqual(['two', 'two', 'one', 'one']);
-  await trees.delete('web/x@2');
+  await trees.delete(`${name}@2`);
   expect(await reads()).toEqual(['two', 'one', 'one', 'one']);
   await ann.http(`POST ${api}/versions/1/restore`);
   expect(await reads()).toEqual(['one', 'one', 'one', 'one']);
-  await root.http(`POST ${api}/rename`, { file_name: 'mobile/x' });
+  await root.http(`POST ${api}/rename`, { file_name: `mobile/${account}` });
   expect(await reads()).toEqual([404, 'one', 403, 'one']);
   await root.http('POST /api/v1/folders/move', { from: 'mobile/', to: 'web/' });
   expect(await reads()).toEqual(['one', 'one', 'one', 'one']);
@@ -65,7 +87,7 @@ it('sees each change of a file or a tree', async () => {
   expect(await reads()).toEqual(['one', 'one', 404, 'one']);
   await ann.http(`DELETE ${api}`);
   expect(await reads()).toEqual([404, 'one', 404, 'one']);
-  await trees.delete('web/x');
+  await trees.delete(name);
   expect(await reads()).toEqual([404, 404, 404, 404]);
 });
 
@@ -77,29 +99,34 @@ it('sees a direct change of the metadata', async () => {
 
 type Accounts = Awaited<ReturnType<typeof start>>['accounts'];
 
-it.each<{ name: string; end(accounts: Accounts): Promise<unknown>; status: number }>([
+it.each<{
+  name: string;
+  end(accounts: Accounts, account: string): Promise<unknown>;
+  status: number;
+  hasOwnServer?: true;
+}>([
   {
     name: 'a grant is withdrawn',
-    end: (accounts) => accounts.setGrant('ann', { namespace: 'web', operations: [] }),
+    end: (accounts, account) => accounts.setGrant(account, { namespace: 'web', operations: [] }),
     status: 403,
   },
   {
     name: 'a token is revoked',
-    async end(accounts) {
-      for await (const { id } of accounts.tokens('ann')) await accounts.revokeToken('ann', id);
+    async end(accounts, account) {
+      for await (const { id } of accounts.tokens(account)) await accounts.revokeToken(account, id);
     },
     status: 401,
   },
-  { name: 'an account is removed', end: (accounts) => accounts.removeAccount('ann'), status: 401 },
-  { name: 'the key is rotated', end: (accounts) => accounts.rotateKey(0), status: 401 },
-])('refuses names and links as soon as $name', async ({ end, status }) => {
-  const { accounts, reads } = await start();
-  await end(accounts);
+  { name: 'an account is removed', end: (accounts, account) => accounts.removeAccount(account), status: 401 },
+  { name: 'the key is rotated', end: (accounts) => accounts.rotateKey(0), status: 401, hasOwnServer: true },
+])('refuses names and links as soon as $name', async ({ end, status, hasOwnServer = false }) => {
+  const { accounts, account, reads } = await start({ hasOwnServer });
+  await end(accounts, account);
   expect(await reads()).toEqual([status, status, 403, 403]);
 });
 
 it('serves a cached name only to the callers that may read it', async () => {
-  const { url, root, scoped, asGuest } = await start();
+  const { url, root, scoped, filePath, treePath, asGuest } = await start({ hasOwnServer: true });
   const asOther = rangeReader(url, 2 * workers, (await scoped({ mobile: ['read'] })).token);
   const access = await root.client.access();
   await access.setNamespace({ namespace: 'mobile', isPublic: true });
@@ -118,6 +145,7 @@ it('ends a link when the server gets its first account', async () => {
     caller.close();
     return server.close();
   });
+  const filePath = '/files/web/x';
   await putNamed(caller, 'web/x', 'one');
   const [link, read] = [await linkOf(caller, { file: 'web/x' }), rangeReader(url, 2 * workers)];
   expect([await read(link), await read(filePath)].flat()).toEqual(['one', 'one']);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { Links } from '../../../src/api/auth/links.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { systemClock } from '../../../src/base/clock.js';
@@ -12,12 +12,12 @@ import { runCairn } from '../../support/cairn-process.js';
 import { formHeaders, formOf } from '../../support/multipart.js';
 import { content, contentPath, treeNode } from '../../support/named-operations.js';
 import { serve } from '../../support/served.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
 import { everything, startTeams } from '../../support/teams.js';
 import { testDirectory } from '../../support/tiers.js';
 
-async function start() {
-  const teams = await startTeams(await testDirectory(), { workers: 1 });
-  onTestFinished(() => teams.close());
+async function startIn(data: string) {
+  const teams = await startTeams(data, { workers: 1 });
   const grants = ['web', 'mobile'].map((namespace) => ({ namespace, operations: everything }));
   const ann = await teams.add('ann', [], grants);
   const putFile = (text: string) =>
@@ -33,6 +33,20 @@ async function start() {
   const reads = () => Promise.all(paths.map((path) => guest.get(path)));
   return { ...teams, ann, guest, blob, link, paths, reads, putFile, accounts: await teams.root.client.accounts() };
 }
+
+/** For a test that ends links or changes their targets. The others share a server. */
+async function start() {
+  const own = await startIn(await testDirectory());
+  onTestFinished(() => own.close());
+  return own;
+}
+
+const sharedData = suiteDirectory('links');
+let shared: Awaited<ReturnType<typeof start>>;
+beforeAll(async () => {
+  shared = await startIn(sharedData);
+});
+afterAll(() => shared.close());
 
 it('reads a blob, a version of a file and a tree, with ranges, and nothing else', async () => {
   const { guest, as, paths, reads, putFile } = await start();
@@ -96,7 +110,7 @@ it('serves a link that was issued without a name under any name', async () => {
 });
 
 it('can be embedded by any page, unlike the other URLs of a loopback server', async () => {
-  const { ann, guest, paths } = await start();
+  const { ann, guest, paths } = shared;
   const embedded = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' };
   for (const path of paths) {
     expect(await guest.status(`GET ${path}`, undefined, embedded)).toBe(200);
@@ -110,7 +124,7 @@ it('can be embedded by any page, unlike the other URLs of a loopback server', as
 });
 
 it('takes no other token for a link', async () => {
-  const { guest, ann } = await start();
+  const { guest, ann } = shared;
   expect(await guest.get(`/links/${ann.token}`)).toBe(403);
 });
 
@@ -134,7 +148,7 @@ it('ends with its named tree, although another name keeps the blobs', async () =
 });
 
 it('uploads exactly one blob', async () => {
-  const { guest, link, scoped, root } = await start();
+  const { guest, link, scoped, root } = shared;
   const upload = digestBlob(Buffer.from('uploaded'));
   const reader = await (await scoped({ web: ['read'] })).client.access();
   await expect(reader.createLink({ upload }, 60)).rejects.toMatchObject({ code: 'permission_denied' });
@@ -146,7 +160,7 @@ it('uploads exactly one blob', async () => {
 });
 
 it('cairn link finds out what its argument is', async () => {
-  const { url, ann } = await start();
+  const { url, ann } = shared;
   const link = (...args: string[]) => runCairn(['link', ...args], { server: url, env: { CAIRN_TOKEN: ann.token! } });
   for (const [target, rest] of [
     [contentPath.slice(-64), ''],
