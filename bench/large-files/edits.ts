@@ -37,7 +37,7 @@ export async function largeFileEdits(directory: string, mebibytes: number): Prom
   await writeFile(path, noise(mebibytes));
   const minio = await spawnMinio();
   if (minio !== undefined) {
-    const cost = await measure(minio, path, () => curl(minio.urlFor('PUT', 'file'), path)).finally(minio.close);
+    const cost = await measure(minio, path, () => curl(minio.urlFor('PUT', 'file'), path)).finally(() => minio.close());
     record('first upload, or any edit', 'MinIO, by curl', cost);
   }
   const server = await spawnCairn(join(directory, 'cairn'), [defaultThreads]);

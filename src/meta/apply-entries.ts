@@ -21,8 +21,7 @@ import {
 } from './rows.js';
 
 export type KvCommand =
-  | { readonly kind: 'txn'; readonly txn: Txn }
-  | { readonly kind: 'compact'; readonly revision: number };
+  { readonly kind: 'txn'; readonly txn: Txn } | { readonly kind: 'compact'; readonly revision: number };
 
 export interface KvEntry {
   /** Greater than that of every entry before. */

@@ -33,8 +33,7 @@ export interface TierWritesDeps extends CopyDeps {
 
 /** A SHA-256 or BLAKE3 hash that the caller verifies, or a cache key. */
 export type BlobName =
-  | { readonly hash: BlobHash }
-  | ({ readonly key: KeyWrite } & Pick<ValueOptions, 'details' | 'isValue' | 'mustBeNew'>);
+  { readonly hash: BlobHash } | ({ readonly key: KeyWrite } & Pick<ValueOptions, 'details' | 'isValue' | 'mustBeNew'>);
 
 /** The store stack passes these on unchanged. */
 export interface TierWriteOptions extends WriteOptions {

@@ -8,16 +8,7 @@ const slowTransferBytes = mib;
 
 /** `account` covers passwords, grants, tokens and the settings of namespaces. */
 export type AuditEvent =
-  | 'login'
-  | 'logout'
-  | 'use'
-  | 'write'
-  | 'refused'
-  | 'account'
-  | 'cluster'
-  | 'delete'
-  | 'move'
-  | 'link';
+  'login' | 'logout' | 'use' | 'write' | 'refused' | 'account' | 'cluster' | 'delete' | 'move' | 'link';
 
 /** The part of a principal that the audit log reads. */
 export interface AuditedCaller {

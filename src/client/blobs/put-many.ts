@@ -47,8 +47,7 @@ export interface PutPack {
 }
 
 export type PutOutcome =
-  | { readonly status: 'uploaded' | 'present' }
-  | { readonly status: 'failed'; readonly error: CairnError };
+  { readonly status: 'uploaded' | 'present' } | { readonly status: 'failed'; readonly error: CairnError };
 
 export interface PutManyOptions<Item extends PutItem, Pack extends PutPack = never>
   extends UploadOptions,

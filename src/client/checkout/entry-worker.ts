@@ -62,9 +62,7 @@ export interface PlaceTask {
 
 /** A failure, or the result of `placedStats`. */
 export type Placed =
-  | FileStats
-  | { readonly code: 'no_space' | 'failed_precondition'; readonly message: string }
-  | undefined;
+  FileStats | { readonly code: 'no_space' | 'failed_precondition'; readonly message: string } | undefined;
 
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = constants;
 /** O_NONBLOCK keeps the open of a FIFO from blocking. */

@@ -9,8 +9,7 @@ import { FastCdcCutter, fastCdcSizes } from './fastcdc.js';
 const fixedChunkBytesMax = gib;
 
 export type Chunking =
-  | { readonly kind: 'fastcdc'; readonly averageBytes: number }
-  | { readonly kind: 'fixed'; readonly chunkBytes: number };
+  { readonly kind: 'fastcdc'; readonly averageBytes: number } | { readonly kind: 'fixed'; readonly chunkBytes: number };
 
 /** The parameters that the Remote Execution API recommends. */
 export const defaultChunking = { kind: 'fastcdc', averageBytes: 512 * 1024 } as const satisfies Chunking;

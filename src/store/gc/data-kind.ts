@@ -9,16 +9,7 @@ import type { KeyRange, KvStore } from '../../meta/kv.js';
 import type { Holder, RootKind } from './root.js';
 
 export type KindName =
-  | Holder['kind']
-  | 'blob'
-  | 'upload'
-  | 'lock'
-  | 'key'
-  | 'alias'
-  | 'chunks'
-  | 'namespace'
-  | 'account'
-  | 'row';
+  Holder['kind'] | 'blob' | 'upload' | 'lock' | 'key' | 'alias' | 'chunks' | 'namespace' | 'account' | 'row';
 
 export interface DataKind {
   readonly name: KindName;

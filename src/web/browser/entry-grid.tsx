@@ -16,7 +16,7 @@ export function EntryGrid({ folder, entries, selection }: EntryGridProps) {
   const { container, start, end, pixelsBefore, pixelsAfter, onKeyDown } = useVirtualRows<HTMLUListElement>(
     entries.length,
   );
-  const style = { paddingTop: pixelsBefore, paddingBottom: pixelsAfter };
+  const style = { paddingTop: `${pixelsBefore}px`, paddingBottom: `${pixelsAfter}px` };
   return (
     <ul class="grid" ref={container} aria-label={folder.name} style={style} onKeyDown={onKeyDown}>
       {entries.slice(start, end).map((entry, offset) => (

@@ -16,7 +16,7 @@ export interface Selection {
 
 export function useSelection(listed: readonly Entry[]): Selection {
   const [ids, setIds] = useState<ReadonlySet<string>>(new Set());
-  const anchor = useRef<string>();
+  const anchor = useRef<string>(undefined);
   const entries = useMemo(() => (ids.size === 0 ? [] : listed.filter(({ id }) => ids.has(id))), [listed, ids]);
   return {
     entries,

@@ -26,9 +26,7 @@ export function NodeCard({ node, isCoordinator, onChanged }: NodeCardProps) {
   };
   return (
     <li class="card" data-node={nodeId}>
-      <h2>
-        <a href={address || undefined}>{nodeId}</a>
-      </h2>
+      <h2>{address ? <a href={address}>{nodeId}</a> : nodeId}</h2>
       <p class={`status ${status}`}>
         {texts.cluster.statuses[status]}
         <span class="quiet">

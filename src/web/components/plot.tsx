@@ -42,7 +42,7 @@ const dashes = [[], [5, 3], [2, 2]];
 export function Plot(props: PlotProps) {
   const format = useFormat();
   const element = useRef<HTMLDivElement>(null);
-  const plot = useRef<UPlot>();
+  const plot = useRef<UPlot>(undefined);
   const { times, lines, label } = props;
   const data = [times, ...lines.map(({ values }) => values)] as UPlot.AlignedData;
   useEffect(() => {

@@ -11,7 +11,7 @@ const marginRows = 8;
 
 export interface VirtualRows<E> {
   /** For the parent of the items: a table body or a CSS grid. */
-  readonly container: RefObject<E>;
+  readonly container: RefObject<E | null>;
   readonly isVirtual: boolean;
   readonly start: number;
   readonly end: number;
@@ -31,7 +31,7 @@ interface Geometry {
 export function useVirtualRows<E extends HTMLElement>(count: number): VirtualRows<E> {
   const container = useRef<E>(null);
   const [geometry, setGeometry] = useState<Geometry>({ columns: 1, rowPixels: 40, firstRow: 0, pageRows: 20 });
-  const focusing = useRef<{ readonly index: number; readonly selector: string }>();
+  const focusing = useRef<{ readonly index: number; readonly selector: string }>(undefined);
   const measure = () => {
     const next = container.current && geometryOf(container.current);
     if (next) setGeometry((last) => (JSON.stringify(last) === JSON.stringify(next) ? last : next));

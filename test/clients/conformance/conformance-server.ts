@@ -48,7 +48,13 @@ const front = createDispatcher({
   rpc: (fallback) => rpcHandler(deps, [{ descriptor, register }], fallback, fastPath),
   fastPath,
   nodeCalls: undefined,
-  http: { handler: refuse, refuse, settled: async () => {}, gets: { admits: () => false, serve: () => false } },
+  http: {
+    router: { isForWorkers: () => false },
+    handler: refuse,
+    refuse,
+    settled: async () => {},
+    gets: { admits: () => false, serve: () => false },
+  },
   servesHttp: true,
   serving: deps.serving,
 });

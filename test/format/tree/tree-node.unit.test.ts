@@ -57,11 +57,6 @@ function itemOf(message: VirtualFsItem): TreeItem | undefined {
   return { kind: 'file', path, digest, executable, readonly, modifiedAt };
 }
 
-/** The generated decoder strips a leading BOM. Cairn's must not, since that would change the name. */
-function withoutMarks(items: readonly TreeItem[]): TreeItem[] {
-  return items.map((item) => ({ ...item, path: item.path.replace(/^\ufeff/, '') }));
-}
-
 /** Decodes the node with the generated decoder. */
 function readBySchema(bytes: Uint8Array): TreeNode {
   const tree = fromBinary(TreeSchema, bytes);
@@ -119,9 +114,8 @@ describe('a node', () => {
     const items = randomItems(random, random.below(60));
     const bytes = encodeNode(leaf(...items));
     expect(decodeNode(bytes)).toEqual(leaf(...items));
-    expect(readBySchema(bytes)).toEqual(leaf(...withoutMarks(items)));
-    const unmarked = randomItems(random, 30).filter(({ path }) => !path.startsWith('\ufeff'));
-    const parts = unmarked.map(({ path }) =>
+    expect(readBySchema(bytes)).toEqual(leaf(...items));
+    const parts = randomItems(random, 30).map(({ path }) =>
       shelf.keepPart(leaf(file(path)), {
         itemCount: 1 + random.below(2 ** 32) * random.below(2 ** 21),
         fileBytes: random.below(2 ** 32) * random.below(2 ** 21),
