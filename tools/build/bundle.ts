@@ -15,7 +15,7 @@ export interface Bundle extends Pick<InputOptions, 'platform' | 'external' | 'pl
 const requireInAnyFormat: Plugin = {
   name: 'require-in-any-format',
   renderChunk: (code, _chunk, { format }) =>
-    format === 'es' ? code.replace(/(?<=\bcreateRequire(\$\d+)?\(import\.meta\.url)\)/g, ' ?? __filename)') : null,
+    format === 'es' ? code.replace(/(?<=createRequire(\$\d+)?\(import\.meta\.url)\)/g, ' ?? __filename)') : null,
 };
 
 export async function bundle(directory: string, { modules, commonJs = [], plugins, ...rest }: Bundle): Promise<void> {
