@@ -119,6 +119,21 @@ it('retries a whole batch after a conflict, with the current rows', () =>
     expect(await rowsLeft(deps.kv)).toBe(0);
   }));
 
+it("deletes two files although an outdated row gives one the other's name", () =>
+  withFiles(async (served) => {
+    const { files, deps } = served;
+    const [a, b] = (await storeAlike(served, 2)) as [FileInfo, FileInfo];
+    const get = deps.kv.get.bind(deps.kv);
+    const row = (await get(fileKeys.byId(a.fileId)))!;
+    const value = encodeFileRow({ ...decodeFileRow(row.value), name: b.name });
+    deps.kv.get = async (key, options) =>
+      options?.stale && Buffer.from(key).equals(row.key)
+        ? { ...row, value, revision: row.revision - 1 }
+        : get(key, options);
+    await Promise.all([files.delete(a.fileId), files.delete(b.fileId)]);
+    expect(await rowsLeft(deps.kv)).toBe(0);
+  }));
+
 it('continues with the queued deletions after a failed transaction', () =>
   withFiles(async (served) => {
     const stored = await storeAlike(served, 3);
