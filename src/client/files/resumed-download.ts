@@ -2,7 +2,6 @@
 
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
-import type { DownloadFileOptions } from './basic-file-client.js';
 import type { FileCheck } from './checked-download.js';
 import type { Download } from './download.js';
 import { bodyFailure } from './read-body.js';
@@ -83,9 +82,15 @@ function resumedFrom(
   };
 }
 
+interface RangeRequest {
+  readonly start?: number | undefined;
+  readonly length?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
 /** What the clients for Node and browsers do differently. */
 export interface DownloadSteps {
-  request(path: string, options: DownloadFileOptions, tag: string | undefined): Promise<OpenedDownload>;
+  request(path: string, options: RangeRequest, tag: string | undefined): Promise<OpenedDownload>;
   /** Called for a whole file. `response` replaces the first one. */
   openWhole(): Promise<FileCheck & Pick<ResumedDownload, 'size' | 'mayBeShorter'> & { response?: OpenedDownload }>;
 }
@@ -93,7 +98,7 @@ export interface DownloadSteps {
 /** Continues a download from its first response, and closes that on a failure. Only a whole file is verified. */
 export async function continueDownload(
   first: OpenedDownload & { readonly path: string },
-  { start = 0, length, signal }: DownloadFileOptions,
+  { start = 0, length, signal }: RangeRequest,
   { request, openWhole }: DownloadSteps,
 ): Promise<Download> {
   const { path } = first;
