@@ -157,7 +157,7 @@ export class Inbox implements MessageMemory {
     this.#cancelDeadline = undefined;
     const loading = this.#arrival.end();
     if (loading === undefined) this.#deliver(this.#takeFrames());
-    else this.#pauseUntil(loading.then((frames) => this.#deliver([frames])));
+    else this.#pauseUntil(loading, (frames) => this.#deliver([frames]));
   }
 
   #deliver(frames: readonly Uint8Array[]): void {
@@ -188,15 +188,16 @@ export class Inbox implements MessageMemory {
     if (socket.readable) this.#parser.call(socket, Buffer.from(buffer, byteOffset, length));
   }
 
-  #pauseUntil(waiting: Promise<void>): void {
+  /** The wait ends before `onResult` runs, because the consumer of a delivered message may start the next wait. */
+  #pauseUntil<T>(waiting: Promise<T>, onResult?: (result: T) => void): void {
     this.#isWaiting = true;
-    waiting.then(
-      () => {
+    waiting
+      .then((result) => {
         this.#isWaiting = false;
+        onResult?.(result);
         this.#proceed();
-      },
-      (error: unknown) => this.#fail(error),
-    );
+      })
+      .catch((error: unknown) => this.#fail(error));
   }
 
   #fail(error: unknown): void {
