@@ -100,6 +100,7 @@ export function watchTests(subject: KvUnderTest): void {
       ]);
       expect(seen).toEqual([...revisions].sort(([a], [b]) => a - b));
     }
+    expect((await watches[0]!)[0]!.revision).toBe(Math.min(...revisions.keys()));
   });
 
   itOn(subject, 'a watch ends when its signal aborts, whether or not it is waiting', async ({ kv, key, all }) => {

@@ -213,6 +213,11 @@ it('replaces files that fit a quota only one after the other, and stops at one t
     for (const name of 'abcd') await write(`tight/${name}`, random.bytes(1_100_000));
     expect((await cairn('file', 'put', '-r', path('tight'))).stderr).toBe('put 4 files (4.2 MiB)\n');
   }
+  // Small files go in one batch.
+  for (const _ of [1, 2]) {
+    for (const name of '123456') await write(`tight/small/${name}`, random.bytes(250_000));
+    expect((await cairn('file', 'put', '-r', path('tight'))).stderr).toMatch(/^put 6 files/);
+  }
   await write('tight/e', random.bytes(3_000_000));
   const { code, stderr } = await cairn('file', 'put', '-r', path('tight'));
   expect(code).not.toBe(0);
