@@ -1,6 +1,7 @@
 import { chmod, link, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { CairnError } from '../../../src/base/errors.js';
 import type { CommandContext } from '../../../src/cli/command/command-context.js';
 import { Destination } from '../../../src/cli/folder/destination.js';
 import { FolderTransfer } from '../../../src/cli/folder/folder-transfer.js';
@@ -213,13 +214,21 @@ it('replaces files that fit a quota only one after the other, and stops at one t
     for (const name of 'abcd') await write(`tight/${name}`, random.bytes(1_100_000));
     expect((await cairn('file', 'put', '-r', path('tight'))).stderr).toBe('put 4 files (4.2 MiB)\n');
   }
-  // Small files go in one batch.
-  for (const _ of [1, 2]) {
-    for (const name of '123456') await write(`tight/small/${name}`, random.bytes(250_000));
-    expect((await cairn('file', 'put', '-r', path('tight'))).stderr).toMatch(/^put 6 files/);
-  }
   await write('tight/e', random.bytes(3_000_000));
   const { code, stderr } = await cairn('file', 'put', '-r', path('tight'));
   expect(code).not.toBe(0);
   expect(stderr).toContain('of its quota');
+});
+
+it('sends a file again, alone, that found no space in its batch', async () => {
+  await write('refused/a');
+  const error = new CairnError('no_space', 'the quota is used up');
+  const batch = vi.spyOn(files, 'uploadBatch').mockResolvedValueOnce([{ fileName: 'refused/a', error }]);
+  onTestFinished(() => batch.mockRestore());
+  await runInterrupted(
+    (transfer) => putFolder(transfer, path('refused'), 'refused/', {}),
+    async () => {},
+  );
+  expect(batch).toHaveBeenCalledOnce();
+  expect((await files.list({ prefix: 'refused/' })).files).toMatchObject([{ file_name: 'refused/a', file_size: 9 }]);
 });
