@@ -312,7 +312,7 @@ export class LocalStore implements BlobStore {
       const row = this.deps.catalog.find(hash);
       if (row === undefined || isHidden(row, options) || (hashes.length === 1 && isIntactNow(this, hash))) return true;
       const { result, resultInTime } = this.#copies.check(hash, row.size);
-      // An upload that would be refused has to wait for a slow check.
+      // An upload that would be refused, or make a cache evict, has to wait for a slow check.
       return resultInTime.then(async (isIntact) => isIntact ?? (!(await this.#takesUpload(row.size)) && result));
     });
     return (await Promise.all(checks)).flatMap((hasPassed, index) => (hasPassed ? [] : index));
@@ -324,7 +324,7 @@ export class LocalStore implements BlobStore {
     } catch {
       return false;
     }
-    return size <= (await this.diskHeadroomBytes());
+    return this.deps.quota?.hasSpace(size) !== false && size <= (await this.diskHeadroomBytes());
   }
 
   #confirmFiles(hashes: readonly BlobHash[]): Promise<unknown> | undefined {

@@ -6,10 +6,10 @@ import { describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
-import type { Quota } from '../../../src/base/store/quota.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { emptyDisk } from '../../fault/machine.js';
+import { boundlessQuota } from '../../support/boundless-quota.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -32,19 +32,6 @@ class StoppedClock implements Clock {
     while (this.#waiting.length === 0) await new Promise((resolve) => setImmediate(resolve));
   }
 }
-
-const boundlessQuota: Quota = {
-  bytesMax: 2 ** 40,
-  isCrowded: false,
-  isExhausted: false,
-  want() {},
-  isWanted: () => false,
-  hasSpace: () => true,
-  take() {},
-  async takeAfterEviction() {},
-  settle() {},
-  onSpaceFreed() {},
-};
 
 async function logBytes(directory: string): Promise<number> {
   const log = join(directory, 'log');

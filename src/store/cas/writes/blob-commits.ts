@@ -74,8 +74,8 @@ export interface NewFile extends Omit<LargeFileRecord, 'file' | 'unsynced'> {
 /** A spooled blob in its stored form. */
 type NewBlob = Spooled &
   Pick<NewFile, 'onQueued'> & {
-    /** Set if the stored copy could not be verified, so that this one replaces it. */
-    readonly replaces?: true;
+    /** Set if this copy replaces the stored one, whose check has failed or is still running. */
+    readonly replaces?: 'failed' | 'unchecked' | undefined;
   };
 
 /** How a commit examines the copy that is stored already. */
@@ -148,9 +148,9 @@ export class BlobCommits {
       const confirming = this.stored.confirmFile(digest.hash);
       if (confirming !== undefined) await confirming;
       const reused = this.#reusedRow(digest.hash, collectable);
-      const blob: NewBlob =
-        reused && (await this.#isUnverified(digest.hash, reused)) ? { replaces: true, ...spooled } : spooled;
-      const wasPresent = blob.replaces === true && this.#isPresent(digest.hash, collectable);
+      const replaces = reused && (await this.#reasonToReplace(spooled, reused));
+      const blob: NewBlob = replaces ? { replaces, ...spooled } : spooled;
+      const wasPresent = replaces !== undefined && this.#isPresent(digest.hash, collectable);
       await this.deps.log.waitForSpace();
       this.deps.syncFailure.refuseWrites();
       // The fast path does not yield between this check and taking the space.
@@ -159,12 +159,17 @@ export class BlobCommits {
       const existed = await (mayWait
         ? this.#commitAfterEviction(blob, collectable, quota)
         : this.#commitUnlessStored(blob, collectable, quota));
-      if (existed) await dropSpooled(files.temporary, spooled);
-      return this.result(digest, existed || wasPresent);
+      if (!existed) return this.result(digest, wasPresent);
+      if (replaces === undefined) {
+        await dropSpooled(files.temporary, spooled);
+        return this.result(digest, true);
+      }
     } catch (error) {
       await dropSpooled(files.temporary, spooled);
       throw error;
     }
+    // The unchecked copy's path has become known meanwhile, so the next attempt waits for the check.
+    return this.#commit(spooled, collectable);
   }
 
   #isPresent(hash: BlobHash, collectable: Collectable | undefined): boolean {
@@ -176,11 +181,19 @@ export class BlobCommits {
     return this.#isPresent(hash, collectable) ? this.deps.catalog.find(hash) : this.#promotableRow(hash);
   }
 
-  /** Whether the copy has neither proved intact nor been quarantined. A file whose path is known is worth any wait. */
-  async #isUnverified(hash: BlobHash, row: BlobRow): Promise<boolean> {
+  /**
+   * Undefined if the copy has proved intact or been quarantined. Waits for a slow check if the file's path is known, or if a second
+   * copy does not fit.
+   */
+  async #reasonToReplace(spooled: Spooled, row: BlobRow): Promise<NewBlob['replaces']> {
+    const { catalog, reserve, quota } = this.deps;
+    const { hash } = spooled.digest;
     const { result, resultInTime } = this.stored.check(hash, row.size);
-    const isIntact = (await resultInTime) ?? (isPathKnown(this.deps.catalog.find(hash) ?? row) && (await result));
-    return !isIntact && this.deps.catalog.hasIntact(hash);
+    const mustWait = () =>
+      isPathKnown(catalog.find(hash) ?? row) || reserve.isFull || quota?.hasSpace(spooledSize(spooled)) === false;
+    const isIntact = (await resultInTime) ?? (mustWait() ? await result : undefined);
+    if (isIntact || !catalog.hasIntact(hash)) return undefined;
+    return isIntact === undefined ? 'unchecked' : 'failed';
   }
 
   /** Writers of the same blob take turns, so that the cache makes space for it once. */
@@ -207,10 +220,12 @@ export class BlobCommits {
     quota: Quota | undefined,
   ): Promise<boolean> {
     const { hash } = spooled.digest;
-    return this.queue.run(
-      hash,
-      () => !spooled.replaces && (collectable ? this.deps.catalog.hasIntact(hash) : this.#hasStandalone(hash)),
-      () => this.#commitNew(spooled, this.#staysCollectable(hash) ? collectable : undefined, quota),
+    const keepsCopy = () => {
+      if (spooled.replaces) return spooled.replaces === 'unchecked' && this.#promotableRow(hash) !== undefined;
+      return collectable ? this.deps.catalog.hasIntact(hash) : this.#hasStandalone(hash);
+    };
+    return this.queue.run(hash, keepsCopy, () =>
+      this.#commitNew(spooled, this.#staysCollectable(hash) ? collectable : undefined, quota),
     );
   }
 

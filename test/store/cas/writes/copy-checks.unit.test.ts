@@ -4,11 +4,13 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import type { BlobStore, NamedBlob } from '../../../../src/base/store/blob-store.js';
+import type { Quota } from '../../../../src/base/store/quota.js';
 import { kib, mib } from '../../../../src/base/units.js';
 import { SharedStore } from '../../../../src/store/cas/shared-store.js';
 import { copyCheckMillisecondsMax } from '../../../../src/store/cas/writes/copy-checks.js';
 import { damage } from '../../../fault/damage.js';
 import { emptyDisk } from '../../../fault/machine.js';
+import { boundlessQuota } from '../../../support/boundless-quota.js';
 import { named, openStoreOn, readBlob } from '../../../support/converted-blobs.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
@@ -21,9 +23,9 @@ const [small, large, huge] = [
 ];
 const verifying = { intent: 'keep', verifies: true } as const;
 
-async function start() {
+async function start(options: { quota?: Quota } = {}) {
   const [disk, clock] = [emptyDisk(1), new ManualClock()];
-  const main = await openStoreOn(disk, { clock });
+  const main = await openStoreOn(disk, { clock, ...options });
   const { deps: shared, mainThread } = main.share((change) => worker.changed(change));
   const worker: SharedStore = new SharedStore({ shared, mainThread, fs: disk.fs, clock, random });
   onTestFinished(() => worker.close().then(() => main.close()));
@@ -71,8 +73,8 @@ describe.each(['main', 'worker'] as const)('in the %s thread', (thread) => {
 });
 
 describe('a slow check', () => {
-  async function startCheck() {
-    const started = await start();
+  async function startCheck(options: { quota?: Quota } = {}) {
+    const started = await start(options);
     const { main, clock } = started;
     await main.write(huge.bytes);
     const check = deferred<'whole'>();
@@ -120,6 +122,30 @@ describe('a slow check', () => {
     const lookup = store.stat([huge.digest.hash], verifying);
     setTimeout(pass, 100);
     expect(await lookup).toEqual([{ size: huge.digest.size }]);
+  });
+
+  it('makes no full cache evict for a second copy', async () => {
+    const quota = { ...boundlessQuota, takeAfterEviction: vi.fn() };
+    const { main, lookUp, pass } = await startCheck({ quota });
+    quota.hasSpace = () => false;
+    const calls = Promise.all([lookUp(), main.write(huge.bytes)]);
+    setTimeout(pass, 500);
+    expect.soft(await calls).toMatchObject([[{ size: huge.digest.size }], { existed: true }]);
+    expect(quota.takeAfterEviction).not.toHaveBeenCalled();
+  });
+
+  it('keeps a file whose path becomes known while the upload waits to replace it', async () => {
+    const quota = { ...boundlessQuota };
+    const { main, files, pass } = await startCheck({ quota });
+    let path: string | undefined;
+    // Another write takes the space after the upload has decided not to wait for the check.
+    vi.spyOn(quota, 'hasSpace').mockReturnValueOnce(true).mockReturnValue(false);
+    quota.takeAfterEviction = async () => {
+      path = await main.paths.keep(huge.digest.hash);
+      pass();
+    };
+    expect(await main.write(huge.bytes)).toMatchObject({ existed: true });
+    expect(files()).toEqual([path]);
   });
 
   it('keeps a file whose path is known', async () => {
