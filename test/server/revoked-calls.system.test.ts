@@ -74,7 +74,7 @@ it.concurrent.for([
     await nextRecheck(teams);
 
     expect.soft(await valid.open()).toEqual(valid.kinds);
-    if (settings.fastPath) expect.soft(await expired.served()).toEqual(expired.kinds);
+    expect.soft(await expired.served()).toEqual(expired.kinds);
     for (const [name, calls] of Object.entries({ revoked, narrowed, anonymous }))
       expect.soft(await calls.served(), name).toEqual([]);
     for (const [calls, code] of [

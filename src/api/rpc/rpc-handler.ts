@@ -23,16 +23,17 @@ import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import { auditMarkOf } from './call/audit-mark.js';
-import { refusalOf, revocationStatus, revokedCallMillisecondsMax } from './call/call-ending.js';
+import { refusalOf } from './call/call-ending.js';
 import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
+import { revocationStatus, revokedCallMillisecondsMax, watchCall } from './call/call-revocation.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { getAsPost } from './call/connect-get.js';
 import { withPlainMessage } from './call/grpc-message.js';
 import { withoutRestrictions } from './call/json-restrictions.js';
 import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
 import { MessageCost } from './call/message-limits.js';
-import { messageLimitsOf, permissionOfMethod, rulesOf } from './call/method-rules.js';
+import { messageLimitsOf, rulesOf } from './call/method-rules.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
 import { streamingProtocol } from './call/protocols.js';
 import { RequestBody } from './call/request-body.js';
@@ -285,7 +286,7 @@ function marked(call: CallState, request: UnaryRequest | StreamRequest): UnaryRe
 
 /** Fails a call when its caller loses the permission. Returns the signal for the method. */
 function endWhenRevoked(
-  { watchRevocation, clock }: RpcDeps,
+  deps: RpcDeps,
   call: CallState,
   principal: Principal,
   {
@@ -294,19 +295,19 @@ function endWhenRevoked(
     response,
   }: { readonly signal: AbortSignal; readonly body: RequestBody; readonly response: NodeResponse },
 ): AbortSignal {
-  if (watchRevocation === undefined) return signal;
+  if (deps.watchRevocation === undefined) return signal;
   const ended = new AbortController();
   signal.addEventListener('abort', () => ended.abort(signal.reason));
-  call.stopWatching = watchRevocation(principal, permissionOfMethod(call.method), (reason) => {
+  call.stopWatching = watchCall(deps, call.method, principal, (reason) => {
     call.refusal = revocationStatus(reason);
     body.refuse(call.refusal);
     ended.abort(call.refusal);
     response.once(
       'close',
-      clock.after(revokedCallMillisecondsMax, () => response.destroy()),
+      deps.clock.after(revokedCallMillisecondsMax, () => response.destroy()),
     );
   });
-  response.once('close', call.stopWatching);
+  response.once('close', call.stopWatching!);
   return ended.signal;
 }
 

@@ -1,27 +1,14 @@
 // Determines the error of a failed call, for both the general handler and the fast path.
 
 import { Code, ConnectError } from '@connectrpc/connect';
-import { CairnError, errorCodeHeader } from '../../../base/errors.js';
+import { CairnError } from '../../../base/errors.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { refusalMark } from '../../audit/audit-entry.js';
-import { asConnectError, toConnectError } from '../../common/error-map.js';
+import { toConnectError } from '../../common/error-map.js';
 import { type CallState, codeName } from './call-state.js';
 import type { RpcDeps } from './rpc-deps.js';
 
 export type CallSignal = Pick<AbortSignal, 'aborted' | 'reason'>;
-
-/** A revoked call whose client has not read the status after this time is reset. */
-export const revokedCallMillisecondsMax = 5000;
-
-/**
- * The status of a call that `RevocationWatch` ends. Cairn's own clients take `unauthenticated` for a refusal before any effect. For
- * them this is an interruption, after which they resume with their next token.
- */
-export function revocationStatus(reason: unknown): ConnectError {
-  const status = asConnectError(reason);
-  status.metadata.set(errorCodeHeader, 'unavailable');
-  return status;
-}
 
 /** Returns the error to send. Records its code in the call's state, and logs server faults. */
 export function refusalOf(

@@ -45,6 +45,8 @@ import type { MessageLimits } from './message-limits.js';
 
 interface MethodRules {
   readonly need: Permission;
+  /** Set for a method on blobs whose call lasts as long as its caller likes. Unlike a transfer, it ends when its token expires. */
+  readonly isEndless?: true;
   /** The limits of a request message, if the default ones are too low. */
   readonly message?: MessageLimits;
   /** Set if the method deletes, overwrites or grants. It selects the restrictions that a JSON request must not add. */
@@ -76,7 +78,7 @@ const bazelData = { ...dataMessage, code: Code.InvalidArgument };
 /** By `package.Service/Method`. */
 const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(ContentAddressableStorage, {
-    negotiateBlobs: { need: 'read:blob', message: listMessage, tier: 'leases' },
+    negotiateBlobs: { need: 'read:blob', isEndless: true, message: listMessage, tier: 'leases' },
     getTransportDetails: { need: 'read:blob', tier: 'serves' },
   }),
   ...service(Transport, {
@@ -142,7 +144,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     saveEntry: { need: 'write:name', change: 'overwrite', tier: 'serves' },
   }),
   ...service(RetentionService, {
-    holdParts: { need: 'write:blob' },
+    holdParts: { need: 'write:blob', isEndless: true },
     holdContent: { need: 'read:blob' },
     extendLease: { need: 'read:blob', message: listMessage, tier: 'leases' },
     collectParts: {

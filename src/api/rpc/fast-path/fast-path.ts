@@ -10,10 +10,10 @@ import { protocolLimits } from '../../../base/limits/protocol.js';
 import { TransientMap } from '../../../base/memory/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { authorizationOf } from '../../auth/challenge.js';
-import type { Principal } from '../../auth/principal.js';
 import { isHost } from '../../common/authority.js';
 import { logException } from '../../common/contain-errors.js';
 import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
+import { watchCall } from '../call/call-revocation.js';
 import { boundedDeadline } from '../call/deadline.js';
 import {
   acceptedCompression,
@@ -22,7 +22,6 @@ import {
   messageEncoding,
   responseCompression,
 } from '../call/message-compression.js';
-import { permissionOfMethod } from '../call/method-rules.js';
 import { fastPathProtocol, type RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { FastPathCall } from './call.js';
@@ -125,19 +124,6 @@ export class FastPath {
     return undefined;
   }
 
-  /**
-   * A transfer of blobs is finite, and needs no metadata, so it outlasts an outage of the metadata. It also outlasts the expiry
-   * of its token, since a CI job's token can be shorter than one download.
-   */
-  #endWhenRevoked(call: FastPathCall, { name, needsHttp2 }: FastPathMethod, principal: Principal) {
-    const need = permissionOfMethod(name);
-    const isTransfer = need.endsWith(':blob') && !needsHttp2;
-    const end = (reason: unknown) => {
-      if (!isTransfer || !hasExpired(principal, this.deps.clock.now())) call.revoke(reason);
-    };
-    return this.deps.watchRevocation?.(principal, need, end, { failsOpen: isTransfer });
-  }
-
   async #run(
     call: FastPathCall,
     exchange: FastPathExchange,
@@ -154,7 +140,7 @@ export class FastPath {
       const principal = admitted instanceof Promise ? await admitted : admitted;
       call.admitted(principal);
       exchange.invite();
-      stopWatching = this.#endWhenRevoked(call, method, principal);
+      stopWatching = watchCall(this.deps, method.name, principal, (reason) => call.revoke(reason));
       const encoding = requestEncoding(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
       messages = new RequestMessages(call.envelopes, protocol, encoding, {
@@ -179,11 +165,6 @@ export class FastPath {
       stopWatching?.();
     }
   }
-}
-
-/** A login outlives its access token. */
-function hasExpired({ session, expiresAt = Number.POSITIVE_INFINITY }: Principal, now: number): boolean {
-  return session?.kind !== 'login' && expiresAt <= now;
 }
 
 function header({ headers }: FastPathExchange, name: string): string | null {
