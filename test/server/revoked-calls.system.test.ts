@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { Code } from '@connectrpc/connect';
 import { it, vi } from 'vitest';
 import { permissionOfMethod } from '../../src/api/rpc/call/method-rules.js';
+import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
+import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
+import { ContentAddressableStorage } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import { LongCalls, storeLargeContent } from '../support/long-calls.js';
 import { methods, ruleOf } from '../support/permission-table.js';
 import { suiteDirectory } from '../support/suite-directory.js';
@@ -63,8 +66,16 @@ it.concurrent.for([
     }
     // These come last, because a silent LMOF upload times out after a minute.
     for (const [index, calls] of [revoked, narrowed, valid].entries()) await calls.writeNames(`web/new-${index}`);
-    const expired = callsOf(await teams.scoped({ web: ['read'] }, 8));
-    await expired.downloadBlob();
+    const shortLived = await teams.scoped({ web: ['read', 'write'] }, 8);
+    const [expired, endless] = [callsOf(shortLived), callsOf(shortLived)];
+    await Promise.all([
+      expired.downloadBlob(),
+      expired.downloadNames(),
+      expired.beginRequest(FileService.method.writeFile),
+      expired.beginRequest(FileService.method.uploadFilePart),
+      endless.beginRequest(ContentAddressableStorage.method.negotiateBlobs),
+      endless.beginRequest(RetentionService.method.holdParts),
+    ]);
 
     await accounts.revokeToken(undefined, leaked.id);
     await accounts.setGrant('ann', { namespace: 'web', operations: [] });
@@ -72,6 +83,8 @@ it.concurrent.for([
     await nextRecheck(teams);
     // The first recheck has now finished for all callers.
     await nextRecheck(teams);
+    // Perhaps only the second has seen the expiry.
+    await vi.waitUntil(async () => (await endless.open()).length === 0, patiently);
 
     expect.soft(await valid.open()).toEqual(valid.kinds);
     expect.soft(await expired.served()).toEqual(expired.kinds);
@@ -79,6 +92,7 @@ it.concurrent.for([
       expect.soft(await calls.served(), name).toEqual([]);
     for (const [calls, code] of [
       [revoked, Code.Unauthenticated],
+      [endless, Code.Unauthenticated],
       [narrowed, Code.PermissionDenied],
     ] as const)
       expect.soft([...calls.statuses].filter(([, status]) => status !== `${code} unavailable`)).toEqual([]);

@@ -110,11 +110,7 @@ export class LongCalls {
       { 'content-type': 'application/connect+proto' },
       messageOf(readFile, { name: 'web/big' }),
     );
-    await this.#downloadRpc(readFile, { name: 'web/big' });
-    await this.#downloadRpc(TierService.method.readValue, {
-      keys: [{ namespace: 'http/web', key: 'key' }],
-      end: BigInt(large.length),
-    });
+    await this.downloadNames();
     await this.#follow(StreamService.method.subscribe, { streamKey: 'web/live' });
     const [live] = await once(this.#request('GET /streams/web/live').end(), 'response');
     this.#addOpen('GET /streams', live.resume());
@@ -168,6 +164,14 @@ export class LongCalls {
     call.sendRequest(toBinary(publish.input, create(publish.input, { streamKey: `${name}/socket` })));
     await call.responses().next();
     this.#addOpen('Publish over WebSocket', call.webSocket);
+  }
+
+  async downloadNames(): Promise<void> {
+    await this.#downloadRpc(FileService.method.readFile, { name: 'web/big' });
+    await this.#downloadRpc(TierService.method.readValue, {
+      keys: [{ namespace: 'http/web', key: 'key' }],
+      end: BigInt(large.length),
+    });
   }
 
   downloadBlob(): Promise<void> {

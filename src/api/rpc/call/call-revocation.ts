@@ -21,7 +21,7 @@ export function revocationStatus(reason: unknown): ConnectError {
 }
 
 /**
- * Calls `end` if the permission is lost, until the returned function is called. A transfer of blobs is finite, and needs no metadata, so it
+ * Calls `end` if the permission is lost, until the returned function is called. A transfer is finite, so it
  * outlasts an outage of the metadata. It also outlasts the expiry of its token, since a CI job's token can be shorter than one download.
  */
 export function watchCall(
@@ -32,7 +32,7 @@ export function watchCall(
 ): (() => void) | undefined {
   if (watchRevocation === undefined) return undefined;
   const need = permissionOfMethod(method);
-  const isTransfer = need.endsWith(':blob') && !rulesOf(method)?.isEndless;
+  const isTransfer = rulesOf(method)?.isTransfer ?? need.endsWith(':blob');
   const onLoss = (reason: unknown) => {
     if (!isTransfer || !hasExpired(principal, clock.now())) end(reason);
   };

@@ -45,8 +45,8 @@ import type { MessageLimits } from './message-limits.js';
 
 interface MethodRules {
   readonly need: Permission;
-  /** Set for a method on blobs whose call lasts as long as its caller likes. Unlike a transfer, it ends when its token expires. */
-  readonly isEndless?: true;
+  /** Whether a call moves finite content, and so outlasts its token. By default, the methods on blobs do. */
+  readonly isTransfer?: boolean;
   /** The limits of a request message, if the default ones are too low. */
   readonly message?: MessageLimits;
   /** Set if the method deletes, overwrites or grants. It selects the restrictions that a JSON request must not add. */
@@ -78,7 +78,7 @@ const bazelData = { ...dataMessage, code: Code.InvalidArgument };
 /** By `package.Service/Method`. */
 const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(ContentAddressableStorage, {
-    negotiateBlobs: { need: 'read:blob', isEndless: true, message: listMessage, tier: 'leases' },
+    negotiateBlobs: { need: 'read:blob', isTransfer: false, message: listMessage, tier: 'leases' },
     getTransportDetails: { need: 'read:blob', tier: 'serves' },
   }),
   ...service(Transport, {
@@ -114,13 +114,13 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     getFile: { need: 'read:name' },
     listFolder: { need: 'read:name' },
     listFileVersions: { need: 'read:name' },
-    readFile: { need: 'read:name' },
-    writeFile: { need: 'write:name', message: partMessage, change: 'putFile' },
+    readFile: { need: 'read:name', isTransfer: true },
+    writeFile: { need: 'write:name', isTransfer: true, message: partMessage, change: 'putFile' },
     copyFile: { need: 'write:name', change: 'overwrite' },
     renameFile: { need: 'delete:name', change: 'any', audit: ['move', ['name', 'new_name']] },
     deleteFile: { need: 'delete:name', change: 'deleteFile', audit: ['delete', ['name']] },
     createFileUpload: { need: 'write:name', change: 'overwrite' },
-    uploadFilePart: { need: 'write:name', message: partMessage },
+    uploadFilePart: { need: 'write:name', isTransfer: true, message: partMessage },
     getFileUpload: { need: 'resume:name' },
     completeFileUpload: { need: 'write:name', change: 'overwrite' },
     abortFileUpload: { need: 'write:name', change: 'any', audit: ['delete', ['upload_id']] },
@@ -144,7 +144,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     saveEntry: { need: 'write:name', change: 'overwrite', tier: 'serves' },
   }),
   ...service(RetentionService, {
-    holdParts: { need: 'write:blob', isEndless: true },
+    holdParts: { need: 'write:blob', isTransfer: false },
     holdContent: { need: 'read:blob' },
     extendLease: { need: 'read:blob', message: listMessage, tier: 'leases' },
     collectParts: {
@@ -170,7 +170,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(StorageService, {
     read: { need: 'read' },
     streamRead: { need: 'read' },
-    write: { need: 'write', message: dataMessage },
+    write: { need: 'write', isTransfer: true, message: dataMessage },
     streamWrite: { need: 'write', message: dataMessage },
   }),
   ...service(BlockService, {
@@ -183,7 +183,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   ...service(StreamService, {
     publish: { need: 'write:name', message: dataMessage },
-    appendRecords: { need: 'write:name', message: dataMessage },
+    appendRecords: { need: 'write:name', isTransfer: true, message: dataMessage },
     subscribe: { need: 'read:name' },
     getStreamStatus: { need: 'read:name' },
     listStreams: { need: 'read:name' },
@@ -195,7 +195,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     readFrames: { need: 'read', message: listMessage },
     // These write without a quota.
     getAcceptedForms: { need: 'admin' },
-    writeCopies: { need: 'admin', message: listMessage, audit: ['cluster', []] },
+    writeCopies: { need: 'admin', isTransfer: true, message: listMessage, audit: ['cluster', []] },
     writeCopy: { need: 'admin', audit: ['cluster', []] },
     writeChunked: { need: 'admin', audit: ['cluster', []] },
   }),
@@ -210,9 +210,9 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     getUpstreamInfo: { need: 'read:blob', tier: 'serves' },
     getCaller: { need: 'read:report', tier: 'serves' },
     readKeys: { need: 'read:name', tier: 'serves' },
-    writeKeys: { need: 'write:name', message: dataMessage, tier: 'serves' },
-    readValue: { need: 'read:name', tier: 'serves' },
-    writeValues: { need: 'write:name', message: dataMessage, tier: 'serves' },
+    writeKeys: { need: 'write:name', isTransfer: true, message: dataMessage, tier: 'serves' },
+    readValue: { need: 'read:name', isTransfer: true, tier: 'serves' },
+    writeValues: { need: 'write:name', isTransfer: true, message: dataMessage, tier: 'serves' },
     uploadValue: { need: 'write:name', message: dataMessage, tier: 'serves' },
   }),
   ...service(AgentService, {
@@ -317,7 +317,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   ...service(ActionCache, {
     getActionResult: { need: 'read:name', tier: 'serves' },
-    updateActionResult: { need: 'write:name', message: bazelData, tier: 'serves' },
+    updateActionResult: { need: 'write:name', isTransfer: true, message: bazelData, tier: 'serves' },
   }),
   ...service(RemoteStorage, {
     findMissingBlobs: { need: 'read:blob', message: bazelLongList, tier: 'serves' },
