@@ -33,7 +33,7 @@ const report = process.env.CAIRN_REPORT;
 delete process.env.CAIRN_REPORT;
 
 const minute = 60_000;
-/** Concurrent multi-server files. One at a time, those of `.ci/run --all` would outlast its system tests, and leave the processors idle. */
+/** Concurrent multi-server files. One at a time, those of `.ci/run --all` would leave the processors idle. */
 const multiServerFiles = process.env.CAIRN_ALL_SEEDS === '1' ? 2 : 1;
 const tags = [{ name: 'random' }];
 

@@ -45,7 +45,10 @@ import type { MessageLimits } from './message-limits.js';
 
 interface MethodRules {
   readonly need: Permission;
-  /** Whether a call moves finite content, and so outlasts its token. By default, the methods on blobs do. */
+  /**
+   * Whether a call may finish if its token expires or cannot be checked. The default is true for the methods on blobs. Others have it only
+   * where released clients depend on it, because a revocation cannot reach a call whose token has expired.
+   */
   readonly isTransfer?: boolean;
   /** The limits of a request message, if the default ones are too low. */
   readonly message?: MessageLimits;
@@ -162,7 +165,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     listPins: { need: 'read:name' },
     removePins: { need: 'delete:name', change: 'unpin', audit: ['delete', ['name', 'hash']] },
     listNotes: { need: 'admin' },
-    writeNotes: { need: 'admin', message: dataMessage, audit: ['cluster', []] },
+    writeNotes: { need: 'admin', isTransfer: true, message: dataMessage, audit: ['cluster', []] },
     checkMetadata: { need: 'admin' },
     getChangeToken: { need: 'admin' },
     getFingerprints: { need: 'admin' },
@@ -192,7 +195,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   ...service(CopyService, {
     listForms: { need: 'read', message: listMessage },
-    readFrames: { need: 'read', message: listMessage },
+    readFrames: { need: 'read', isTransfer: true, message: listMessage },
     // These write without a quota.
     getAcceptedForms: { need: 'admin' },
     writeCopies: { need: 'admin', isTransfer: true, message: listMessage, audit: ['cluster', []] },
@@ -316,7 +319,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     getCapabilities: { need: 'read:blob', tier: 'serves' },
   }),
   ...service(ActionCache, {
-    getActionResult: { need: 'read:name', tier: 'serves' },
+    getActionResult: { need: 'read:name', isTransfer: true, tier: 'serves' },
     updateActionResult: { need: 'write:name', isTransfer: true, message: bazelData, tier: 'serves' },
   }),
   ...service(RemoteStorage, {
