@@ -30,6 +30,8 @@ interface Deployment {
   /** Running totals, each with the most that an edit may add. */
   readonly counters: Record<string, readonly [count: () => number, bytesMax: number]>;
   space(): number;
+  /** Set if the server packs the first version's chunks later. That is not the cost of the edit that runs meanwhile. */
+  readonly packsLater?: true;
 }
 
 /** For files and sockets, including the children that have ended. */
@@ -63,7 +65,7 @@ async function expectStored(url: string, ...versions: Buffer[]): Promise<void> {
 }
 
 /** Returns the last version. */
-async function expectCheapEdits({ name, url, upload, counters, space }: Deployment): Promise<Buffer> {
+async function expectCheapEdits({ name, url, upload, counters, space, packsLater }: Deployment): Promise<Buffer> {
   const local = join(directory, `local-${name}`);
   const path = join(local, 'image');
   const client = connect(url);
@@ -72,11 +74,13 @@ async function expectCheapEdits({ name, url, upload, counters, space }: Deployme
     writeFileSync(path, bytes);
     return upload?.(local) ?? run(url, 'sync', local, '--name', name);
   };
+  const expectSpaceOfOne = () => expect.poll(space, { timeout: 60_000, interval: 1000 }).toBeLessThan(1.2 * size);
   mkdirSync(local);
   const first = noise(1, size);
   let bytes = smallEdits.insertion!(first);
   for (const version of [first, bytes]) await save(version);
   await expect.poll(async () => (await client.usage()).storedBytes, { timeout: 60_000 }).toBeLessThan(1.1 * size);
+  if (packsLater) await expectSpaceOfOne();
   const edits = Object.values(smallEdits);
   for (let version = 3; version <= 10; version++) {
     bytes = edits[version % edits.length]!(bytes);
@@ -86,7 +90,7 @@ async function expectCheapEdits({ name, url, upload, counters, space }: Deployme
       expect(count() - before[at]!, `${label} for version ${version}`).toBeLessThan(bytesMax);
     }
   }
-  await expect.poll(space, { timeout: 60_000, interval: 1000 }).toBeLessThan(1.2 * size);
+  await expectSpaceOfOne();
   await expectStored(url, first, bytes);
   return bytes;
 }
@@ -152,6 +156,7 @@ it('a bucket', async () => {
     url,
     counters: { sent: [() => sentBytes, changeBytesMax] },
     space,
+    packsLater: true,
   });
 }, 300_000);
 
