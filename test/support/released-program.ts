@@ -14,6 +14,7 @@ const commits = {
   '0.5.0': '505b990a',
   '0.6.0': 'e5c0f1b0',
   '0.7.0': '16cff510',
+  '0.8.0': 'fa3d08ae',
 } as const;
 
 type Release = keyof typeof commits;
