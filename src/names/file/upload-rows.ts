@@ -81,6 +81,10 @@ export interface DoneRow {
   /** See `hashTerms` and `UploadRepeats`. */
   readonly terms?: string | undefined;
   readonly isRepeated?: true | undefined;
+  /** How far the last repeat has been compared with the version. Equal to the size once the verdict is known. */
+  readonly comparedBytes?: number | undefined;
+  /** Whether that repeat has sent other bytes. */
+  readonly differs?: true | undefined;
 }
 
 /** A session as clients see it. The next part starts at `offset`. */

@@ -45,7 +45,7 @@ export interface SharedUploads {
 export interface UploadService extends SessionCalls, Pick<BlobEdits, 'manifestOf'> {
   create(name: string, size: number, options: Sent<CreateUploadOptions>, signal?: AbortSignal): Promise<UploadInfo>;
   readonly findRepeat: UploadRepeats['find'];
-  readonly endRepeat: UploadRepeats['end'];
+  readonly addRepeatedPart: UploadRepeats['addPart'];
   refuseWrites(): void;
   /** Closes all sinks when the signal aborts, as it does when the worker exits. */
   closeAllOn(signal: AbortSignal): Promise<void>;
@@ -114,7 +114,7 @@ export function uploadService({ files, sessions, edits, maintenance }: SharedUpl
     complete: (uploadId) => sessions.complete(uploadId),
     findDone: (uploadId) => sessions.findDone(uploadId),
     findRepeat: (uploadId) => sessions.repeats.find(uploadId),
-    endRepeat: (uploadId) => sessions.repeats.end(uploadId),
+    addRepeatedPart: (uploadId, size, part) => sessions.repeats.addPart(uploadId, size, part),
     abort: (uploadId) => sessions.abort(uploadId),
     forget: (uploadId) => sessions.forget(uploadId),
     async closeAllOn(signal) {
@@ -184,7 +184,7 @@ async function withBytes<T>(memory: ArrayBuffer, use: (bytes: Uint8Array) => Pro
 }
 
 export interface UploadProxy extends Pick<NamedFiles, 'upload' | 'beginVersion'>, TusSessions, BlobEdits {
-  readonly repeats: Pick<UploadRepeats, 'find' | 'end'>;
+  readonly repeats: Pick<UploadRepeats, 'find' | 'addPart'>;
   refuseWrites(): Promise<void>;
 }
 
@@ -263,7 +263,7 @@ export function uploadProxy(
     create: (name, size, options = {}) => remote.create(name, size, sent(options), options.signal),
     complete: remote.complete,
     findDone: remote.findDone,
-    repeats: { find: remote.findRepeat, end: remote.endRepeat },
+    repeats: { find: remote.findRepeat, addPart: remote.addRepeatedPart },
     abort: remote.abort,
     forget: remote.forget,
     info: remote.info,

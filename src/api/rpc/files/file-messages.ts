@@ -36,7 +36,7 @@ export function uploadMessage({
   return { uploadId, name, size: BigInt(size), offset: BigInt(offset), expiresAtMs: BigInt(expiresAt) };
 }
 
-export function repeatMessage({ uploadId, expiresAt, file: { name, size } }: UploadRepeat, offset = size) {
+export function repeatMessage({ uploadId, offset, expiresAt, file: { name, size } }: UploadRepeat) {
   return uploadMessage({ uploadId, name, size, offset, expiresAt });
 }
 

@@ -13,10 +13,8 @@ import { type FileInfo, nameNotFound } from '../../../names/file/file-info.js';
 import { checkFileName } from '../../../names/file/file-name.js';
 import { ifMatch } from '../../../names/file/if-match.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
-import { otherContent } from '../../../names/file/retried-uploads.js';
 import type { UploadRepeat, UploadRepeats } from '../../../names/file/session/upload-repeats.js';
 import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
-import { otherOffset } from '../../../names/file/session/upload-writer.js';
 import { slicesOf } from '../../../names/file/upload-file.js';
 import { openFileAs } from '../../auth/file-access.js';
 import type { DataOperation } from '../../auth/grants.js';
@@ -30,7 +28,7 @@ export interface FileTransferDeps {
     readonly digests: Pick<FileDigests, 'ofIntact'>;
   };
   readonly sessions: Pick<UploadSessions, 'originOf' | 'append'> & {
-    readonly repeats: Pick<UploadRepeats, 'find' | 'end'>;
+    readonly repeats: Pick<UploadRepeats, 'find' | 'addPart'>;
   };
   /** Throws during maintenance. A worker has to ask the main thread. */
   refuseWrites(): void | Promise<void>;
@@ -96,7 +94,7 @@ export async function uploadFilePart(deps: FileTransferDeps, request: UploadFile
   }
 }
 
-/** Accepts a part of a completed upload if the version has the same bytes. */
+/** Compares a part of a completed upload with its version. */
 async function repeatPart(
   { files, sessions }: FileTransferDeps,
   repeat: UploadRepeat,
@@ -105,17 +103,13 @@ async function repeatPart(
 ) {
   const { uploadId, file } = repeat;
   const range = { start: Number(offset), end: Number(offset) + data.length };
-  // Comparisons would reveal the content, byte by byte.
-  if (range.end > file.size || !seesDigests(principal, file.name, file.writer))
-    throw otherOffset({ uploadId, offset: file.size });
-  let at = 0;
-  for await (const piece of files.openVersion(file).bytes(range, { recycles: true })) {
-    if (Buffer.compare(piece, data.subarray(at, at + piece.length)) !== 0) {
-      // Otherwise the client would ask for the offset, skip to the end, and take its content for stored.
-      await sessions.repeats.end(uploadId);
-      throw otherContent(file.version);
-    }
+  let [at, isEqual] = [0, true];
+  // This reads on after a difference, so that the duration does not reveal its place.
+  for await (const piece of range.end > file.size ? [] : files.openVersion(file).bytes(range, { recycles: true })) {
+    if (Buffer.compare(piece, data.subarray(at, at + piece.length)) !== 0) isEqual = false;
     at += piece.length;
   }
-  return repeatMessage(repeat, range.end);
+  const withholdsVerdict = !seesDigests(principal, file.name, file.writer);
+  await sessions.repeats.addPart(uploadId, file.size, { isEqual, withholdsVerdict, ...range });
+  return repeatMessage({ ...repeat, offset: range.end });
 }

@@ -709,9 +709,11 @@ export type CreateFileUploadResponse = Message<"cairn.v1.CreateFileUploadRespons
   upload?: FileUpload | undefined;
 
   /**
-   * Set, as by CompleteFileUpload, if the key has found a completed upload. Its offset is then its size, and the client may
-   * stop. It may also repeat its calls: the server compares the parts with this version, and stores nothing. The parts of
-   * a caller that may not see the etag get ABORTED. Since 0.8.0.
+   * The version that an earlier upload with this key has added, if there is one. Since 0.8.0.
+   * If `sha256` proves that the content is equal, the offset is the size, and the client may stop. Otherwise the offset is 0.
+   * The server then compares the parts with this version, stores nothing, and needs no quota. Other content gets
+   * INVALID_ARGUMENT, also from the completion. A caller that may not see the etag gets that error only for the last part.
+   * A client that has used the key for this content alone may stop in either case.
    *
    * @generated from field: cairn.v1.FileVersion file = 2;
    */

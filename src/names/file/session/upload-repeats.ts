@@ -1,9 +1,11 @@
 // A client that has lost the response to a completion repeats its steps, beginning with the creation. A *repeat* lasts from that
-// creation to the next completion or abort. Meanwhile the completed session looks like one that has received all its bytes.
+// creation to the next completion or abort. The server stores none of its parts, but compares them with the version, because the
+// client may have reused its key for other content. Once a part has arrived, only equal content can be completed.
 
 import { hash } from 'node:crypto';
 import { fileLimits } from '../../../base/limits/file.js';
 import { encodeWriter } from '../../../base/names/writer.js';
+import type { ByteRange } from '../../../base/range.js';
 import { keyName, prefixRange, unchanged } from '../../../meta/keys.js';
 import type { KeyValue } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
@@ -11,6 +13,7 @@ import type { FileCatalog } from '../file-catalog.js';
 import type { FileInfo } from '../file-info.js';
 import { hasAllChunks } from '../missing-chunks.js';
 import type { NamedFilesDeps } from '../named-files.js';
+import { otherContent } from '../retried-uploads.js';
 import {
   type DoneRow,
   decodeDoneRow,
@@ -21,13 +24,24 @@ import {
 } from '../upload-rows.js';
 import type { VersionOptions } from '../version-options.js';
 import { keyedIdStart } from './upload-creator.js';
-import { isUploadId } from './upload-writer.js';
+import { incompleteUpload, isUploadId, noSuchUpload, otherOffset } from './upload-writer.js';
 
 export interface UploadRepeat {
   readonly uploadId: string;
   readonly expiresAt: number;
+  /** Where the next part begins. */
+  readonly offset: number;
   /** The version that the session has added. */
   readonly file: FileInfo;
+}
+
+export interface ComparedPart extends ByteRange {
+  readonly isEqual: boolean;
+  /**
+   * The sender may not learn the version's content, which a verdict on each part would reveal byte by byte. It must send
+   * the parts in order, and gets one verdict with the last.
+   */
+  readonly withholdsVerdict: boolean;
 }
 
 const comparedTerms = [
@@ -43,6 +57,17 @@ const comparedTerms = [
 /** The stored hash of a session's terms. Undefined without an idempotency key. */
 export function hashTerms(terms: Pick<UploadRow, (typeof comparedTerms)[number]>): string | undefined {
   return terms.idempotencyKey && hash('sha256', JSON.stringify(comparedTerms.map((term) => terms[term])));
+}
+
+/** Throws `invalid_argument` if the last repeat of a session has sent other content, or only a part of it. */
+export function checkRepeated(uploadId: string, done: DoneRow, size: number): void {
+  const { comparedBytes: offset = 0 } = done;
+  if (offset > 0 && offset < size) throw incompleteUpload({ uploadId, offset, size });
+  checkVerdict(done, size);
+}
+
+function checkVerdict({ differs, comparedBytes, version }: DoneRow, size: number): void {
+  if (differs && comparedBytes === size) throw otherContent(version);
 }
 
 export class UploadRepeats {
@@ -62,37 +87,64 @@ export class UploadRepeats {
       const done = decodeDoneRow(item.value);
       if (done.terms !== hashTerms(terms) || done.fileId !== file.fileId || done.version !== file.version) continue;
       if (!(await hasAllChunks(store, file.manifest))) return undefined;
+      const uploadId = keyName(item.key.subarray(-uploadIdCharacters));
+      // The terms include the checksum, which the first completion has verified.
+      const offset = options.expectedSha256 === undefined ? 0 : size;
       const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
-      await this.#update(item, { isRepeated: true, expiresAt });
-      return { uploadId: keyName(item.key.subarray(-uploadIdCharacters)), expiresAt, file };
+      const begun = { isRepeated: true, comparedBytes: offset, differs: undefined, expiresAt } as const;
+      if (await this.#update(uploadId, () => begun)) return { uploadId, expiresAt, offset, file };
     }
     return undefined;
   }
 
-  /** Throws `not_found` if the version was deleted during the repeat. */
+  /** Throws `not_found` if the version was deleted during the repeat, and `invalid_argument` after other content. */
   async find(uploadId: string): Promise<UploadRepeat | undefined> {
     const item = await this.#read(uploadId);
-    if (item === undefined) return undefined;
-    const { fileId, version, expiresAt } = decodeDoneRow(item.value);
-    return { uploadId, expiresAt, file: (await this.catalog.find(fileId, version)).info };
+    const done = item && decodeDoneRow(item.value);
+    if (!done?.isRepeated) return undefined;
+    const { info: file } = await this.catalog.find(done.fileId, done.version);
+    checkVerdict(done, file.size);
+    return { uploadId, expiresAt: done.expiresAt, offset: done.comparedBytes ?? 0, file };
   }
 
-  /** Returns whether there was a repeat. The version stays. */
+  /** Records a part for a file of this size. Throws `invalid_argument` for other content, and `conflict` for a wrong offset. */
+  async addPart(uploadId: string, size: number, { start, end, isEqual, withholdsVerdict }: ComparedPart): Promise<void> {
+    const done = await this.#update(uploadId, ({ isRepeated, comparedBytes: offset = 0, differs }) => {
+      if (!isRepeated) return undefined;
+      if (end > size || (withholdsVerdict && start !== offset)) throw otherOffset({ uploadId, offset });
+      const reached = start === end ? offset : Math.max(offset, end);
+      return {
+        comparedBytes: isEqual || withholdsVerdict ? reached : size,
+        differs: differs || !isEqual || undefined,
+        expiresAt: this.deps.clock.now() + fileLimits.uploadLifetimeMilliseconds,
+      };
+    });
+    if (done === undefined) throw noSuchUpload(uploadId);
+    checkVerdict(done, size);
+  }
+
+  /** Returns whether there was a repeat. The version stays, and so does the result of the comparison. */
   async end(uploadId: string): Promise<boolean> {
-    const item = await this.#read(uploadId);
-    if (item !== undefined) await this.#update(item, { isRepeated: undefined });
-    return item !== undefined;
+    return (await this.#update(uploadId, (done) => done.isRepeated && { isRepeated: undefined })) !== undefined;
   }
 
   async #read(uploadId: string): Promise<KeyValue | undefined> {
-    const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
-    return item && decodeDoneRow(item.value).isRepeated && item;
+    return isUploadId(uploadId) ? this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
   }
 
-  /** Of concurrent changes, the first wins. */
-  async #update(item: KeyValue, change: Partial<DoneRow>): Promise<void> {
-    const { key } = item;
-    const value = encodeUploadRow({ ...decodeDoneRow(item.value), ...change });
-    await this.deps.kv.txn({ compares: [unchanged(key, item)], success: [{ kind: 'put', key, value }] });
+  /** Returns the changed row. Undefined if there is no row, or no change. */
+  async #update(
+    uploadId: string,
+    changeOf: (done: DoneRow) => Partial<DoneRow> | undefined,
+  ): Promise<DoneRow | undefined> {
+    for (let item = await this.#read(uploadId); item !== undefined; item = await this.#read(uploadId)) {
+      const before = decodeDoneRow(item.value);
+      const change = changeOf(before);
+      if (change === undefined) break;
+      const [{ key }, after] = [item, { ...before, ...change }];
+      const put = { kind: 'put', key, value: encodeUploadRow(after) } as const;
+      if ((await this.deps.kv.txn({ compares: [unchanged(key, item)], success: [put] })).succeeded) return after;
+    }
+    return undefined;
   }
 }

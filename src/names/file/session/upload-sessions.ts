@@ -42,11 +42,12 @@ import { ignoreNotFound, UploadCreator, type UploadPlacement } from './upload-cr
 import { type FoundUploads, findUploads, scanUploads, UploadIndex } from './upload-index.js';
 import { type UploadLease, UploadLeases } from './upload-leases.js';
 import { copyOf, expiryOf, isSupersededByCopy, unreservedBytes, withWholeSize } from './upload-quota.js';
-import { hashTerms, UploadRepeats } from './upload-repeats.js';
+import { checkRepeated, hashTerms, UploadRepeats } from './upload-repeats.js';
 import { deletesOf, dropUpload, rewindUpload, sweepUploads } from './upload-sweep.js';
 import {
   changedByAnother,
   type HeldUpload,
+  incompleteUpload,
   isUploadId,
   noSuchUpload,
   otherOffset,
@@ -362,9 +363,11 @@ export class UploadSessions {
   ): Promise<CompletedUpload | undefined> {
     const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
-    const { fileId, version, metadata, sha256, sender: last = sender } = decodeDoneRow(item.value);
+    const done = decodeDoneRow(item.value);
+    const { fileId, version, metadata, sha256, sender: last = sender } = done;
     checkSender({ uploadId, sender: last ?? undefined }, sender);
     const { info, manifest } = await this.#catalog.find(fileId, version);
+    checkRepeated(uploadId, done, info.size);
     try {
       if (expectedSha256 !== sha256) await checkSha256(this.deps, manifest, expectedSha256);
       if (copiesMin) await refuseMissingChunks(this.#storeFor({ copiesMin }), manifest);
@@ -380,13 +383,8 @@ export class UploadSessions {
     const { sender, when, ifExists, copiesMin, expectedSha256, idempotencyKey, isRestored, ...others } = options;
     others satisfies NoOptions;
     checkSender(row, sender);
-    const { uploadId, size, offset, tail, name, contentType, metadata } = row;
-    if (offset < size) {
-      const subject = { kind: 'upload', id: uploadId } as const;
-      throw new CairnError('invalid_argument', `the upload is incomplete: ${offset} of ${size} bytes received`, {
-        subject,
-      });
-    }
+    const { size, offset, tail, name, contentType, metadata } = row;
+    if (offset < size) throw incompleteUpload(row);
     const writer = await this.#openWriter(held);
     try {
       const manifest = await withResumedWriter(writer, budget, async (rest) => writer.finish(await rest.finish()));

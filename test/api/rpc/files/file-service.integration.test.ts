@@ -160,8 +160,8 @@ describe.each([
     await fails(files.createFileUpload({ ...request, idempotencyKey: 'k'.repeat(257) }), Code.InvalidArgument);
   });
 
-  async function storeKeyed(name: string, data: Uint8Array) {
-    const request = { name, size: BigInt(data.length), idempotencyKey: 'key' };
+  async function storeKeyed(name: string, data: Uint8Array, options = {}) {
+    const request = { name, size: BigInt(data.length), idempotencyKey: 'key', ...options };
     const uploadId = await begin(name, data, request);
     await files.uploadFilePart({ uploadId, data });
     return { request, uploadId, file: (await files.completeFileUpload({ uploadId })).file };
@@ -172,8 +172,9 @@ describe.each([
     const { request, uploadId, file } = await storeKeyed('once/a', large.subarray(0, 20_000));
     await fails(files.getFileUpload({ uploadId }), Code.NotFound);
     const upload = { uploadId, offset: request.size };
-    expect(await files.createFileUpload(request)).toMatchObject({ upload, file });
+    expect(await files.createFileUpload(request)).toMatchObject({ upload: { uploadId, offset: 0n }, file });
     for (const at of [0, 10_000]) {
+      expect((await files.getFileUpload({ uploadId })).upload?.offset).toBe(BigInt(at));
       const part = { uploadId, offset: BigInt(at), data: large.subarray(at, at + 10_000) };
       expect((await files.uploadFilePart(part)).upload?.offset).toBe(BigInt(at + 10_000));
     }
@@ -186,8 +187,34 @@ describe.each([
     expect((await files.getFile({ name: 'once/a' })).file).toEqual(file);
   });
 
-  it('takes neither other terms, other bytes nor a file that has gone for the completed upload', async () => {
-    const { request, uploadId } = await storeKeyed('terms', one);
+  it('lets a repeated upload skip its parts if its checksum proves equal content', async () => {
+    const sha256 = createHash('sha256').update(one).digest();
+    const { request, uploadId, file } = await storeKeyed('proven', one, { sha256 });
+    expect(await files.createFileUpload(request)).toMatchObject({ upload: { offset: 3n }, file });
+    expect((await files.getFileUpload({ uploadId })).upload?.offset).toBe(3n);
+    expect((await files.completeFileUpload({ uploadId })).file).toEqual(file);
+  });
+
+  it('never completes a repeated upload after other bytes, or with only some of its parts', async () => {
+    const { request, uploadId, file } = await storeKeyed('edited', one);
+    const send = (offset: bigint, text: string) => files.uploadFilePart({ uploadId, offset, data: Buffer.from(text) });
+    await files.createFileUpload(request);
+    await send(0n, 'o');
+    await fails(files.completeFileUpload({ uploadId }), Code.InvalidArgument);
+    await fails(send(1n, 'w'), Code.InvalidArgument);
+    await fails(send(1n, 'ne'), Code.InvalidArgument);
+    await fails(files.getFileUpload({ uploadId }), Code.InvalidArgument);
+    await fails(files.completeFileUpload({ uploadId }), Code.InvalidArgument);
+    expect(await teams.root.status(`POST /api/v1/uploads/${uploadId}/complete`)).toBe(400);
+    await files.abortFileUpload({ uploadId });
+    await fails(files.completeFileUpload({ uploadId }), Code.InvalidArgument);
+    // A completion without any new part repeats its first response.
+    expect((await files.createFileUpload(request)).upload?.offset).toBe(0n);
+    expect((await files.completeFileUpload({ uploadId })).file).toEqual(file);
+  });
+
+  it('takes neither other terms nor a file that has gone for the completed upload', async () => {
+    const { request } = await storeKeyed('terms', one);
     const expectNew = async (other = {}) => {
       const { upload, file } = await files.createFileUpload({ ...request, ...other });
       expect([upload?.offset, file]).toEqual([0n, undefined]);
@@ -200,20 +227,27 @@ describe.each([
       { copiesMin: 1 },
     ])
       await expectNew(other);
-    await files.createFileUpload(request);
-    await fails(files.uploadFilePart({ uploadId, data: two }), Code.InvalidArgument);
-    await fails(files.getFileUpload({ uploadId }), Code.NotFound);
     await files.renameFile({ name: 'terms', newName: 'renamed terms' });
     await expectNew();
     await write('terms', two, { idempotencyKey: 'key' });
     await expectNew();
   });
 
-  it('reveals nothing of a completed upload to a writer that cannot read it', async () => {
+  it('tells a writer that cannot read a completed upload only whether all of it is equal', async () => {
     const { request, uploadId } = await storeKeyed('inbox/a', one);
     const writer = (await teams.scoped({ inbox: ['write'] })).rpc(FileService);
     expect((await writer.createFileUpload(request)).file?.etag).toMatch(/:0{64}$/);
-    for (const data of [one, two]) await fails(writer.uploadFilePart({ uploadId, data }), Code.Aborted);
+    const send = (offset: bigint, text: string) => writer.uploadFilePart({ uploadId, offset, data: Buffer.from(text) });
+    for (const first of ['t', 'o']) {
+      await writer.createFileUpload(request);
+      await fails(send(2n, 'e'), Code.Aborted);
+      await send(0n, first);
+      await fails(send(0n, first), Code.Aborted);
+      expect((await writer.getFileUpload({ uploadId })).upload?.offset).toBe(1n);
+      await expect(writer.completeFileUpload({ uploadId })).rejects.toThrow('1 of 3 bytes received');
+      const ends = [() => send(1n, 'ne'), () => writer.completeFileUpload({ uploadId })];
+      for (const end of ends) await (first === 'o' ? end() : expect(end()).rejects.toThrow('other content'));
+    }
     await fails(writer.getFile({ name: 'inbox/a', withBlake3: true }), Code.PermissionDenied);
     const stranger = await teams.add('stranger', ['writer']);
     expect((await stranger.rpc(FileService).createFileUpload(request)).file).toBeUndefined();
