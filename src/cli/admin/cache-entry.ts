@@ -16,6 +16,7 @@ interface EntryFlags {
   /** Both in seconds. */
   readonly timeout?: number;
   readonly idleTimeout?: number;
+  readonly requireAll?: boolean;
 }
 
 export function addEntryCommands(cache: Command): void {
@@ -51,6 +52,7 @@ export function addEntryCommands(cache: Command): void {
       'after a miss, restore the newest entry whose key starts with this; repeatable, and tried in order',
       (value: string, before: readonly string[] = []) => [...before, value],
     )
+    .option('--require-all', 'exit with 3 if a path is absent, or if the save has excluded a part of these paths')
     .option('--timeout <duration>', timeoutHelp, parseDuration)
     .option('--idle-timeout <duration>', idleTimeoutHelp, parseDuration)
     .action(withContext(restore));
@@ -60,7 +62,7 @@ async function save(
   context: CommandContext,
   key: string,
   paths: string[],
-  flags: EntryFlags & ExcludeFlags & { readonly requireAll?: boolean },
+  flags: EntryFlags & ExcludeFlags,
 ): Promise<void> {
   const { client, json, output, log } = context;
   const exclude = (await readExcludes(flags))?.patterns;
@@ -81,6 +83,7 @@ async function restore(
   const { result, ...cost } = await measured(context, 'restore', flags, (how) =>
     client.restoreCache(key, paths, {
       fallbacks: flags.fallback?.flatMap((lines) => lines.match(/[^\r\n]+/g) ?? lines),
+      requireAll: flags.requireAll,
       ...how,
     }),
   );

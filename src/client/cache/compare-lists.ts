@@ -16,7 +16,7 @@ interface Lists {
 
 export interface Difference {
   readonly message: string;
-  /** Whether it prevents an exact hit. */
+  /** Whether it prevents an exact hit even without `requireAll`. */
   readonly isGap: boolean;
 }
 
@@ -49,6 +49,8 @@ export async function compareLists(lists: Lists, signal: AbortSignal): Promise<D
     differences.push({ message, isGap: true });
   }
   const savedByName = new Map(saved.included.map((rule) => [rule.name, rule]));
+  // Many jobs give their exclusions to the save alone, so a restore compares them only if it has any.
+  const isGap = wanted.excluded.length > 0;
   for (const exclusion of saved.excluded) {
     await yieldTurn(signal);
     const hidden = named.filter((rule) => {
@@ -59,10 +61,8 @@ export async function compareLists(lists: Lists, signal: AbortSignal): Promise<D
     });
     const had = `it was saved with ${listOf([`!${exclusion.name}`])}`;
     if (hidden.length > 0) {
-      differences.push({ message: `${had}, which excluded ${listOf(hidden.map(({ name }) => name))}`, isGap: true });
+      differences.push({ message: `${had}, which excluded ${listOf(hidden.map(({ name }) => name))}`, isGap });
     } else if (!isExcluded(exclusion) && exclusion.within?.some((name) => isWanted(placeOf(name, lists.base)))) {
-      // Released programs give such exclusions to the save alone, as they do `exclude`.
-      const isGap = !isUnanchored(exclusion) || wanted.excluded.length > 0;
       differences.push({ message: `${had}; give both commands the same list`, isGap });
     }
   }

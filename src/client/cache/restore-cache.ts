@@ -28,6 +28,8 @@ const triedEntriesCountMax = 8;
 export interface RestoreCacheOptions extends EntryOptions {
   /** Prefixes of keys. After a miss, the newest entry with the first prefix that matches is restored. */
   readonly fallbacks?: readonly string[] | undefined;
+  /** An entry is no exact hit if a path is absent, or if its save has excluded something that these paths select. */
+  readonly requireAll?: boolean | undefined;
 }
 
 export interface RestoredCache extends EntrySum {
@@ -50,6 +52,7 @@ export async function restoreCache(
   checkOptionNames(options, {
     cwd: true,
     fallbacks: true,
+    requireAll: true,
     signal: true,
     idleTimeoutMilliseconds: true,
     totalTimeoutMilliseconds: true,
@@ -79,7 +82,7 @@ async function restoreEntry(
   deps: EntryDeps,
   found: FoundEntry,
   paths: GivenPaths,
-  options: EntryOptions,
+  options: RestoreCacheOptions,
   countMiss: () => Promise<unknown>,
 ): Promise<RestoredCache | CairnError | undefined> {
   const hold = deps.client.readHold({ kind: 'tree', hash: found.tree.hash });
@@ -87,7 +90,10 @@ async function restoreEntry(
   try {
     const { saved, warnings, refusal, absentPaths, differences } = await readEntry(deps, found.tree, paths);
     if (refusal) return refusal;
-    const isExact = found.isExact && !differences.some(({ isGap }) => isGap);
+    const hasGap = options.requireAll
+      ? differences.length + absentPaths.length > 0
+      : differences.some(({ isGap }) => isGap);
+    const isExact = found.isExact && !hasGap;
     if (found.isExact && !isExact) await countMiss();
     const sum = await writePaths(deps, saved, options);
     for (const warning of warnings) options.onWarning?.(warning);

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
+import type { RestoreCacheOptions } from '../../../src/client/cache/restore-cache.js';
 import type { SaveCacheOptions } from '../../../src/client/cache/save-cache.js';
 import { CairnClient } from '../../../src/client/cairn-client.js';
 import { type ClientTransport, openNodeTransport } from '../../../src/client/node-transport.js';
@@ -47,7 +48,7 @@ async function machine(files = '', script = '') {
     top,
     warnings,
     save: (paths: string, more?: SaveCacheOptions) => client.saveCache(key, words(paths), { ...options, ...more }),
-    restore: (paths: string) => client.restoreCache(key, words(paths), options),
+    restore: (paths: string, more?: RestoreCacheOptions) => client.restoreCache(key, words(paths), { ...options, ...more }),
     files: () =>
       listing(top)
         .map(split)
@@ -125,24 +126,38 @@ it.each([
   ['p/a/nm', 'p/{a,b}/nm', false],
   ['p/[a]/nm', 'p/*/nm', false],
   ['**/nm p', '**/nm', false],
-  ['nm !nm/c', 'nm', false],
-  ['p/*/nm !p/b', 'p/*/nm', false],
+  ['nm !nm/c', 'nm !nm/y', false],
+  ['p/*/nm !p/b', 'p/*/nm !**/y', false],
   ['nm !**/c !**/y', 'nm !**/y', false],
   ['nm !nm/c', 'nm !nm/c nm/c/x', false],
   ['nm nm/c/x !nm/[a-c]', 'nm !nm/[a-c] nm/c/x', false],
-  ['nm !**/c', 'nm nm/c/x', false],
+  ['nm !**/c', 'nm nm/c/x !nm/y', false],
   ['p/a/nm p/b/nm', 'p/*/nm', true],
   ['**/nm', 'p/*/nm', true],
   ['nm q !nm/c', 'q', true],
   ['nm !nm/absent', 'nm', true],
   ['nm !nm/c/x', '!**/c nm', true],
-  ['**/nm !**/c', '**/nm', true],
   ['*', '* !c', true],
 ])('restores an entry of %s for %s, as an exact hit: %s', async (saved, wanted, isExact) => {
   await (await machine('nm/x nm/y nm/c/x q/nm/x p/a/nm/x p/b/nm/x')).save(saved);
   const job = await machine();
   expect(await job.restore(wanted)).toMatchObject({ key, isExact });
   if (!isExact) expect(job.warnings.join()).toContain('may lack');
+});
+
+it.each([
+  ['nm', '!nm/c', 'nm'],
+  ['**/nm', '!**/c', '**/nm'],
+  ['~/c', '!~/c/key', '~/c'],
+  ['p/*/nm', '!p/b', 'p/*/nm'],
+  ['p/a p/b', '!p/b', 'p/a p/b'],
+  ['nm', '!**/c', 'nm nm/c/x'],
+])('saves %s with %s, which a restore of %s compares only if it requires all', async (saved, exclusion, wanted) => {
+  await (await machine('nm/x nm/c/x p/a/nm/x p/b/nm/x ../home/c/x ../home/c/key')).save(`${saved} ${exclusion}`);
+  const job = await machine();
+  expect(await job.restore(wanted)).toMatchObject({ isExact: true });
+  expect(job.warnings.join()).toContain(exclusion);
+  expect(await job.restore(wanted, { requireAll: true })).toMatchObject({ isExact: false });
 });
 
 it('refuses to restore with an exclusion that is relative to a saved directory', async () => {
@@ -186,6 +201,9 @@ it('requires every path on request', async () => {
   const save = (paths: string) => job.save(paths, { requireAll: true });
   for (const paths of ['a b', 'a a/b', 'a *.o']) expect(await save(paths).catch(errorCode)).toBe('failed_precondition');
   expect(await save('a/key a/x !a/key')).toMatchObject({ files: 1 });
+  await job.save('a b');
+  const isExact = async (paths: string) => (await job.restore(paths, { requireAll: true }))?.isExact;
+  expect([await isExact('a'), await isExact('a b')]).toEqual([true, false]);
 });
 
 it.each([

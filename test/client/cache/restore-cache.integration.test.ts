@@ -177,6 +177,8 @@ it('exits with 0 only for the exact key, and prints the restored one', async () 
   const cache = (...args: string[]) => runCairn(['cache', ...args], { server: served.url, cwd });
   const stdout = 'cli/@types/n-1\n';
   expect(await cache('save', 'cli/1', 'deps', 'docs', '--require-all')).toMatchObject({ code: 1 });
+  await cache('save', 'cli/strict', 'deps', 'docs');
+  expect(await cache('restore', 'cli/strict', 'deps', 'docs', '--require-all')).toMatchObject({ code: 3 });
   expect(await cache('save', 'cli/@types/n-1', 'deps')).toMatchObject({ code: 0 });
   expect(await cache('restore', 'cli/@types/n-1', 'deps')).toMatchObject({ code: 0, stdout });
   expect(await cache('restore', 'cli/2', 'deps', '--fallback=y/\ncli/@types/n-\n', '--fallback=x/')).toMatchObject({
