@@ -157,6 +157,7 @@ async function renderAllMetrics(): Promise<string> {
     isReadOnly: () => false,
     freeBytes: async () => 0,
     peerCertificateEnd: () => 0,
+    spooledBytes: () => 0,
     ignoredTokens: () => 0,
     workerDeaths: () => 0,
     others: async () => [],

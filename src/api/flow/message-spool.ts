@@ -1,7 +1,7 @@
 // Temporary files for RPC messages that travel slowly, so that they do not hold the memory budget. Each thread has one
-// spool. A file is unlinked as soon as it is open, so neither a crash nor a dead worker leaves its bytes behind.
+// spool, and all share one limit on their size. A file is unlinked as soon as it is open, so neither a crash nor a dead worker leaves its bytes behind.
 
-import type { ByteBudget } from '../../base/async/byte-budget.js';
+import { ByteBudget } from '../../base/async/byte-budget.js';
 import { deferred } from '../../base/async/deferred.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import { Semaphore } from '../../base/async/semaphore.js';
@@ -9,14 +9,14 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { crc32 } from '../../base/node/crc32.js';
 import type { Random } from '../../base/random.js';
-import { mib } from '../../base/units.js';
+import { kib, mib } from '../../base/units.js';
 import type { FileSystem, OpenFile } from '../../lib/log/file-system.js';
 import { TemporaryFiles } from '../../store/cas/files/temporary-files.js';
 
 /** The shares of the budget above which messages are spooled. Responses stop where the largest request still fits beside them. */
 const budgetShares = { request: 1 / 16, response: 1 / 3 };
 const filesCountMax = 2048;
-/** Of the disk's free space, for the full lengths of a thread's messages. */
+/** Of the disk's free space, for the full lengths of the messages of all threads. */
 const freeSpaceShareMax = 1 / 4;
 /** The spooled requests that a thread works on at once, and how long one of them may keep the next waiting. */
 const loadedBytesMax = 20 * mib;
@@ -29,16 +29,21 @@ export interface MessageSpoolDeps {
   readonly budget: ByteBudget;
   /** The directory that contains `temp/`. */
   readonly directory: string;
+  /** The KiB that the spools of all threads have reserved, and those of this thread. See `ByteBudget`. */
+  readonly reservedKib?: Int32Array | undefined;
+  readonly ownKib?: Int32Array | undefined;
 }
 
 export class MessageSpool {
   readonly #files: TemporaryFiles;
   readonly #turns = new Semaphore(loadedBytesMax);
   #filesCount = 0;
-  #reservedBytes = 0;
+  /** Counts KiB, because a budget has 31 bits. */
+  readonly #space: ByteBudget;
 
   constructor(private readonly deps: MessageSpoolDeps) {
     this.#files = new TemporaryFiles(deps.fs, deps.random, deps.directory);
+    this.#space = new ByteBudget(2 ** 30, deps.reservedKib, deps.ownKib);
   }
 
   isWantedFor(kind: keyof typeof budgetShares): boolean {
@@ -50,13 +55,12 @@ export class MessageSpool {
   async create(bytesMax: number): Promise<SpoolFile | undefined> {
     const { fs, directory } = this.deps;
     const space = await fs.space(directory).catch(() => undefined);
-    const fits = this.#reservedBytes + bytesMax <= freeSpaceShareMax * (space?.freeBytes ?? 0);
-    if (!fits || this.#filesCount >= filesCountMax) return undefined;
+    const [wantedKib, totalKibMax] = [Math.ceil(bytesMax / kib), (freeSpaceShareMax * (space?.freeBytes ?? 0)) / kib];
+    if (this.#filesCount >= filesCountMax || !this.#space.take(wantedKib, totalKibMax)) return undefined;
     this.#filesCount++;
-    this.#reservedBytes += bytesMax;
     const refund = () => {
       this.#filesCount--;
-      this.#reservedBytes -= bytesMax;
+      this.#space.give(wantedKib);
     };
     let file: OpenFile | undefined;
     try {

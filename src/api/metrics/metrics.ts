@@ -45,6 +45,7 @@ export interface MetricsDeps {
     readonly freeBytes?: (() => Promise<number>) | undefined;
     /** In Unix milliseconds. Undefined unless the server is a Raft node with mutual TLS. */
     readonly peerCertificateEnd?: (() => number) | undefined;
+    spooledBytes(): number;
     ignoredTokens(): number;
     workerDeaths(): number;
     /** The metrics of the other threads, which are added to these. */
@@ -150,6 +151,8 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     if (freeBytes !== undefined) {
       gauge('cairn_disk_free_bytes', 'Free space in bytes on the disk that holds the data directory.', freeBytes);
     }
+    const spooled = 'Disk space in bytes that is reserved for the temporary files of slow RPC messages.';
+    gauge('cairn_message_spool_bytes', spooled, once.spooledBytes);
     if (peerCertificateEnd !== undefined) {
       const expiry = 'Unix time at which the certificate that this node presents to its Raft peers expires.';
       gauge('cairn_peer_certificate_expiry_timestamp_seconds', expiry, () => peerCertificateEnd() / 1000);

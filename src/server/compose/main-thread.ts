@@ -12,6 +12,7 @@ import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
 import { Listeners } from '../../base/async/listeners.js';
+import { kib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { storedSizes } from '../../savings/stored-sizes.js';
 import { openCache } from '../backend/open-cache.js';
@@ -202,6 +203,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       health: () => health.localReport(),
       tasks: () => tasks.list(),
       isReadOnly: () => serving.reason !== undefined,
+      spooledBytes: () => Atomics.load(numbers.spoolKib, 0) * kib,
       ignoredTokens: () => tokens.ignoredCount,
       workerDeaths: deps.workerDeaths,
       peerCertificateEnd: peerCertificates && (() => peerCertificates.validity.to),

@@ -1,5 +1,6 @@
 // The counters and flags that all threads share. Each is in a `SharedArrayBuffer`, so a worker reads it without a message.
 
+import { reclaimShare } from '../../base/async/byte-budget.js';
 import { shareLfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
 import type { SharedLeases } from '../../store/gc/leases.js';
@@ -10,6 +11,8 @@ export interface SharedNumbers {
   readonly budgetBytes: Int32Array;
   /** Bytes taken from the memory budget of RPC messages. */
   readonly messageBytes: Int32Array;
+  /** KiB of the disk that spooled messages have reserved. */
+  readonly spoolKib: Int32Array;
   /** 1 once an account exists or is required. From then on workers must authorize every request. */
   readonly needsCredentials: Int32Array;
   /** Incremented whenever cached credentials may have become invalid: see `TokenCache`. */
@@ -30,12 +33,16 @@ export interface SharedNumbers {
 }
 
 /** One worker's share of each budget, which the main thread reclaims if the worker dies. */
-export type BudgetShares = Pick<SharedNumbers, 'budgetBytes' | 'messageBytes'>;
+export type BudgetShares = Pick<SharedNumbers, 'budgetBytes' | 'messageBytes' | 'spoolKib'>;
 
 const number = () => new Int32Array(new SharedArrayBuffer(4));
 
 export function newBudgetShares(): BudgetShares {
-  return { budgetBytes: number(), messageBytes: number() };
+  return { budgetBytes: number(), messageBytes: number(), spoolKib: number() };
+}
+
+export function reclaimShares(numbers: SharedNumbers, shares: BudgetShares): void {
+  for (const name of Object.keys(shares) as (keyof BudgetShares)[]) reclaimShare(numbers[name], shares[name]);
 }
 
 export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {

@@ -15,7 +15,6 @@ import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import type { ReadHoldCalls } from '../../api/trees/read-holds.js';
 import type { UploadFinder, UploadHolder } from '../../api/uploads/open-uploads.js';
 import type { UploadRouter } from '../../api/uploads/upload-router.js';
-import { reclaimShare } from '../../base/async/byte-budget.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore, WriteResult } from '../../base/store/blob-store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
@@ -38,7 +37,7 @@ import { type FilesService, filesService, type SharedFiles } from './file-proxy.
 import { type KvService, kvService } from './kv-proxy.js';
 import { type ReplicaService, replicaService } from './local-replica-proxy.js';
 import { finderService, holderProxy, type SentUploads } from './open-upload-proxy.js';
-import { type BudgetShares, newBudgetShares, type SharedNumbers } from './shared-numbers.js';
+import { type BudgetShares, newBudgetShares, reclaimShares, type SharedNumbers } from './shared-numbers.js';
 import { type DiskService, type StoreService, storeService } from './store-proxy.js';
 import { type SharedUploads, type UploadService, uploadService } from './upload-proxy.js';
 import { type ValueService, valueService } from './value-proxy.js';
@@ -215,8 +214,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     replication.addWriter(channel.proxy('worker').writesSettled, exited.signal);
   };
   const release = async () => {
-    reclaimShare(sharing.numbers.budgetBytes, shares.budgetBytes);
-    reclaimShare(sharing.numbers.messageBytes, shares.messageBytes);
+    reclaimShares(sharing.numbers, shares);
     await end().finally(() => exited.abort());
   };
   return { deps, shares, serve, release };

@@ -18,6 +18,7 @@ import type { FileSystem, OpenFile } from '../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { chunkMessage, freshBlob, metadataMessage } from '../../conformance/wire-blobs.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { serve } from '../../support/served.js';
 import { settle } from '../../support/settle.js';
 import { testDirectory } from '../../support/tiers.js';
 import { openCall } from '../../support/web-socket-call.js';
@@ -180,6 +181,38 @@ describe('a slow message over WebSocket', () => {
     webSocket[cut]();
     await expect.poll(() => files.size).toBe(0);
   });
+});
+
+it('takes one quarter of the free space for all threads, and shows its size', async () => {
+  const freeBytes = 16 * 300_000;
+  const directory = await testDirectory();
+  await nodeFileSystem.makeDirectory(join(directory, 'temp'));
+  const fs = { ...nodeFileSystem, space: async () => ({ freeBytes, totalBytes: freeBytes }) };
+  const deps = { fs, directory, random: systemRandom, clock: new ManualClock(), budget: new ByteBudget(mib) };
+  const reservedKib = new Int32Array(1);
+  const create = () => new MessageSpool({ ...deps, reservedKib }).create(500_000);
+  const files = [await create(), await create(), await create()];
+  expect(files.map((file) => file !== undefined)).toEqual([true, true, false]);
+  for (const file of files) file?.close();
+  await expect.poll(() => reservedKib[0]).toBe(0);
+
+  const { server, url } = await serve(undefined, {
+    data: join(directory, 'data'),
+    workers: 1,
+    messageBudgetBytes: mib,
+  });
+  const session = connect(url);
+  onTestFinished(() => server.close());
+  onTestFinished(() => void session.destroy());
+  const spooledBytes = async () =>
+    Number(/^cairn_message_spool_bytes (\d+)/m.exec(await (await fetch(`${url}/metrics`)).text())![1]);
+  const { body } = requests[0]!;
+  const headers = { 'content-type': 'application/proto', 'content-length': body.length };
+  const stream = session.request({ ':method': 'POST', ':path': '/cairn.v1.BlobService/UploadPart', ...headers });
+  stream.write(body.subarray(0, firstBytes));
+  await expect.poll(spooledBytes).toBeGreaterThan(firstBytes);
+  await stream.end(body.subarray(firstBytes)).toArray();
+  await expect.poll(spooledBytes).toBe(0);
 });
 
 it('loads a crowd of requests in turn, and passes over one whose call does not end', async () => {

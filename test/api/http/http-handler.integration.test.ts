@@ -36,6 +36,7 @@ beforeEach(async () => {
       isReadOnly: () => false,
       health: async () => healthReport(['server'], []),
       workerDeaths: () => 0,
+      spooledBytes: () => 0,
       ignoredTokens: () => 2,
     },
   });

@@ -48,7 +48,8 @@ async function machine(files = '', script = '') {
     top,
     warnings,
     save: (paths: string, more?: SaveCacheOptions) => client.saveCache(key, words(paths), { ...options, ...more }),
-    restore: (paths: string, more?: RestoreCacheOptions) => client.restoreCache(key, words(paths), { ...options, ...more }),
+    restore: (paths: string, more?: RestoreCacheOptions) =>
+      client.restoreCache(key, words(paths), { ...options, ...more }),
     files: () =>
       listing(top)
         .map(split)

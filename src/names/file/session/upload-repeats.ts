@@ -108,7 +108,11 @@ export class UploadRepeats {
   }
 
   /** Records a part for a file of this size. Throws `invalid_argument` for other content, and `conflict` for a wrong offset. */
-  async addPart(uploadId: string, size: number, { start, end, isEqual, withholdsVerdict }: ComparedPart): Promise<void> {
+  async addPart(
+    uploadId: string,
+    size: number,
+    { start, end, isEqual, withholdsVerdict }: ComparedPart,
+  ): Promise<void> {
     const done = await this.#update(uploadId, ({ isRepeated, comparedBytes: offset = 0, differs }) => {
       if (!isRepeated) return undefined;
       if (end > size || (withholdsVerdict && start !== offset)) throw otherOffset({ uploadId, offset });

@@ -245,9 +245,15 @@ export function changedByAnother(uploadId: string): CairnError {
   return new CairnError('conflict', 'another request is writing to this upload', { subject });
 }
 
-export function incompleteUpload({ uploadId, offset, size }: Pick<UploadRow, 'uploadId' | 'offset' | 'size'>): CairnError {
+export function incompleteUpload({
+  uploadId,
+  offset,
+  size,
+}: Pick<UploadRow, 'uploadId' | 'offset' | 'size'>): CairnError {
   const subject = { kind: 'upload', id: uploadId } as const;
-  return new CairnError('invalid_argument', `the upload is incomplete: ${offset} of ${size} bytes received`, { subject });
+  return new CairnError('invalid_argument', `the upload is incomplete: ${offset} of ${size} bytes received`, {
+    subject,
+  });
 }
 
 export function otherOffset({ uploadId, offset }: Pick<UploadRow, 'uploadId' | 'offset'>): CairnError {
