@@ -291,7 +291,12 @@ export function addServerFlags(command: Command): void {
   );
   option(
     '--advertise <ip:port>',
-    'address given to clients for blob transfers (default: the address that they connected to)',
+    'address at which other nodes and clients reach this server; in a cluster, never that of a load balancer (default: from --listen)',
+    parseEndpoint,
+  );
+  option(
+    '--client-advertise <ip:port>',
+    'address given only to clients for blob transfers, such as that of a load balancer (default: --advertise, then the address that they connected to)',
     parseEndpoint,
   );
   option(

@@ -210,7 +210,7 @@ function rpcDepsOf(deps: HandlersDeps) {
   const { cluster, files, treeNames, numberedFiles, streams } = deps.files;
   const { retaining } = deps.retention;
   const { kv, members } = metadata;
-  const { transportTokens, advertise, recommendedConcurrency, nodeId } = config;
+  const { transportTokens, recommendedConcurrency, nodeId } = config;
   const tokenHolders = new TokenHolders();
   const admit = admission({
     authorizer: accounts.authorizer,
@@ -229,7 +229,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     tokens,
     tokenHolders,
     budget,
-    advertise,
+    advertise: config.clientAdvertise ?? config.advertise,
     recommendedConcurrency,
     admit: deps.tier?.guard.rpc(admit) ?? admit,
     isTier: deps.tier !== undefined,

@@ -172,8 +172,10 @@ export interface ServerConfig {
   readonly recommendedConcurrency: number;
   /** Whether blob transfers require a token from GetTransportDetails. */
   readonly transportTokens: 'optional' | 'required';
-  /** The IP literal and port that clients are given for blob transfers. Defaults to the address that they connected to. */
+  /** The IP literal and port at which other nodes and clients reach this server. In a cluster, it must lead to no other node. */
   readonly advertise: { readonly ip: string; readonly port: number } | undefined;
+  /** The address that clients are given for blob transfers. Defaults to `advertise`, then to the one that they connected to. */
+  readonly clientAdvertise: ServerConfig['advertise'];
   /** The origins that CORS allows; `*` allows all. */
   readonly corsOrigins: readonly string[];
   /** Additional host names that a server on loopback accepts, as it needs to behind a proxy. */
@@ -258,6 +260,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     recommendedConcurrency: 32,
     transportTokens: 'optional',
     advertise: undefined,
+    clientAdvertise: undefined,
     corsOrigins: [],
     allowedHosts: [],
     trustedProxies: [],

@@ -52,6 +52,7 @@ it('is equivalent to the flags, for every flag', async () => {
     gateway: 'bazel,turbo',
     chunking: 'fixed:1MiB',
     advertise: '10.0.0.1:9000',
+    'client-advertise': '10.0.0.2:9000',
     'node-id': 'm1',
     'peer-listen': '127.0.0.1:3',
     peers: 'm1=a:1,m2=b:2',
