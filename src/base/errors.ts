@@ -70,6 +70,8 @@ export const errorReasons = [
   'upstream_failed',
   /** The request comes from a web page whose origin the server does not allow. */
   'origin_refused',
+  /** A call between nodes reached another node than its recipient. */
+  'wrong_node',
   /** The server's release lacks the route, method or encoding. The client sets this reason. */
   'old_server',
 ] as const;

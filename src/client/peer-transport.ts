@@ -1,9 +1,11 @@
-// The transport between cluster nodes, authenticated by the node token. It never retries: callers can try another node.
+// The transport between cluster nodes, authenticated by the node token. Each call names its recipient. The transport never
+// retries: callers can try another node.
 
 import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { clientLimits } from '../base/limits/client.js';
 import type { Span, Tracer } from '../base/monitoring/tracer.js';
+import { encodeRecipient, recipientHeader } from '../base/network/recipient.js';
 import { kib } from '../base/units.js';
 import { GrpcConnection, type KnownServer, type ResponseStream, type StreamedCall } from './grpc/grpc-connection.js';
 import type { SessionOptions } from './grpc/http2-session.js';
@@ -27,10 +29,11 @@ export interface PeerTransportOptions extends Pick<SessionOptions, 'currentTls'>
 
 /** Connects on the first call. Throws `invalid_argument` for an invalid address. */
 export function openPeerTransport(
-  url: string,
+  { nodeId, url }: { readonly nodeId: string; readonly url: string },
   { token, clock, tracer, currentTls }: PeerTransportOptions,
 ): ClientTransport {
   const address = addressOf(url);
+  const recipient = encodeRecipient(nodeId);
   const options: SessionOptions = {
     currentTls,
     // Each open upload keeps a stream to its replicas, and other calls must not wait for those.
@@ -45,7 +48,11 @@ export function openPeerTransport(
   const openOn = async (connection: GrpcConnection, call: StreamedCall) => {
     const span = tracer?.begin(call.method.slice(1), address.host);
     try {
-      const response = await connection.open(call, async () => ({ ...span?.headers, 'x-cairn-node': await token() }));
+      const response = await connection.open(call, async () => ({
+        'x-cairn-node': await token(),
+        [recipientHeader]: recipient,
+        ...span?.headers,
+      }));
       return span === undefined ? response : endingWith(response, span);
     } catch (error) {
       span?.end(error);

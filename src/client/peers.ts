@@ -1,5 +1,5 @@
-// The pool of connections to the other nodes. Each is opened on first use, and closed when its address no longer
-// belongs to a node. The lookups and key writes of one event loop turn share a call, which costs far more than its items.
+// The pool of connections to the other nodes. Each is opened on first use, and closed when its node leaves or changes
+// its address. The lookups and key writes of one event loop turn share a call, which costs far more than its items.
 // Their arguments are copied, because a caller that has its quorum stops waiting, and may reuse its memory.
 
 import { BatchedCalls } from '../base/async/batched-calls.js';
@@ -40,13 +40,14 @@ export interface PeersDeps extends PeerTransportOptions {
 }
 
 interface Peer {
+  readonly url: string;
   readonly transport: ClientTransport;
   readonly store: RemoteStore;
   readonly agent: AgentClient;
 }
 
 export class Peers {
-  /** By URL. */
+  /** By node id. */
   readonly #peers = new Map<string, Peer>();
 
   constructor(private readonly deps: PeersDeps) {}
@@ -64,38 +65,36 @@ export class Peers {
     return this.#peerOf(nodeId).agent;
   }
 
-  /** For calls other than blob transfers. */
-  transportTo(url: string): ClientTransport {
-    return this.#peerAt(url).transport;
+  /** For calls other than blob transfers. Throws `unavailable` for an unknown node. */
+  transportTo(nodeId: string): ClientTransport {
+    return this.#peerOf(nodeId).transport;
   }
 
-  /** Closes the connections to all other addresses. */
-  retainOnly(urls: readonly string[]): void {
-    for (const [url, { transport }] of this.#peers) {
-      if (urls.includes(url)) continue;
-      this.#peers.delete(url);
-      transport.close();
-    }
+  /** Closes the connections to the nodes that have left or changed their address. */
+  closeOutdated(): void {
+    for (const [nodeId, { url }] of this.#peers) if (this.deps.urlOf(nodeId) !== url) this.#closePeer(nodeId);
   }
 
   close(): void {
-    this.retainOnly([]);
+    for (const nodeId of this.#peers.keys()) this.#closePeer(nodeId);
+  }
+
+  #closePeer(nodeId: string): void {
+    this.#peers.get(nodeId)?.transport.close();
+    this.#peers.delete(nodeId);
   }
 
   #peerOf(nodeId: string): Peer {
     const url = this.deps.urlOf(nodeId);
     if (url === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
-    return this.#peerAt(url);
-  }
-
-  #peerAt(url: string): Peer {
-    let peer = this.#peers.get(url);
-    if (peer === undefined) {
+    let peer = this.#peers.get(nodeId);
+    if (peer?.url !== url) {
+      this.#closePeer(nodeId);
       const { clock, durability } = this.deps;
-      const transport = openPeerTransport(url, this.deps);
+      const transport = openPeerTransport({ nodeId, url }, this.deps);
       const agent = new PeerAgent(transportOver(transport));
-      peer = { transport, agent, store: new PeerStore(transport, agent, { clock, durability }) };
-      this.#peers.set(url, peer);
+      peer = { url, transport, agent, store: new PeerStore(transport, agent, { clock, durability }) };
+      this.#peers.set(nodeId, peer);
     }
     return peer;
   }

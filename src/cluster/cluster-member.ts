@@ -21,8 +21,8 @@ const capacityChangePercentMin = 10;
 export interface ClusterMemberDeps extends CoordinatorElectionDeps {
   readonly nodes: Nodes;
   readonly clock: Clock;
-  /** Returns a client for the node at this URL. Its calls must time out within seconds. */
-  readonly callOf: (url: string) => CoordinatorCalls;
+  /** Returns a client for another node. Its calls must time out within seconds. */
+  readonly callOf: (nodeId: string) => CoordinatorCalls;
   readonly stats: () => Promise<NodeStats>;
   /** Set if the node stores replicas. Whether it has no space for more. */
   readonly isFull?: (() => boolean) | undefined;
@@ -165,7 +165,7 @@ export class ClusterMember implements CoordinatorCalls {
     const { nodeId = '', term = 0 } = this.#election.coordinator ?? {};
     const node = nodeId === this.deps.nodeId ? undefined : nodes.find(nodeId);
     if (node === undefined) throw new CairnError('unavailable', 'the cluster has no coordinator at present');
-    return { term, calls: callOf(node.url) };
+    return { term, calls: callOf(nodeId) };
   }
 
   #heartbeatsOf(term: number): Heartbeats {

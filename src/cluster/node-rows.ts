@@ -8,7 +8,7 @@ import { type NodeRole, type NodeState, nodeRoles } from './cluster.js';
 
 export interface NodeDescription {
   readonly nodeId: string;
-  /** The URL at which clients and peers reach the node. */
+  /** The URL at which the other nodes reach the node. */
   readonly url: string;
   readonly roles: readonly NodeRole[];
   /** The failure domain, such as a rack. Replicas are placed in different zones. Empty if unknown. */

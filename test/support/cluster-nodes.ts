@@ -75,7 +75,7 @@ export class SimulatedCluster {
     const nodes = new Nodes({ kv, rows, clock, random });
     const node = new SimulatedNode(nodeId, url, clock, rows, nodes, (self) => {
       const stats = async () => self.stats;
-      const callOf = (to: string) => this.#callOf(to);
+      const callOf = (to: string) => this.#callOf(nodes.find(to)?.url);
       return new ClusterMember({
         kv,
         rows,
@@ -121,7 +121,7 @@ export class SimulatedCluster {
     await this.kv.close();
   }
 
-  #callOf(url: string): CoordinatorCalls {
+  #callOf(url: string | undefined): CoordinatorCalls {
     const node = this.started.findLast((each) => each.url === url);
     if (node === undefined || node.isFrozen || node.isDeaf)
       throw new CairnError('unavailable', `${url} does not respond`);

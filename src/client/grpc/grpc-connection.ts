@@ -5,7 +5,7 @@
 
 import type { OutgoingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorReason } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { backgroundHeader } from '../../base/network/background-header.js';
 import type { Address } from '../transport/address.js';
@@ -125,6 +125,8 @@ export class GrpcConnection implements GrpcCalls {
         const changesCompression = response?.needsOtherCompression === true;
         const canRepeat = envelopes instanceof Uint8Array || envelopes.canRepeat;
         this.#learnProtocol(session, response, error);
+        // A new connection resolves the host name again, and may reach the right node.
+        if (errorReason(error) === 'wrong_node' && session instanceof Http2Session) session.retire();
         const hasChanged = this.known.protocol !== protocol && (response?.lacksTrailers !== true || traits.retry);
         if (!(wasRefused || hasChanged || changesCompression) || !canRepeat || refusals === clientRefusalsCountMax)
           throw error;

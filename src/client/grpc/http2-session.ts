@@ -41,7 +41,7 @@ export class Http2Session implements Session {
   #takesStreams = true;
   #streamsCount = 0;
   #streamsCountMax: number = connectionLimits.streamsPerSessionCountMax;
-  #wasFull = false;
+  #isRetired = false;
   #canceledCount = 0;
 
   constructor(
@@ -99,7 +99,7 @@ export class Http2Session implements Session {
 
   get takesStreams(): boolean {
     // Node emits `close` some time after a session breaks.
-    return this.#takesStreams && !this.#wasFull && !this.#session.closed && !this.#session.destroyed;
+    return this.#takesStreams && !this.#isRetired && !this.#session.closed && !this.#session.destroyed;
   }
 
   /** True if the call failed because the server, its proxy or an interceptor supports only HTTP/1.1. */
@@ -113,13 +113,19 @@ export class Http2Session implements Session {
     this.#windows.opened(stream);
     // An idle session must not keep the process running.
     if (this.#streamsCount++ === 0) this.#session.ref();
-    if (this.options.retiresWhenFull && this.#streamsCount >= this.#streamsCountMax) this.#wasFull = true;
+    if (this.options.retiresWhenFull && this.#streamsCount >= this.#streamsCountMax) this.#isRetired = true;
     stream.once('close', () => {
       if (--this.#streamsCount > 0) return;
       this.#session.unref();
-      if (this.#wasFull) this.#session.close();
+      if (this.#isRetired) this.#session.close();
     });
     return stream;
+  }
+
+  /** Accepts no more streams, and closes when the open ones have ended. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#streamsCount === 0) this.#session.close();
   }
 
   recordRead(bytes: number): void {

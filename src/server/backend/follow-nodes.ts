@@ -42,7 +42,7 @@ export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
     currentTls: tls && currentPeerTls(tls),
   });
-  nodes.onChange(() => peers.retainOnly(nodes.list().map(({ url }) => url)));
+  nodes.onChange(() => peers.closeOutdated());
   return {
     rows,
     nodes,

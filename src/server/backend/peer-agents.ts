@@ -1,6 +1,5 @@
 // The clients with which a node calls the agent service and the copy service of its peers.
 
-import { CairnError } from '../../base/errors.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import type { AgentClient } from '../../client/services/agent-client.js';
 import { CopyClient } from '../../client/services/copy-client.js';
@@ -15,11 +14,6 @@ export interface PeerAgents {
 }
 
 export function peerAgents(self: string, { nodes, peers }: NodeView): PeerAgents {
-  const urlOf = (nodeId: string) => {
-    const node = nodes.find(nodeId);
-    if (node === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
-    return node.url;
-  };
   const onlineAgents = () =>
     nodes
       .list()
@@ -27,7 +21,7 @@ export function peerAgents(self: string, { nodes, peers }: NodeView): PeerAgents
       .map(({ nodeId }) => peers.agentOf(nodeId));
   return {
     agentOf: (nodeId) => peers.agentOf(nodeId),
-    copiesOf: (nodeId) => new CopyClient(transportOver(peers.transportTo(urlOf(nodeId)))),
+    copiesOf: (nodeId) => new CopyClient(transportOver(peers.transportTo(nodeId))),
     onlineAgents,
   };
 }

@@ -77,7 +77,7 @@ async function refuseDuplicateNode(deps: FollowNodesDeps, nodeId: string): Promi
   try {
     const node = nodes.find(nodeId);
     if (!node?.isOnline) return;
-    const client = new ClusterClient(transportOver(peers.transportTo(node.url)));
+    const client = new ClusterClient(transportOver(peers.transportTo(nodeId)));
     const responder = await client.nodeHealth(timeout.signal).catch(() => undefined);
     if (responder?.nodeId !== nodeId) return;
     const message = `node id ${JSON.stringify(nodeId)} is in use at ${node.url}: start this server with another --node-id`;

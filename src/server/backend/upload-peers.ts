@@ -1,7 +1,6 @@
 // The open uploads of a node's peers, in a replicated cluster or over a bucket.
 
 import type { UploadPeers } from '../../api/uploads/upload-router.js';
-import { CairnError } from '../../base/errors.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { UploadRelayClient } from '../../client/services/upload-relay-client.js';
 import type { ServerConfig } from '../config/config.js';
@@ -13,10 +12,6 @@ export function uploadPeers(
 ): UploadPeers {
   return {
     list: () => nodes.list().flatMap(({ nodeId, isOnline }) => (isOnline && nodeId !== config.nodeId ? [nodeId] : [])),
-    uploadsOf(nodeId) {
-      const node = nodes.find(nodeId);
-      if (node === undefined) throw new CairnError('unavailable', `the address of node ${nodeId} is unknown`);
-      return new UploadRelayClient(transportOver(peers.transportTo(node.url)), config.durability);
-    },
+    uploadsOf: (nodeId) => new UploadRelayClient(transportOver(peers.transportTo(nodeId)), config.durability),
   };
 }

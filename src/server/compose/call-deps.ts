@@ -50,5 +50,6 @@ export function callDeps(deps: ThreadDeps, nextId: () => string, verify: Sharing
     ...callObservers(deps, nextId),
   };
   const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
-  return { calls, shutdown, admitNode: nodeAdmission(new NodeAuthorizer({ verify, keyGeneration, clock })) };
+  const admitNode = nodeAdmission(new NodeAuthorizer({ verify, keyGeneration, clock }), config.nodeId);
+  return { calls, shutdown, admitNode };
 }

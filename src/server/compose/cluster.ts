@@ -64,7 +64,7 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
     isFull: replication && (() => serving.reason === 'no_space' || replication.isOutOfSpace),
     mayHaveSession: deps.backend.mayHaveSession,
     isAlone: !engineOf(config).isShared,
-    callOf: (url) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(url)))),
+    callOf: (other) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(other)))),
     onTrouble(err) {
       if (err === undefined) logger.info('this node has rejoined its cluster');
       else logger.warn({ err }, 'this node cannot participate in its cluster; retrying');
@@ -156,8 +156,9 @@ export function readersElsewhere({ nodeView, nodeId, clock, random }: RemoteRead
     if (others.length === 0) return 0;
     const late = new AbortController();
     const cancel = clock.after(readersQueryMillisecondsMax, () => late.abort());
-    const counts = others.map(async ({ url }) => {
-      const streams = new StreamClient({ transport: transportOver(nodeView.peers.transportTo(url)), clock, random });
+    const counts = others.map(async (other) => {
+      const transport = transportOver(nodeView.peers.transportTo(other.nodeId));
+      const streams = new StreamClient({ transport, clock, random });
       return (await streams.status(key, { signal: late.signal })).readers;
     });
     const results = await Promise.allSettled(counts);

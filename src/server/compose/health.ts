@@ -80,7 +80,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
     isOnBucket,
     areStateless: isStateless(config),
     map: () => (replication?.isReplicated ? replication.map : undefined),
-    healthAt: (url, signal) => new ClusterClient(transportOver(peers.transportTo(url))).nodeHealth(signal),
+    healthOf: (nodeId, signal) => new ClusterClient(transportOver(peers.transportTo(nodeId))).nodeHealth(signal),
   });
 }
 

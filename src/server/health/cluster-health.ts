@@ -4,9 +4,10 @@
 
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import type { Clock } from '../../base/clock.js';
-import { errorCode } from '../../base/errors.js';
+import { errorCode, errorReason } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
 import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/monitoring/health.js';
+import { wrongNode } from '../../base/network/recipient.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import { coordinatorIn } from '../../cluster/coordinator-election.js';
@@ -17,7 +18,14 @@ import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Members } from '../../meta/raft/members.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
 import type { HealthMonitor } from './health-monitor.js';
-import { type ClusterView, nodeConditions, replicaConditions, voterConditions } from './replica-conditions.js';
+import {
+  addressAdvice,
+  addressConditions,
+  type ClusterView,
+  nodeConditions,
+  replicaConditions,
+  voterConditions,
+} from './replica-conditions.js';
 import { stopObstacles } from './stop-obstacles.js';
 
 const healthPeersConcurrencyMax = 32;
@@ -37,11 +45,11 @@ export interface ClusterHealthDeps {
   readonly areStateless?: ClusterView['areStateless'];
   /** Undefined unless blobs are replicated over the nodes' disks. */
   map(): ClusterView['map'];
-  /** Fetches the conditions and the current time of the node at `url`. Rejects if the node does not respond. */
-  healthAt(
-    url: string,
+  /** Fetches a node's conditions and current time, and the id of the responder. Rejects if the node does not respond. */
+  healthOf(
+    nodeId: string,
     signal: AbortSignal,
-  ): Promise<{ readonly conditions: readonly Condition[]; readonly time?: number }>;
+  ): Promise<{ readonly conditions: readonly Condition[]; readonly time?: number; readonly nodeId?: string }>;
 }
 
 /** Each node's own conditions; a node that does not respond has no entry. */
@@ -65,9 +73,20 @@ function otherCluster(nodeId: string): Condition {
   };
 }
 
-/** Whether the node itself has responded, and not another cluster's server in its place. */
+function otherNode(url: string, { message }: Error): Condition {
+  return {
+    part: 'nodes',
+    code: 'wrong_node',
+    state: 'degraded',
+    message: `another node responds at its address ${url}: ${message}`,
+    advice: addressAdvice,
+    refusesWrites: true,
+  };
+}
+
+/** Whether the node itself has responded, and not another server in its place. */
 function hasResponded(responses: Responses, nodeId: string): boolean {
-  return responses.get(nodeId)?.every(({ code }) => code !== 'other_cluster') === true;
+  return responses.get(nodeId)?.every(({ code }) => code !== 'other_cluster' && code !== 'wrong_node') === true;
 }
 
 export class ClusterHealth implements ClusterHealthSource {
@@ -126,7 +145,12 @@ export class ClusterHealth implements ClusterHealthSource {
     const parts: HealthPart[] = view.map === undefined ? ['nodes'] : ['nodes', 'replicas'];
     const silent = nodeConditions(view).filter(({ node }) => !view.responds(node!));
     const ofCluster = rows.isCurrent
-      ? [...nodeConditions(view), ...voterConditions(view, voters), ...replicaConditions(view)]
+      ? [
+          ...addressConditions(view),
+          ...nodeConditions(view),
+          ...voterConditions(view, voters),
+          ...replicaConditions(view),
+        ]
       : [{ ...staleView, part: parts.at(-1)! }, ...silent];
     const ofNodes = [...new Map([...ofOffline, ...responses]).values()].flat();
     return healthReport([...monitor.parts, ...parts], [...ofNodes, ...ofCluster]);
@@ -196,7 +220,7 @@ export class ClusterHealth implements ClusterHealthSource {
     node: Pick<ClusterNode, 'nodeId' | 'url'>,
     signal: AbortSignal,
   ): Promise<readonly Condition[] | undefined> {
-    const { nodeId, clock, healthAt, isInOtherGroup } = this.deps;
+    const { nodeId, clock, healthOf, isInOtherGroup } = this.deps;
     const skew = {
       part: 'nodes',
       code: 'clock_skew',
@@ -204,7 +228,9 @@ export class ClusterHealth implements ClusterHealthSource {
       advice: 'synchronize the clocks, for example with NTP',
     } as const;
     try {
-      const { conditions, time = clock.now() } = await healthAt(node.url, signal);
+      const { conditions, time = clock.now(), nodeId: responder } = await healthOf(node.nodeId, signal);
+      // A node of release 0.8.0 or earlier responds to a call for any recipient.
+      if (responder && responder !== node.nodeId) throw wrongNode(node.nodeId, responder);
       const difference = Math.abs(time - clock.now());
       if (difference <= healthLimits.clockSkewMillisecondsMax) return conditions;
       return [
@@ -212,6 +238,7 @@ export class ClusterHealth implements ClusterHealthSource {
         { ...skew, message: `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}` },
       ];
     } catch (error) {
+      if (errorReason(error) === 'wrong_node') return [otherNode(node.url, error as Error)];
       const { cause } = error as Error;
       if (errorCode(cause) !== 'unauthenticated') {
         // A server that has stopped its metadata cannot check a token, but its peer port still names its group.

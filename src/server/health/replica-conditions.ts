@@ -4,6 +4,7 @@ import type { Condition } from '../../base/monitoring/health.js';
 import { count } from '../../base/text/quantities.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import { type ClusterNode, lacksSpace } from '../../cluster/node-rows.js';
+import { sharedAddresses } from '../../cluster/shared-addresses.js';
 import type { ClusterMap } from '../../store/replicated/placement/cluster-map.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
@@ -27,6 +28,19 @@ export interface ClusterView {
   runs?(nodeId: string): boolean;
   /** Whether the node responds, has a writable disk, and is not in maintenance. */
   acceptsWrites(nodeId: string): boolean;
+}
+
+export const addressAdvice =
+  "restart each node with a --listen or --advertise that leads only to it, and pass a load balancer's address as --client-advertise; if a new node has taken the address of one that is gone, remove the old one";
+
+export function addressConditions({ nodes }: ClusterView): Condition[] {
+  return [...sharedAddresses(nodes)].map(([url, nodeIds]) => ({
+    part: 'nodes',
+    code: 'shared_address',
+    state: 'degraded',
+    message: `the nodes ${nodeIds.join(', ')} have the same address ${url}, so a call for one may reach another`,
+    advice: addressAdvice,
+  }));
 }
 
 export function nodeConditions(view: ClusterView): Condition[] {

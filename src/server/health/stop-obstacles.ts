@@ -2,6 +2,7 @@
 // still reach a quorum.
 
 import { count } from '../../base/text/quantities.js';
+import { sharedAddresses } from '../../cluster/shared-addresses.js';
 import { majority } from '../../store/replicated/placement/placement.js';
 import type { ClusterView } from './replica-conditions.js';
 
@@ -35,6 +36,10 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
   }
   if (map === undefined || map.withPreexistingBlobs.includes(nodeId)) {
     return [...obstacles, `${nodeId} may have blobs that no other node has`];
+  }
+  // Up to release 0.8.0, such nodes acknowledge each other's writes, so one that is not stale may still lack blobs.
+  for (const [url, nodeIds] of sharedAddresses(nodes.filter(({ isOnline }) => isOnline))) {
+    obstacles.push(`${names(nodeIds)} have the same address ${url}, so their replicas may be missing`);
   }
   const unfit: string[] = [];
   const atRisk = map.placement.partitions.filter((partition, index) => {

@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeState } from '../../../src/cluster/cluster.js';
-import { nodeConditions, replicaConditions, voterConditions } from '../../../src/server/health/replica-conditions.js';
+import {
+  addressConditions,
+  nodeConditions,
+  replicaConditions,
+  voterConditions,
+} from '../../../src/server/health/replica-conditions.js';
 import { type StopView, stopObstacles } from '../../../src/server/health/stop-obstacles.js';
 
 interface Situation {
@@ -11,6 +16,8 @@ interface Situation {
   readonly stale?: string;
   readonly silent?: string;
   readonly full?: string;
+  /** The nodes that have a load balancer's address. */
+  readonly balanced?: string;
   readonly states?: Readonly<Record<string, NodeState>>;
   readonly view?: Partial<StopView>;
 }
@@ -21,7 +28,7 @@ function viewOf(situation: Situation): StopView {
   return {
     nodes: [...nodes].map((nodeId) => ({
       nodeId,
-      url: `http://${nodeId}`,
+      url: situation.balanced?.includes(nodeId) ? 'http://balancer' : `http://${nodeId}`,
       zone: '',
       capabilities: [],
       capacityBytes: 1,
@@ -86,6 +93,13 @@ describe('conditions', () => {
     expect(found.map(({ advice }) => /leave (\w)/.exec(advice)?.[1])).toEqual(['c', 'd']);
   });
 
+  it('names the nodes that have the same address', () => {
+    expect(addressConditions(viewOf({ balanced: 'a' }))).toEqual([]);
+    expect(addressConditions(viewOf({ balanced: 'ac' }))).toMatchObject([
+      { code: 'shared_address', message: expect.stringContaining('a, c have the same address http://balancer') },
+    ]);
+  });
+
   it('quotes a name that a shell would split', () => {
     const [node] = viewOf({}).nodes;
     const [condition] = nodeConditions({ ...viewOf({}), nodes: [{ ...node!, nodeId: "it's $1" }] });
@@ -102,6 +116,8 @@ it.each<Situation & { name: string; want: RegExp[] }>([
   { name: 'a node without replicas or a vote', replicas: 'bc', view: { voters: ['b', 'c'] }, silent: 'c', want: [] },
   { name: 'a group with two voters of one name', view: { voters: ['a', 'b', 'c', 'c'] }, want: [/majority/] },
   { name: 'five voters, one down', nodes: 'abcde', silent: 'e', want: [] },
+  { name: 'two nodes with one address', balanced: 'bc', want: [/b, c have the same address/] },
+  { name: 'a node at the address of a dead one', nodes: 'abcde', balanced: 'de', states: { e: 'offline' }, want: [] },
   { name: 'two nodes', nodes: 'ab', replicas: 'ab', want: [/only 2 voters/, /too few replicas/] },
   { name: 'unreplicated nodes', view: { map: undefined }, want: [/no other node has/] },
   { name: 'a bucket with a ready server', view: { isOnBucket: true, voters: undefined }, silent: 'b', want: [] },

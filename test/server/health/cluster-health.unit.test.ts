@@ -1,9 +1,10 @@
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
+import { wrongNode } from '../../../src/base/network/recipient.js';
 import { ClusterHealth, type ClusterHealthDeps } from '../../../src/server/health/cluster-health.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-function withOfflineNode(healthAt: ClusterHealthDeps['healthAt'], isForeign = false): ClusterHealth {
+function withOfflineNode(healthOf: ClusterHealthDeps['healthOf'], isForeign = false): ClusterHealth {
   const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, url: nodeId, isOnline: nodeId === 'a' }));
   return new ClusterHealth({
     nodeId: 'a',
@@ -15,7 +16,7 @@ function withOfflineNode(healthAt: ClusterHealthDeps['healthAt'], isForeign = fa
     isInOtherGroup: async () => isForeign,
     isOnBucket: true,
     map: () => undefined,
-    healthAt,
+    healthOf,
   });
 }
 
@@ -44,3 +45,13 @@ it.each([
     expect((await health.report()).conditions.map(({ code }) => code).sort()).toEqual(want);
   },
 );
+
+it.each<{ name: string; healthOf: ClusterHealthDeps['healthOf'] }>([
+  { name: 'refuses the call', healthOf: () => Promise.reject(wrongNode('b', 'c')) },
+  { name: 'is too old to refuse it', healthOf: async () => ({ conditions: [], nodeId: 'c' }) },
+])("names the node that responds at another node's address and $name", async ({ healthOf }) => {
+  expect((await withOfflineNode(healthOf).report()).conditions).toMatchObject([
+    { code: 'wrong_node', node: 'b', message: expect.stringContaining('reached node c') },
+    { code: 'node_offline', node: 'b', message: 'the node is offline' },
+  ]);
+});
