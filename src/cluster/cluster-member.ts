@@ -23,6 +23,8 @@ export interface ClusterMemberDeps extends CoordinatorElectionDeps {
   readonly clock: Clock;
   /** Returns a client for another node. Its calls must time out within seconds. */
   readonly callOf: (nodeId: string) => CoordinatorCalls;
+  /** Runs before a known node is registered at another URL. If it rejects, the registration fails. */
+  readonly beforeAddressChange?: ((nodeId: string) => Promise<void>) | undefined;
   readonly stats: () => Promise<NodeStats>;
   /** Set if the node stores replicas. Whether it has no space for more. */
   readonly isFull?: (() => boolean) | undefined;
@@ -136,6 +138,7 @@ export class ClusterMember implements CoordinatorCalls {
         throw new CairnError('already_exists', message, { subject });
       }
     }
+    if (before !== undefined && before.url !== url) await this.deps.beforeAddressChange?.(nodeId);
     await this.deps.nodes.register(node);
   }
 

@@ -40,6 +40,20 @@ describe('the nodes of a cluster', () => {
     expect(await statesKnownTo(b)).toEqual(['a online', 'b online', 'c online']);
   });
 
+  it('register a new address only after the repair for the old one has begun', async () => {
+    const [a, b, c] = (await threeNodes()) as [SimulatedNode, SimulatedNode, SimulatedNode];
+    const urlsOf = () => a.nodes.list().map(({ url, isOnline }) => isOnline && url);
+    cluster.beforeAddressChange = () => Promise.reject(new Error('no metadata'));
+    await Promise.all([b.close(), c.close()]);
+    await cluster.add('b');
+    await cluster.add('c', 'http://moved:9000');
+    await cluster.pass(4000);
+    expect(urlsOf()).toEqual(['http://a:9000', 'http://b:9000', false]);
+    cluster.beforeAddressChange = async () => {};
+    await cluster.pass(4000);
+    expect(urlsOf()).toEqual(['http://a:9000', 'http://b:9000', 'http://moved:9000']);
+  });
+
   it('see a clean shutdown immediately', async () => {
     const [a, b] = await threeNodes();
     await a!.close();

@@ -57,6 +57,8 @@ export class SimulatedCluster {
 
   private constructor(readonly kv: KvStore) {}
 
+  beforeAddressChange: (nodeId: string) => Promise<void> = async () => {};
+
   static async start(...names: readonly string[]): Promise<SimulatedCluster> {
     const cluster = new SimulatedCluster(new LevelKv(await KvState.open(new MemoryRowDb()), 'kv'));
     for (const name of names) await cluster.add(name);
@@ -84,6 +86,7 @@ export class SimulatedCluster {
         nodeId,
         isAlone: false,
         callOf,
+        beforeAddressChange: (moved) => this.beforeAddressChange(moved),
         stats,
         mayHaveSession,
         onTrouble: report,

@@ -38,7 +38,7 @@ export interface ReplicaMovesDeps extends MainRuntime, Pick<PeerAgents, 'onlineA
 }
 
 export interface ReplicaMoves extends Pick<AgentDeps, 'fill' | 'writesSettled'> {
-  readonly rebalancer: Pick<Rebalancer, 'isCompared' | 'isOutOfSpace' | 'close'>;
+  readonly rebalancer: Pick<Rebalancer, 'isCompared' | 'isOutOfSpace' | 'compareAgain' | 'close'>;
   readonly repair: NonNullable<RecoveryDeps['repair']>;
   addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
   /** The stored forms of another node's replicas. */

@@ -23,9 +23,9 @@ import { holdersOf, TwoPhaseDeletes } from '../../store/replicated/delete/two-ph
 import { cacheCapabilities, checkCacheSettings } from '../../store/replicated/placement/cache-settings.js';
 import { clientNodes, supportsTwoPhaseDelete } from '../../store/replicated/placement/client-nodes.js';
 import { holdsBlobs, writesTombstones } from '../../store/replicated/placement/data-nodes.js';
+import { replicasOfSharedAddress, sharedReplicasOf } from '../../store/replicated/placement/doubtful-replicas.js';
 import type { FollowedMap } from '../../store/replicated/placement/followed-map.js';
-import { type Placement, partitionOf, placementKey } from '../../store/replicated/placement/placement.js';
-import type { PartitionReplica } from '../../store/replicated/placement/stale-marks.js';
+import { partitionOf, placementKey } from '../../store/replicated/placement/placement.js';
 import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
 import { locateReplicas } from '../../store/replicated/read/locate-replicas.js';
 import type { DeleteParticipant } from '../../store/replicated/replica/delete-participant.js';
@@ -85,7 +85,7 @@ export interface Replication
   readonly clusterKeyRecords: ClusterKeyRecords;
   readonly listCandidates: BlobStore['list'];
   readonly isReplicated: boolean;
-  /** False after a crash, until this node has compared its partitions with the other replicas. */
+  /** False after a crash or a change of address, until this node has compared its partitions with the other replicas. */
   readonly isCompared: boolean;
   /** Whether a backfill has recently failed for lack of space. */
   readonly isOutOfSpace: boolean;
@@ -98,6 +98,8 @@ export interface Replication
   readonly sweeps: TwoPhaseDeletes;
   /** Throws `unavailable` for an unknown node. */
   agentOf(nodeId: string): AgentClient;
+  /** Starts the repair of the changes that another node may have acknowledged at the node's old address. */
+  beforeAddressChange(nodeId: string): Promise<void>;
   /** The capabilities that this node registers when it joins. */
   readonly capabilities: readonly string[];
   /** Call this after the node has joined. Resolves when the cluster has a placement, or after a timeout. */
@@ -231,6 +233,10 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
     keyRecords: () => clusterKeyRecords.local,
     sweeps,
     agentOf,
+    async beforeAddressChange(nodeId) {
+      await staleMarks.mark(() => replicasOfSharedAddress(map.placement, nodes.list(), nodeId));
+      if (nodeId === self) moves.rebalancer.compareAgain();
+    },
     swept: () => participant,
     take: (...blob) => cluster.admitting.write(...blob),
     capabilities: [
@@ -275,11 +281,4 @@ export async function openReplication(deps: ReplicationDeps): Promise<Replicatio
       map.close();
     },
   };
-}
-
-/** The node's replicas that it can backfill from another node. */
-function sharedReplicasOf({ partitions }: Placement, nodeId: string): PartitionReplica[] {
-  return partitions.flatMap(({ replicas }, partition) =>
-    replicas.length > 1 && replicas.includes(nodeId) ? [{ nodeId, partition }] : [],
-  );
 }

@@ -65,6 +65,7 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
     mayHaveSession: deps.backend.mayHaveSession,
     isAlone: !engineOf(config).isShared,
     callOf: (other) => coordinatorCalls(new ClusterClient(transportOver(peers.transportTo(other)))),
+    beforeAddressChange: replication?.beforeAddressChange,
     onTrouble(err) {
       if (err === undefined) logger.info('this node has rejoined its cluster');
       else logger.warn({ err }, 'this node cannot participate in its cluster; retrying');

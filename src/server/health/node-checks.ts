@@ -177,9 +177,10 @@ export function earlyEvictionCheck(evictor: Pick<Evictor, 'earlyEviction'>): Hea
   };
 }
 
-/** After a crash the store may have lost recent writes, which only a comparison with the other replicas detects. */
+/** After a crash or a change of address the store may lack writes, which only a comparison with the other replicas detects. */
 export function comparisonCheck(replica: { readonly isCompared: boolean }): HealthCheck {
-  const message = 'the node did not stop cleanly, and has yet to compare its blobs with the other replicas';
+  const message =
+    'the node did not stop cleanly or has a new address, and has yet to compare its blobs with the other replicas';
   const advice = 'wait: the node compares them automatically while the other nodes are running';
   return {
     part: 'replicas',

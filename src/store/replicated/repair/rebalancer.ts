@@ -63,12 +63,14 @@ export class Rebalancer {
   readonly #done = new Map<number, number>();
   /** The partitions compared with all their replicas since startup, as `BITS/INDEX`, because a split renumbers them. */
   readonly #compared = new Set<string>();
+  #needsComparison: boolean;
   #stopFollowing = () => {};
   #antiEntropyTurn = 0;
   #outOfSpaceAt = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly deps: RebalancerDeps) {
     const { tasks, map, hasPreexistingBlobs } = deps;
+    this.#needsComparison = deps.needsComparison ?? false;
     this.#moves = tasks.add({
       name: 'rebalance',
       intervalMilliseconds: () => (this.#inFlight.size > 0 ? 0 : Number.POSITIVE_INFINITY),
@@ -101,6 +103,12 @@ export class Rebalancer {
     this.#schedule();
   }
 
+  /** Has the effect of `needsComparison`, from the start or the next change of the map on. */
+  compareAgain(): void {
+    this.#needsComparison = true;
+    this.#compared.clear();
+  }
+
   /** Whether the comparisons that `needsComparison` requires have finished. */
   get isCompared(): boolean {
     return this.deps.map.placement.partitions.every((_, partition) => !this.#awaitsComparison(partition));
@@ -111,8 +119,8 @@ export class Rebalancer {
   }
 
   #awaitsComparison(partition: number): boolean {
-    const { map, needsComparison = false } = this.deps;
-    if (!needsComparison) return false;
+    const { map } = this.deps;
+    if (!this.#needsComparison) return false;
     const { bits, partitions } = map.placement;
     const { replicas } = partitions[partition]!;
     return replicas.length > 1 && replicas.includes(map.self) && !this.#compared.has(`${bits}/${partition}`);

@@ -1,0 +1,124 @@
+// Clusters whose nodes advertise an address that leads to another node, as that of a load balancer does.
+
+import { cp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { formatHash } from '../../src/base/digest.js';
+import { connect } from '../../src/client/connect.js';
+import { coordinatorKey } from '../../src/cluster/coordinator-election.js';
+import { runCairn } from '../support/cairn-process.js';
+import { type Ledger, newLedger, sha256Of } from '../support/cluster-load.js';
+import { findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
+import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { withDirectory } from '../support/local-store.js';
+import { RaftProcesses } from '../support/raft-processes.js';
+import { seededRandom } from '../support/random.js';
+import { compileRelease, findRelease } from '../support/released-program.js';
+import { describeWith } from '../support/shared.js';
+
+const random = seededRandom(1);
+const slowly = { timeout: 180_000, interval: 500 };
+
+/** Returns the address of a load balancer that sends every connection to one server. */
+async function balancerTo(url: string): Promise<string> {
+  const proxy = await startCuttingProxy(url);
+  onTestFinished(() => proxy.close());
+  return new URL(proxy.url).host;
+}
+
+/** A clean stop, because a node compares its blobs after any other. */
+async function restart(group: RaftProcesses, name: string, flags: readonly string[]): Promise<void> {
+  await group.kill(name, 'SIGTERM');
+  await group.start(name, flags);
+}
+
+async function coordinatorOf(group: RaftProcesses): Promise<string> {
+  const { stdout } = await runCairn(['meta', 'get', coordinatorKey], { server: group.urls[0] });
+  return group.names.find((name) => stdout.includes(name))!;
+}
+
+async function storeBlobs(url: string): Promise<Ledger> {
+  const ledger = newLedger();
+  const client = connect(url);
+  for (const size of [700, 701, 702, 200_000, 2_000_000]) {
+    const bytes = random.bytes(size);
+    const { digest } = await client.put(bytes);
+    ledger.blobs.set(formatHash(digest.hash), { digest, size, sha256: sha256Of(bytes), acknowledgedAt: 0 });
+  }
+  client.close();
+  return ledger;
+}
+
+async function conditionsAt(url: string): Promise<string[]> {
+  const client = connect(url);
+  const { health } = await (await client.cluster()).info().finally(() => client.close());
+  return health!.conditions
+    .filter(({ part }) => part !== 'disk')
+    .map(({ code, node }) => (node ? `${code} ${node}` : code));
+}
+
+it('refuses writes and stops, and names the nodes, if two have the address of the third', () =>
+  withDirectory(async (directory) => {
+    const group = await RaftProcesses.start(directory, 3, { flags: ['--workers', '2'] });
+    try {
+      const first = await coordinatorOf(group);
+      const server = group.urlOf(first)!;
+      const balancer = await balancerTo(server);
+      const others = group.names.filter((name) => name !== first);
+      for (const name of others) await restart(group, name, ['--advertise', balancer]);
+      const want = ['shared_address', 'no_write_quorum', ...others.map((name) => `wrong_node ${name}`)];
+      await expect.poll(() => conditionsAt(server), slowly).toEqual(expect.arrayContaining(want));
+      expect((await fetch(`${server}/blobs`, { method: 'POST', body: 'one disk' })).status).toBe(503);
+      expect((await runCairn(['cluster', 'ok-to-stop', first], { server })).code).not.toBe(0);
+
+      for (const name of others) await restart(group, name, ['--client-advertise', balancer]);
+      await expect.poll(() => conditionsAt(server), slowly).toEqual([]);
+      expect(await runCairn(['put', '-', '--min-replicas', '3'], { server, input: 'three' })).toMatchObject({
+        code: 0,
+      });
+    } finally {
+      await group.stop();
+    }
+  }));
+
+describeWith('a cluster of release 0.8.0', 'the whole git history', findRelease('0.8.0'), (release) => {
+  it.each([
+    { name: 'all nodes', count: 3, replicas: 1 },
+    { name: 'one node', count: 1, replicas: 2 },
+  ])('regains its replicas if $name had the address of a load balancer', ({ count, replicas }) =>
+    withDirectory(async (directory) => {
+      const group = await RaftProcesses.start(directory, 3, { program: await compileRelease(release) });
+      try {
+        const first = await coordinatorOf(group);
+        const server = group.urlOf(first)!;
+        const balancer = await balancerTo(server);
+        const wrong = [...group.names.filter((name) => name !== first), first].slice(0, count);
+        for (const name of wrong) await restart(group, name, ['--advertise', balancer]);
+        await group.settled();
+        const ledger = await storeBlobs(server);
+        const disks = group.names.map((name) => join(directory, name));
+        const copies = await Promise.all(group.names.map((name) => copyOfDisk(directory, name)));
+        expect(await findWrongReplicas(copies, ledger)).toEqual(
+          [...ledger.blobs.keys()].map((name) => `${replicas} replicas of the blob ${name}`),
+        );
+
+        group.program = undefined;
+        for (const name of wrong) await restart(group, name, ['--client-advertise', balancer]);
+        await group.settled();
+        await expect.poll(() => conditionsAt(server), slowly).toEqual([]);
+        for (const url of group.urls) expect(await findMissing(url, ledger, directory)).toEqual([]);
+        await group.stop();
+        expect(await findWrongReplicas(disks, ledger)).toEqual([]);
+      } finally {
+        await group.stop();
+      }
+    }),
+  );
+});
+
+/** A store opens in only one process at a time. */
+async function copyOfDisk(directory: string, name: string): Promise<string> {
+  const copy = join(directory, `${name}-copy`);
+  await cp(join(directory, name), copy, { recursive: true, filter: (path) => !/\/(LOCK|raft)$/.test(path) });
+  return copy;
+}
