@@ -72,6 +72,7 @@ export class BucketNodes {
     const nodeName = `node-${this.#count++}`;
     const store = await openBucketStore({
       kv: this.kv,
+      isMetadataShared: true,
       objects: new MemoryObjectStore(this.objects),
       fs: nodeFileSystem,
       directory: join(this.#directory, nodeName),

@@ -194,6 +194,7 @@ export class SimulatedBucket {
         clock,
         random,
         nodeName: 'node',
+        isMetadataShared: true,
         fs: process.machine.fs,
         directory: '/disk',
         objects: this.#through(process, faulty),

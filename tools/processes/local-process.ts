@@ -11,8 +11,8 @@ export interface LocalProcess {
   readonly pid: number | undefined;
   /** Resolves once the server is ready. */
   start(): Promise<void>;
-  /** Sends SIGKILL. */
-  kill(): Promise<void>;
+  /** Sends the signal, by default SIGKILL, and waits for the exit. */
+  kill(signal?: NodeJS.Signals): Promise<void>;
   /** Suspends the process until `thaw`. Its connections stay open but get no response. */
   freeze(): void;
   thaw(): void;
@@ -68,10 +68,10 @@ export function localProcess({ url, command, directory, variables, user, isServi
         await delay(100);
       }
     },
-    async kill() {
+    async kill(signal = 'SIGKILL') {
       if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
       const ended = once(child, 'exit');
-      child.kill('SIGKILL');
+      child.kill(signal);
       await ended;
     },
     freeze: () => child?.kill('SIGSTOP'),

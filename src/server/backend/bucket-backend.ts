@@ -9,7 +9,7 @@ import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { EvictableStore } from '../../store/gc/eviction-scan.js';
 import { engineOf, isStateless } from '../config/config.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
-import { bucketInventoryCheck, indexLoadCheck, sortedRunsCheck } from '../health/watched-bucket.js';
+import { bucketInventoryCheck, indexLoadCheck, otherBucketCheck, sortedRunsCheck } from '../health/watched-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
 import { bucketDirectory } from './data-directory.js';
 import type { OpenedBucket } from './open-bucket.js';
@@ -46,6 +46,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata, bodySen
     healthChecks: [
       diskSpaceCheck(serving, config.data, undefined),
       bucketInventoryCheck(store),
+      otherBucketCheck(store),
       indexLoadCheck(store),
       sortedRunsCheck(store),
     ],

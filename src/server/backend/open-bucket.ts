@@ -26,7 +26,7 @@ import { openStoreFile } from '../../store/cas/store-file.js';
 import { areBlobsOnNodes } from '../../store/replicated/placement/lost-store.js';
 import { type AccountsMark, accountsMarkObject } from '../../store/trust/accounts-mark.js';
 import { distrustMetadata, type KnownMetadataStorage, knownMetadataObject } from '../../store/trust/known-metadata.js';
-import type { BucketConfig } from '../config/config.js';
+import { type BucketConfig, engineOf } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { watchBucket } from '../health/watched-bucket.js';
 import { BodySenders } from '../threads/body-senders.js';
@@ -111,6 +111,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
     const store = await openBucketStore({
       kv: metadata.kv,
       metadataLocation: metadata.location,
+      isMetadataShared: engineOf(config).isShared,
       objects,
       clock,
       random,

@@ -146,6 +146,20 @@ export function indexLoadCheck(store: Pick<BucketStore, 'loadedFraction' | 'isRe
   };
 }
 
+/** Reports a server that has found, after its start, that the others use a different bucket. */
+export function otherBucketCheck(store: Pick<BucketStore, 'mismatch'>): HealthCheck {
+  return {
+    part: 'bucket',
+    everyMilliseconds: healthLimits.healthCheckMilliseconds,
+    read() {
+      if (store.mismatch === undefined) return [];
+      const message = 'other servers with this metadata use a different bucket: this server refuses requests for blobs';
+      const advice = 'stop all servers, copy the objects that the right bucket lacks, and start them with one --store';
+      return [{ code: 'other_bucket', state: 'failing', message, advice, refusesWrites: true, refusesReads: true }];
+    },
+  };
+}
+
 /** Reports sorted runs that fall behind, which would otherwise show only when a new server starts. */
 export function sortedRunsCheck(store: Pick<BucketStore, 'runFailure'>): HealthCheck {
   return {

@@ -75,7 +75,7 @@ export class BucketStore implements BlobStore {
     this.#session = this.#begin();
   }
 
-  /** Fails with `unavailable` if no session can be opened in time. */
+  /** Fails with `unavailable` if no session can be opened in time, and with `failed_precondition` after a `mismatch`. */
   static async open(deps: BucketStoreDeps): Promise<BucketStore> {
     const store = new BucketStore(deps);
     await store.#session;
@@ -90,6 +90,7 @@ export class BucketStore implements BlobStore {
       try {
         return await this.#join();
       } catch (err) {
+        if (this.mismatch !== undefined) throw new CairnError('failed_precondition', this.mismatch.message);
         const isTransient = ['unavailable', 'timeout'].includes(errorCode(err));
         if (!isTransient || clock.monotonic() >= end) throw err;
         report('warn', 'cannot open a bucket session yet; retrying', { err });
@@ -103,6 +104,7 @@ export class BucketStore implements BlobStore {
     let hasEnded = false;
     const onKeyRecord = (keyRecord: Digest) => this.#keyRecordListeners.emit(keyRecord);
     const onBlobDeleted = () => void this.#deletedCount++;
+    await this.deps.proof?.open();
     session = await LiveSession.open({ ...this.deps, onKeyRecord, onBlobDeleted, encodings: this.encodings }, () => {
       hasEnded = true;
       if (session !== undefined && this.#current === session) this.#reopenSession(session);
@@ -134,6 +136,7 @@ export class BucketStore implements BlobStore {
         this.encodings.onMissedChanges();
         return session;
       } catch (err) {
+        if (this.mismatch !== undefined) throw this.mismatch;
         report('warn', 'cannot open a bucket session; retrying', { err });
         await sleep(clock, bucketLimits.bucketRetryMilliseconds.most);
       }
@@ -142,6 +145,7 @@ export class BucketStore implements BlobStore {
 
   async #call<T>(work: (session: LiveSession) => Promise<T>): Promise<T> {
     if (this.#closing !== undefined) throw closed();
+    if (this.mismatch !== undefined) throw this.mismatch;
     const call = this.#current === undefined ? this.#joined().then(work) : work(this.#current);
     this.#calls.add(call);
     try {
@@ -293,6 +297,11 @@ export class BucketStore implements BlobStore {
   /** The metadata is older than the bucket, or a copy of the metadata that uses it. The store refuses writes until a rebuild. */
   get isSuperseded(): boolean {
     return this.#current?.fence.isSuperseded === true;
+  }
+
+  /** See `BucketProof.mismatch`. Every call fails with it. */
+  get mismatch(): CairnError | undefined {
+    return this.deps.proof?.mismatch;
   }
 
   /** Whether the session has verified that the bucket belongs to its metadata. */

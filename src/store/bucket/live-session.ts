@@ -46,6 +46,7 @@ import { LazyCatalog } from './index/lazy-catalog.js';
 import type { RunSizes } from './index/partitions.js';
 import type { KeyBlocksHome } from './keys/key-blocks.js';
 import { KeyIndex } from './keys/key-index.js';
+import type { BucketProof } from './log/bucket-proof.js';
 import { ChunkedReads } from './log/chunked-reads.js';
 import { CommitLog } from './log/commit-log.js';
 import { CommitWriter } from './log/commit-writer.js';
@@ -95,6 +96,8 @@ export interface LiveSessionDeps {
   readonly keepDeletedSeconds?: number | undefined;
   /** See `GenerationsDeps`. */
   readonly metadataLocation?: string | undefined;
+  /** Undefined if no other server can use the metadata. */
+  readonly proof: BucketProof | undefined;
   /** The node's display name. */
   readonly nodeName: string;
   /** See `TwoPhaseDeleteDeps`. */
@@ -161,6 +164,7 @@ export class LiveSession {
       onSessionLost();
     };
     const { signal } = this.#stopping;
+    if (deps.proof) deps.proof.onMismatch = over;
     // Every request for a sorted run adds a listener.
     setMaxListeners(0, signal);
     // A guest checks or rebuilds the bucket, and must not rely on derived data.
@@ -226,6 +230,7 @@ export class LiveSession {
       beforeLoad: async (registered) => {
         if (usesRuns && revision < 0) await this.#indexLoad.begin(registered);
       },
+      onProof: () => void deps.proof?.respond(signal),
       onPrepared: (pending) => void twoPhaseDelete.vote(pending),
       onTrouble: (err) => report('warn', "following the bucket's commit log failed; retrying", { err }),
     });
@@ -236,6 +241,7 @@ export class LiveSession {
       session: id,
       onSessionLost: over,
       shutdownDeadline: deps.shutdownDeadline,
+      proof: deps.proof,
     });
     const progress = { applied: () => this.#commitLog.applied, confirmedChange: () => changes.confirmed };
     this.#heartbeat = new Heartbeat(
@@ -469,6 +475,8 @@ export class LiveSession {
     this.#chunkedReads.begin(this.#commitLog.applied);
     const predecessor = await this.deps.use?.begin(this.#id, this.#commitLog.servers);
     this.#commitLog.follow();
+    // A challenge may have arrived before the load.
+    void this.deps.proof?.respond(this.#stopping.signal);
     await this.fence.open();
     await this.#changes.make({
       success: [
@@ -505,7 +513,7 @@ export class LiveSession {
     const change = this.#changes.next;
     // Ends the session explicitly; if this fails, the other nodes wait for it to time out. It precedes the checkpoint, whose
     // writing may outlast the deadline of a shutdown.
-    await this.#changes.make({ success: endOfSession(this.#id) }).catch(() => {});
+    await this.#changes.make({ success: endOfSession(this.#id), isForAnyBucket: true }).catch(() => {});
     if (isWhole) await this.#saveRows(change);
     await this.#index.close();
     await this.#keyIndex?.close(isWhole ? this.#commitLog.applied : undefined);

@@ -4,10 +4,14 @@ import { join } from 'node:path';
 import { TemporaryFiles } from '../cas/files/temporary-files.js';
 import { BucketStore, type BucketStoreDeps } from './bucket-store.js';
 import { ensureStoreId } from './format/store-id.js';
+import { BucketProof } from './log/bucket-proof.js';
 import { SavedRows } from './log/saved-rows.js';
 import { ObjectCache } from './read-cache/object-cache.js';
 
-export interface BucketStoreOptions extends Omit<BucketStoreDeps, 'cache' | 'temporary' | 'savedRows' | 'shutDown'> {
+export interface BucketStoreOptions
+  extends Omit<BucketStoreDeps, 'cache' | 'temporary' | 'savedRows' | 'shutDown' | 'proof'> {
+  /** Whether other servers can use the metadata. The store then proves that it shares their bucket. */
+  readonly isMetadataShared?: boolean | undefined;
   /** The maximum size of the read cache. */
   readonly cacheBytesMax: number;
   /** See `StoreIdDeps`. */
@@ -27,7 +31,16 @@ export async function openBucketStore(options: BucketStoreOptions): Promise<Buck
   };
   try {
     const savedRows = new SavedRows(options);
-    return await BucketStore.open({ ...options, cache, temporary, savedRows, shutDown });
+    const proof = options.isMetadataShared ? new BucketProof(options) : undefined;
+    return await BucketStore.open({
+      ...options,
+      proof,
+      objects: proof?.objects ?? objects,
+      cache,
+      temporary,
+      savedRows,
+      shutDown,
+    });
   } catch (error) {
     await shutDown();
     throw error;

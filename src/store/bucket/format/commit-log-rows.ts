@@ -18,6 +18,10 @@ export const commitLogPrefix = 'bucket/order/';
 export const headKey: Uint8Array = textKey(`${commitLogPrefix}head`);
 /** Written whenever a session becomes ready. */
 export const rosterKey: Uint8Array = textKey(`${commitLogPrefix}roster`);
+/** Written with each challenge of a `BucketProof`, to notify the running servers. */
+export const challengeKey: Uint8Array = textKey(`${commitLogPrefix}challenge`);
+/** The name of an object that only the bucket in use has; see `BucketProof`. */
+export const markerKey: Uint8Array = textKey(`${commitLogPrefix}marker`);
 /** Each session's heartbeat. The value is its read watermark. */
 export const beatPrefix = 'bucket/beat/';
 
@@ -58,7 +62,7 @@ export type CommitLogKey =
   | { readonly kind: 'session'; readonly session: string }
   | { readonly kind: 'pendingDelete'; readonly id: string }
   | { readonly kind: 'vote'; readonly pending: string; readonly session: string }
-  | { readonly kind: 'roster' | 'head' | 'difference' | 'checked' };
+  | { readonly kind: 'roster' | 'head' | 'difference' | 'checked' | 'proof' };
 
 const decoder = new TextDecoder();
 
@@ -75,6 +79,7 @@ export function parseCommitLogKey(key: Uint8Array): CommitLogKey | undefined {
   if (kind === 'session') return { kind, session: rest[0]! };
   if (kind === 'leave') return { kind: 'pendingDelete', id: rest.join('/') };
   if (kind === 'said') return { kind: 'vote', pending: `${rest[0]}/${rest[1]}`, session: rest[2]! };
+  if (kind === 'challenge' || kind === 'marker') return { kind: 'proof' };
   return kind === 'roster' || kind === 'head' || kind === 'difference' || kind === 'checked' ? { kind } : undefined;
 }
 

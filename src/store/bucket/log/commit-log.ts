@@ -43,6 +43,8 @@ export interface CommitLogDeps extends ContentsReaderDeps, FollowLogDeps, LoadOb
   readonly onPrepared: (pending: PendingDelete) => void;
   /** Called when a session other than a guest's ends. */
   readonly onEnded: (session: string) => void;
+  /** Called for each challenge and marker of a `BucketProof`. */
+  readonly onProof: () => void;
 }
 
 export class CommitLog {
@@ -299,6 +301,7 @@ export class CommitLog {
       else if (key?.kind === 'roster') this.#rosterRevision = revision;
       else if (key?.kind === 'difference') this.#difference = decodeDifference(event.item.value);
       else if (key?.kind === 'checked') this.#checkedSince = decodeNumber(event.item.value);
+      else if (key?.kind === 'proof') this.deps.onProof();
     }
     for (const event of events) {
       if (event.kind === 'put') continue;

@@ -2,7 +2,8 @@
 // number and is conditional on no later one having been applied, so retrying after a lost response is idempotent.
 //
 // Every change is also conditional on the session's row, which fences off an expired session: other nodes may already
-// have deleted the objects that its late change would register.
+// have deleted the objects that its late change would register. And it is conditional on the marker of the `BucketProof`,
+// which fences off a server whose bucket the others no longer use.
 
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -11,12 +12,15 @@ import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { Random } from '../../../base/random.js';
 import { present } from '../../../meta/keys.js';
 import type { Compare, KvStore, Operation, TxnResult } from '../../../meta/kv.js';
-import { decodeNumber, encodeNumber, lastChangeKey, sessionKey } from '../format/commit-log-rows.js';
+import { decodeNumber, encodeNumber, lastChangeKey, markerKey, sessionKey } from '../format/commit-log-rows.js';
+import type { BucketProof } from './bucket-proof.js';
 
 export interface Change {
   /** A compare that has failed must never hold again, because an earlier attempt may still be in flight. */
   readonly compares?: readonly Compare[] | undefined;
   readonly success: readonly Operation[];
+  /** The change is right even if this server has a different bucket than the others. */
+  readonly isForAnyBucket?: boolean;
 }
 
 export interface SessionChangesDeps {
@@ -24,6 +28,7 @@ export interface SessionChangesDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly session: string;
+  readonly proof?: Pick<BucketProof, 'isMarkerUnchanged' | 'followMarker'> | undefined;
   /** Aborted when a server that stops has given up on the metadata. No change is retried from then on. */
   readonly shutdownDeadline?: AbortSignal | undefined;
   /** Called when a change is refused because the session is over. */
@@ -56,7 +61,10 @@ export class SessionChanges {
     return made;
   }
 
-  async #make({ compares = [], success }: Change, end: number): Promise<boolean> {
+  async #make(change: Change, end: number): Promise<boolean> {
+    const { compares = [], success, isForAnyBucket } = change;
+    const proof = isForAnyBucket ? undefined : this.deps.proof;
+    const isSameMarker = proof === undefined ? [] : [proof.isMarkerUnchanged];
     const { kv, clock, random, session, onSessionLost, shutdownDeadline } = this.deps;
     // The deadline may have passed while this change was queued.
     if (clock.monotonic() >= end) throw new CairnError('unavailable', 'the metadata does not respond');
@@ -68,9 +76,9 @@ export class SessionChanges {
       this.#confirmed === 0 ? [] : [{ key: last, target: 'value', is: '>', value: encodeNumber(this.#confirmed - 1) }];
     const read = (key: Uint8Array): Operation => ({ kind: 'range', range: { start: key } });
     const txn = {
-      compares: [present(self), isNext, ...isKnown, ...compares],
+      compares: [present(self), isNext, ...isKnown, ...isSameMarker, ...compares],
       success: [...success, { kind: 'put', key: last, value: encodeNumber(number) } as const],
-      failure: [read(last), read(self)],
+      failure: [read(last), read(self), read(markerKey)],
     };
     const attempt = async (): Promise<TxnResult | undefined> => {
       try {
@@ -90,14 +98,20 @@ export class SessionChanges {
       this.#confirmed = number;
       return true;
     }
-    const [made, alive] = response.results.map((result) => (result.kind === 'range' ? result.items[0] : undefined));
+    const [made, alive, marker] = response.results.map((result) =>
+      result.kind === 'range' ? result.items[0] : undefined,
+    );
     // An earlier attempt took effect, but its response was lost.
     if (made !== undefined && decodeNumber(made.value) >= number) {
       this.#confirmed = number;
       return true;
     }
     const isForgotten = made !== undefined && decodeNumber(made.value) < this.#confirmed;
-    if (alive !== undefined && !isForgotten) return false;
+    if (alive !== undefined && !isForgotten) {
+      if (isSameMarker.every(({ value }) => value === (marker?.revision ?? 0))) return false;
+      await proof?.followMarker();
+      return this.#make(change, end);
+    }
     const over = new CairnError('unavailable', "this node's session has expired; try again");
     onSessionLost(over);
     throw over;

@@ -22,11 +22,15 @@ async function endOf(store: BlobStore, { hash, size }: Digest): Promise<Uint8Arr
   }
 }
 
+/** Each start replaces the marker. */
+const lastingObjects = ({ objects }: BucketNodes) =>
+  [...objects.keys()].filter((name) => !name.startsWith('probes/marker-'));
+
 /** A bucket whose only server stored two blobs and stopped, with a way to run orphan collection on the next server. */
 async function useBucket(nodes: BucketNodes, clock: Clock) {
   const first = await nodes.start();
   const written = [(await first.write(small)).digest, (await first.write(large)).digest];
-  const needed = [...nodes.objects.keys()].filter((name) => !name.startsWith('generation/'));
+  const needed = lastingObjects(nodes).filter((name) => !name.startsWith('generation/'));
   await first.close();
   const session = needed.find((name) => name.startsWith('large/'))!.split('/')[1]!;
   const sweep = async () => {
@@ -68,7 +72,7 @@ it.each<{ name: string; leave: (nodes: BucketNodes, session: string) => void }>(
     const { session, sweep } = await useBucket(nodes, clock);
     nodes.leave(`log/${session}/98-1`, [blobItem(small)]);
     leave(nodes, session);
-    const before = [...nodes.objects.keys()];
+    const before = lastingObjects(nodes);
     const second = await sweep();
     expect(second.difference.forgotten).toBeGreaterThan(0);
     expect(before.filter((name) => !nodes.objects.has(name))).toEqual([]);
