@@ -35,7 +35,7 @@ export interface PeersDeps extends PeerTransportOptions {
   readonly clock: Clock;
   /** Returns undefined for an unknown node. */
   urlOf(nodeId: string): string | undefined;
-  /** How durable a write is when it is acknowledged. It is the same on every node. */
+  /** How durable a write is when it is acknowledged. The health report names a node that differs. */
   readonly durability: Durability;
 }
 

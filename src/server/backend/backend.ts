@@ -71,6 +71,8 @@ export interface Backend {
   /** The free space for blobs. */
   freeBytes(): Promise<number>;
   openScrubber(): Promise<Scrubbing>;
+  /** Stops its background work. The store stays open. */
+  readonly close?: (() => Promise<void>) | undefined;
 }
 
 /** The key records of the whole deployment. */

@@ -12,6 +12,8 @@ import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck, indexLoadCheck, otherBucketCheck, sortedRunsCheck } from '../health/watched-bucket.js';
 import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
 import { bucketDirectory } from './data-directory.js';
+import { EvictionHold } from './eviction-hold.js';
+import type { NodeView } from './follow-nodes.js';
 import type { OpenedBucket } from './open-bucket.js';
 
 /** The free space reported for a bucket, whose real capacity is unknown. */
@@ -19,8 +21,14 @@ const bucketCapacityBytes = 2 ** 50;
 /** Blobs that a pass compresses in memory for one commit. */
 const bucketCompressionsCountMax = 256;
 
-export function bucketBackend(deps: BackendDeps, { store, knownMetadata, bodySenders }: OpenedBucket): Backend {
-  const { config, serving } = deps;
+export function bucketBackend(deps: BackendDeps, opened: OpenedBucket, { rows, nodes }: NodeView): Backend {
+  const { config, serving, clock, tasks } = deps;
+  const { store, metadata, knownMetadata, bodySenders } = opened;
+  const mayHaveSession = (nodeId: string) => store.mayHaveSession(nodeId);
+  const hold =
+    config.cache !== undefined && engineOf(config).isShared
+      ? new EvictionHold({ kv: metadata.kv, rows, nodes, nodeId: config.nodeId, mayHaveSession, clock, tasks })
+      : undefined;
   return {
     blobs: new BatchingStore(store),
     nodeStore: store,
@@ -38,7 +46,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata, bodySen
     gc: {
       twoPhaseDelete: () => store,
       listCandidates: (options) => store.list(options),
-      evictable: evictableBucket(store),
+      evictable: evictableBucket(store, hold),
       damaged: store,
       evidence: { knownMetadata, bucket: store },
       areSomeDeleted: (nodes) => store.areSomeDeleted(nodes),
@@ -49,6 +57,7 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata, bodySen
       otherBucketCheck(store),
       indexLoadCheck(store),
       sortedRunsCheck(store),
+      ...(hold ? [hold.check] : []),
     ],
     metrics: {
       difference: () => store.difference,
@@ -58,10 +67,11 @@ export function bucketBackend(deps: BackendDeps, { store, knownMetadata, bodySen
     isUsageUnknown: () => !store.hasWholeIndex,
     label: () => 'bucket',
     hasPeers: () => engineOf(config).isShared,
-    mayHaveSession: isStateless(config) ? (nodeId) => store.mayHaveSession(nodeId) : undefined,
+    mayHaveSession: isStateless(config) ? mayHaveSession : undefined,
     freeBytes: async () => bucketCapacityBytes,
     outboards: { directory: bucketDirectory(config.data), local: undefined },
     openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),
+    close: hold?.start(),
   };
 }
 
@@ -85,12 +95,12 @@ export function bucketSavings(store: BucketStore): SavingsBackend {
 }
 
 /** One server evicts for all. Only the stored bytes of live blobs count, since the packer reclaims dead ones in the background. */
-function evictableBucket(store: BucketStore): EvictableStore {
+function evictableBucket(store: BucketStore, hold: EvictionHold | undefined): EvictableStore {
   return {
     list: (options) => store.list(options),
     stat: (hashes) => store.stat(hashes),
     get liveBytes() {
-      return store.bytesToWatch;
+      return hold?.isHeld ? 0 : store.bytesToWatch;
     },
     hasSoftLimit: true,
     deadBytes: () => 0,

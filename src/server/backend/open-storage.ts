@@ -55,7 +55,7 @@ export async function openStorage(deps: StorageDeps): Promise<Storage> {
   const findHeld = (blobs: readonly BlobHash[], areStandalone?: boolean) => voter.findHeld(blobs, areStandalone);
   if (bucket !== undefined) {
     const opened = await openBucket({ ...deps, bucket, findHeld, use: cache?.use });
-    return { ...opened, hasLostRecords: false, openBackend: async () => bucketBackend(deps, opened) };
+    return { ...opened, hasLostRecords: false, openBackend: async (nodeView) => bucketBackend(deps, opened, nodeView) };
   }
   const { store, metadata, namesMark } = await openServedStores({ ...deps, quota: cache?.evictor });
   const openBackend = async (nodeView: ThisNode) => {

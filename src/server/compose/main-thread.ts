@@ -21,8 +21,10 @@ import { takesChunked } from '../backend/replicated-savings.js';
 import { openThisNode } from '../backend/this-node.js';
 import { accessWarnings } from '../config/access-warnings.js';
 import type { ServerConfig } from '../config/config.js';
+import { engineOf } from '../config/config.js';
 import { followIssuers, type ReadIssuers } from '../config/follow-issuers.js';
 import { newTaskRunner, type Runtime } from '../config/runtime.js';
+import { settingCapabilities } from '../config/shared-settings.js';
 import {
   accessCheck,
   clientAccountCheck,
@@ -163,6 +165,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const backend = await storage.openBackend(nodeView);
   const { replication } = backend;
   closers.add(() => replication?.close());
+  closers.add(() => backend.close?.());
   const refuseWrites = () =>
     replication?.isReplicated ? nodes.refuseWritesOfAll() : nodes.refuseWrites(config.nodeId);
   if (backend.disk) backend.disk.refuseUploads = refuseWrites;
@@ -355,6 +358,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
         encodesBlobs,
         takesFrames,
         indexesUploads,
+        ...(engineOf(config).isShared ? settingCapabilities(config) : []),
         ...(config.chunkSharing && config.sharesEdits ? [takesChunked] : []),
       ]);
       await replication?.start(cluster.member);

@@ -26,6 +26,7 @@ import {
   replicaConditions,
   voterConditions,
 } from './replica-conditions.js';
+import { settingConditions } from './setting-conditions.js';
 import { stopObstacles } from './stop-obstacles.js';
 
 const healthPeersConcurrencyMax = 32;
@@ -147,6 +148,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const ofCluster = rows.isCurrent
       ? [
           ...addressConditions(view),
+          ...settingConditions(view.nodes),
           ...nodeConditions(view),
           ...voterConditions(view, voters),
           ...replicaConditions(view),

@@ -10,6 +10,7 @@ import { textKey } from '../../../src/meta/keys.js';
 import { encodeAlias } from '../../../src/names/cache-key/target.js';
 import type { BackendDeps } from '../../../src/server/backend/backend.js';
 import { bucketBackend } from '../../../src/server/backend/bucket-backend.js';
+import type { NodeView } from '../../../src/server/backend/follow-nodes.js';
 import type { OpenedBucket } from '../../../src/server/backend/open-bucket.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
@@ -49,7 +50,7 @@ it('drops the keys of deleted blobs in the background, for all nodes and through
     await stores[0].keyRecords.write(['kept', '', 'deleted', 'never stored'].map(aliasOf));
     const deps = { clock, tasks: tasksOn(clock), config: serverConfig({ data: 'unused' }) } as BackendDeps;
     const keyRecordStores = stores.map(
-      (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket).keyRecords,
+      (store) => bucketBackend(deps, { store, metadata: {} } as OpenedBucket, {} as NodeView).keyRecords,
     );
     const countsAfterScan = async () => {
       await sleep(clock, 1.5 * gcLimits.staleKeyRecordsPauseMilliseconds);
