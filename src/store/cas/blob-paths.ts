@@ -3,14 +3,15 @@
 // A blob that has no plain file is expanded first.
 
 import { NameLocks } from '../../base/async/name-locks.js';
-import { type BlobHash, hashKey } from '../../base/digest.js';
-import { assert } from '../../base/errors.js';
+import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
+import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { blobPieces } from '../../base/store/blob-pieces.js';
 import type { BlobHandle } from '../../base/store/blob-store.js';
 import { checkExpected } from '../../base/store/expected-blob.js';
+import { formatBytes } from '../../base/text/quantities.js';
 import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
-import { isPathKnown, isPlainFile, storedSizeOf } from './rows/table-slot.js';
+import { type BlobRow, isPathKnown, isPlainFile, storedSizeOf } from './rows/table-slot.js';
 import type { BlobCommits, BlobCommitsDeps } from './writes/blob-commits.js';
 import { dropSpooled, Spool, type Spooled } from './writes/spool.js';
 
@@ -62,7 +63,9 @@ export class BlobPaths {
         // The handle may be that of a later copy.
         if (!isSameRow(catalog.find(hash), row)) continue;
         if (isPathKnown(row)) return handle.localPath;
-        await this.#expand(handle, row.size - storedSizeOf(row));
+        await this.#expand(handle, row.size - storedSizeOf(row)).catch((error: unknown) => {
+          throw errorCode(error) === 'no_space' ? noSpaceToExpand(hash, row, error) : error;
+        });
       } finally {
         await handle?.close();
       }
@@ -112,4 +115,11 @@ export class BlobPaths {
       }
     });
   }
+}
+
+/** The caller only asked for a path, and does not expect that to take space. */
+function noSpaceToExpand(hash: BlobHash, { encoding, size }: BlobRow, cause: unknown): CairnError {
+  const need = `${formatHash(hash)} is ${encoding}, so its first path needs ${formatBytes(size)} for a plain file`;
+  const message = `${need}, which the server lacks: free that space, or read the blob with cairn get`;
+  return new CairnError('no_space', message, { cause });
 }

@@ -116,6 +116,20 @@ it('refuses to expand a blob that lacks a chunk, and leaves no file', async () =
   expect(disk.fs.paths().filter((each) => /^\/data\/(large|temp)\//.test(each))).toEqual([]);
 });
 
+it.each(['compressed', 'chunked'] as const)('says how much space the path of a %s blob needs', async (form) => {
+  const { disk, store } = await storeWithBlob('disk');
+  await conversions[form](store);
+  const { fs } = disk;
+  fs.capacityBytes = 2 ** 30;
+  fs.capacityBytes -= fs.freeBytes - bytes.length / 2;
+  await expect(store.paths.keep(hash)).rejects.toMatchObject({
+    code: 'no_space',
+    message: expect.stringContaining(`is ${form}, so its first path needs 97.7 KiB`),
+  });
+  fs.capacityBytes = 2 ** 30;
+  expect(await contentOf(disk, await store.paths.keep(hash))).toEqual(bytes);
+});
+
 it('counts the path of a file as known if an older release wrote its record', () => {
   const record = largeBlobRecord(digest, { file: 1, unsynced: false, isMovable: true }, new Uint8Array(0));
   const isKnown = () => {
