@@ -63,6 +63,8 @@ export class EditedBlobs implements BlobEdits {
 
   async beginBlob(edit: BlobEdit): Promise<BlobSink | undefined> {
     const { backend, store, retaining, admits, mayShare, refuseWrites } = this.deps;
+    // A base whose path is known is never converted, so the blob would have no chunks to share.
+    if (edit.wholeBase !== undefined && backend.store.findStored(edit.wholeBase)?.isPathKnown) return undefined;
     const isReplicated = backend.replicas() !== undefined;
     const allAgree = backend.replicas()?.others.every(({ takesChunked }) => takesChunked) ?? true;
     if (!allAgree || !(await admits(edit)) || !(await mayShare())) return undefined;

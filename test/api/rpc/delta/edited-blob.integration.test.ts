@@ -132,16 +132,16 @@ it('applies the size limit of a cache', async () => {
   await expect(edit(first, smallEdits.append!(first))).rejects.toMatchObject({ code: 'too_large' });
 });
 
-it('keeps the file of a base whose path is known, and gives an edited blob a path', async () => {
-  const { edit, run } = await start();
+it('gives an edited blob a path, keeps that file, and writes its next edit whole', async () => {
+  const { chunksOf, edit, shareTwo, run } = await start();
   const pathOf = async (bytes: Buffer) => `${(await run('path', formatHash(digestBlob(bytes).hash))).stdout}`.trim();
-  const path = await pathOf(first);
-  await edit(first, second);
+  await shareTwo();
+  const path = await pathOf(second);
+  const third = smallEdits.overwrite!(second);
+  expect(await edit(second, third)).toBeLessThan(mib / 8);
+  expect((await chunksOf(third)).count).toBe(0);
   await run('gc');
-  expect([first.equals(await readFile(path)), second.equals(await readFile(await pathOf(second)))]).toEqual([
-    true,
-    true,
-  ]);
+  expect(second.equals(await readFile(path))).toBe(true);
 });
 
 it('finds damaged chunks, which the client sends again', async () => {
