@@ -45,11 +45,11 @@ function library<Client extends { close(): void }>(
 }
 
 function program(path: string, ...args: string[]) {
-  return (url: string, ...steps: (Step | readonly ['sync', name: string, directory: string])[]) =>
+  return (url: string, ...steps: (Step | readonly ['sync' | 'like', nameOrBase: string, path: string])[]) =>
     run(path, [...args, url, ...steps.flat()]);
 }
 
-/** These also sync a directory. */
+/** These also sync a directory, and put a blob that is like a base. */
 export const sdkClients = [
   {
     client: 'Go',

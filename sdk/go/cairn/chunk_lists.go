@@ -71,11 +71,12 @@ func (s *Store) listChunks(
 	}
 }
 
-// listRanges returns the offsets of the chunks of ascending ranges that do not touch, as far as the server can read
-// them. It overwrites the ranges.
-func (s *Store) listRanges(ctx context.Context, base wire.Message, average int64, left []byteRange) map[chunkRow]int64 {
-	offsets := map[chunkRow]int64{}
-	for len(left) > 0 && len(offsets) <= 2*deltaChunksMax {
+// listRanges calls onChunk with each chunk of ascending ranges that do not touch, and its offset, as far as the server
+// can read them. It overwrites the ranges.
+func (s *Store) listRanges(
+	ctx context.Context, base wire.Message, average int64, left []byteRange, onChunk func(chunkRow, int64),
+) {
+	for len(left) > 0 {
 		request := wire.Message{}.Int(2, average)
 		for _, one := range left[:min(len(left), deltaRangesMax)] {
 			request = request.Bytes(5, wire.Message{}.Int(1, one.start).Int(2, one.end-one.start))
@@ -85,16 +86,16 @@ func (s *Store) listRanges(ctx context.Context, base wire.Message, average int64
 			break
 		}
 		for _, row := range rows {
-			if len(left) == 0 || row.length() == 0 {
-				return offsets
+			// This bounds the list, whatever the server sends.
+			if len(left) == 0 || row.length() < min(average/4, left[0].end-left[0].start) {
+				return
 			}
-			offsets[row] = left[0].start
+			onChunk(row, left[0].start)
 			if left[0].start += row.length(); left[0].start >= left[0].end {
 				left = left[1:]
 			}
 		}
 	}
-	return offsets
 }
 
 // looksUnrelated reports whether samples of large content and of the base have no chunk in common. The server lists a

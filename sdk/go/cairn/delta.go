@@ -124,13 +124,19 @@ func (p *deltaPlan) add(next step) {
 	}
 }
 
-// sharedBytes estimates the size of the stored chunks that the content and its base would have in common.
+// sharedBytes estimates the size of the stored chunks that the content and its base would have in common. A run of
+// copies need not be contiguous in the base, because empty space is copied from one place again and again.
 func (p *deltaPlan) sharedBytes() (shared int64) {
+	run := int64(0)
 	for _, one := range p.steps {
-		if one.reusesChunks {
+		run += one.length
+		switch {
+		case one.reusesChunks:
 			shared += one.length
-		} else if one.isCopy {
-			shared += max(0, one.length-unsharedCopyBytes)
+		case one.isCopy:
+			shared += max(0, min(one.length, run-unsharedCopyBytes))
+		default:
+			run = 0
 		}
 	}
 	return shared

@@ -1,6 +1,6 @@
 // Uploads a version of a file as its changes, planned in one pass over the content. A chunk that the base has stored is
 // reused. Each run of other chunks, a gap, is cut into transfer chunks, which are compared with those of the base's
-// unused chunks alone.
+// spare chunks alone.
 
 package cairn
 
@@ -97,10 +97,12 @@ func (s *Store) planFromStored(
 	}
 	ranges := compared.rangesToList()
 	windows := sampleOf(ranges, compared.average)
-	if !compared.resembles(s.listRanges(ctx, base, compared.average, windows), len(windows)) {
-		ranges = nil
+	sample, offsets := map[chunkRow]int{}, map[chunkRow]int64{}
+	s.listRanges(ctx, base, compared.average, windows, func(row chunkRow, _ int64) { sample[row]++ })
+	if compared.resembles(sample, len(windows)) {
+		s.listRanges(ctx, base, compared.average, ranges, func(row chunkRow, offset int64) { offsets[row] = offset })
 	}
-	return compared.plan(size, s.listRanges(ctx, base, compared.average, ranges)), digest, nil
+	return compared.plan(size, offsets), digest, nil
 }
 
 // sampleOf spreads windows evenly over the ranges. It returns none if the ranges are too short to need a sample.
@@ -222,37 +224,47 @@ func (c *comparison) cutGap(restMin int) {
 	c.gap = append(c.gap[:0], rest...)
 }
 
-// rangesToList returns the intact parts of the base that are not reused, up to a multiple of the size of the gaps.
+// rangesToList returns one copy of each intact chunk that the base has more often than the content, or twice in a row,
+// as it has empty space. Each of these two kinds is limited to a multiple of the size of the gaps.
 func (c *comparison) rangesToList() (ranges []byteRange) {
-	isUsed := make([]bool, len(c.stored.rows))
-	for _, part := range c.parts {
-		if part.isStored {
-			isUsed[c.stored.indexes[part.row]] = true
+	rows, first := c.stored.rows, c.stored.indexes
+	spare, isRun := make([]int32, len(rows)), make([]bool, len(rows))
+	for index, row := range rows {
+		spare[first[row]]++
+		if index > 0 && rows[index-1] == row {
+			isRun[first[row]] = true
 		}
 	}
-	left := c.gapSize * deltaRatioMax
-	for index, row := range c.stored.rows {
-		if left <= 0 || isUsed[c.stored.indexes[row]] || row.isLost() {
+	for _, part := range c.parts {
+		if part.isStored {
+			spare[first[part.row]]--
+		}
+	}
+	listed := map[bool]int64{}
+	for index, row := range rows {
+		if (spare[index] <= 0 && !isRun[index]) || listed[isRun[index]] >= c.gapSize*deltaRatioMax || row.isLost() {
 			continue
 		}
 		if start := c.stored.starts[index]; len(ranges) == 0 || ranges[len(ranges)-1].end != start {
 			ranges = append(ranges, byteRange{start, start})
 		}
 		ranges[len(ranges)-1].end += row.length()
-		left -= row.length()
+		listed[isRun[index]] += row.length()
 	}
 	return ranges
 }
 
-// resembles reports whether the gaps have enough chunks of a sample to justify listing all ranges.
-func (c *comparison) resembles(sample map[chunkRow]int64, windowCount int) bool {
-	matches := map[chunkRow]bool{}
+// resembles reports whether the gaps have enough chunks of a sample to justify listing all ranges. Equal chunks of the
+// sample each count. It removes the matches from the sample.
+func (c *comparison) resembles(sample map[chunkRow]int, windowCount int) bool {
+	matches := 0
 	for _, part := range c.parts {
-		if _, isShared := sample[part.row]; isShared && !part.isStored {
-			matches[part.row] = true
+		if !part.isStored {
+			matches += sample[part.row]
+			delete(sample, part.row)
 		}
 	}
-	return len(matches)*windowsPerMatchMax >= windowCount
+	return matches*windowsPerMatchMax >= windowCount
 }
 
 func (c *comparison) plan(size int64, offsets map[chunkRow]int64) deltaPlan {

@@ -45,7 +45,7 @@ const (
 	sampledBytesMin, sampleRuns, sampleRatioMin = 64 << 20, 32, 12
 	// The length of a window of a base's sample, in average chunks.
 	sampleWindowChunks = 8
-	// A sample of a base's unused ranges has this many windows, and at most one byte in this many.
+	// A sample of a base's spare ranges has this many windows, and at most one byte in this many.
 	rangeWindowsMin, rangeWindowsMax, rangeSampleRatioMin = 8, 256, 32
 	// The ranges are listed if the content has one chunk of the sample for this many windows.
 	windowsPerMatchMax = 8

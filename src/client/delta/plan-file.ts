@@ -78,7 +78,7 @@ export async function planFile(
   const averageBytes = averageChunkBytes(size);
   const candidates = bases
     .filter((base) => isWorthADelta(base.size, size))
-    .map(({ base, chunks, size }) => ({ base, comparison: new FileComparison(chunks, size, averageBytes) }));
+    .map(({ base, chunks, size }) => ({ base, chunks, comparison: new FileComparison(chunks, size, averageBytes) }));
   if (candidates.length === 0) return undefined;
   const { chunking } = bases[0]!;
   const chunksDigest = await hashChunks(
@@ -94,14 +94,15 @@ export async function planFile(
   };
   if (chunksDigest.size !== size) return unplanned;
   let plan: PlannedUpload | undefined;
-  for (const { base, comparison } of candidates.sort((a, b) => a.comparison.gapBytes - b.comparison.gapBytes)) {
+  for (const { base, chunks, comparison } of candidates.sort((a, b) => a.comparison.gapBytes - b.comparison.gapBytes)) {
     // If the server finds damage in the ranges, the stored chunks are still of use.
     const list = async (ranges: readonly ByteRange[]) =>
       (await orFallBack(listRanges(service, base, ranges, averageBytes, signal), signal)) ??
       new ChunkList(new Uint8Array(0));
-    const unused = comparison.rangesToList();
-    const windows = sampleOf(unused, averageBytes);
-    const ranges = windows.length === 0 || comparison.resembles(await list(windows), windows.length) ? unused : [];
+    const spare = comparison.rangesToList();
+    // Windows of a whole base are not cut where the content is, so they could miss a repeating pattern altogether.
+    const windows = chunks.count === 0 ? [] : sampleOf(spare, averageBytes);
+    const ranges = windows.length === 0 || comparison.resembles(await list(windows), windows.length) ? spare : [];
     const next = comparison.plan(ranges, await list(ranges));
     if (plan === undefined || next.copiedBytes > plan.copiedBytes) plan = { base, ...next };
     if (size - plan.copiedBytes <= goodPlanShareMax * size) break;

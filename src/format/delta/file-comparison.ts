@@ -1,5 +1,5 @@
 // Plans a file's delta in one pass over the target. A chunk that the base has stored is reused. Each run of other chunks, a
-// gap, is cut into transfer chunks, which are then compared with those of the base's unused chunks alone.
+// gap, is cut into transfer chunks, which are then compared with those of the base's spare chunks alone.
 
 import { transferLimits } from '../../base/limits/transfer.js';
 import type { ByteRange } from '../../base/range.js';
@@ -8,7 +8,7 @@ import { appendStep, BaseIndex, type Step } from './plan-delta.js';
 
 /** A sample of ranges has this many windows, and at most one byte in `ratioMin`. */
 const rangeSample = { windowsCountMin: 8, windowsCountMax: 256, ratioMin: 32 };
-/** The ranges are listed if the gaps have one chunk of the sample for this many windows. */
+/** The ranges are listed if the gaps have one chunk of the sample for this many windows. Equal chunks each count. */
 const windowsPerMatchMax = 8;
 
 /** Returns windows that are spread evenly over the ranges, or none if the ranges are too short to need a sample. */
@@ -30,8 +30,6 @@ export function sampleOf(ranges: readonly ByteRange[], averageBytes: number): By
 /** Call `add` for each chunk of the target, then `rangesToList`, and then `plan`. */
 export class FileComparison {
   readonly #index: BaseIndex;
-  /** Of equal chunks, only the first is marked. */
-  readonly #isUsed: Uint8Array;
   /** The target in order: a gap's list, or the index of a stored chunk. */
   readonly #parts: (ChunkList | number)[] = [];
   #gap: ChunkLister | undefined;
@@ -46,7 +44,6 @@ export class FileComparison {
     private readonly averageBytes: number,
   ) {
     this.#index = new BaseIndex(stored);
-    this.#isUsed = new Uint8Array(stored.count);
   }
 
   get gapBytes(): number {
@@ -64,24 +61,41 @@ export class FileComparison {
     }
     this.#endGap();
     this.#parts.push(found);
-    this.#isUsed[this.#index.find(row, 0)!] = 1;
     this.#reusedBytes += chunk.length;
     this.#next = found + 1;
   }
 
-  /** The intact parts of the base that the target does not reuse, up to `deltaRatioMax` times the size of the gaps. */
+  /**
+   * One copy of each intact chunk that the base has more often than the target, or twice in a row, as it has empty space.
+   * Each of these two kinds is limited to `deltaRatioMax` times the size of the gaps.
+   */
   rangesToList(): ByteRange[] {
     const { stored } = this;
-    let leftBytes = this.gapBytes * transferLimits.deltaRatioMax;
-    if (stored.count === 0) return [{ start: 0, end: Math.min(this.baseBytes, leftBytes) }];
+    const bytesMax = this.gapBytes * transferLimits.deltaRatioMax;
+    if (stored.count === 0) return [{ start: 0, end: Math.min(this.baseBytes, bytesMax) }];
+    const spareCounts = this.#spareCounts();
+    const listedBytes = { run: 0, single: 0 };
     const ranges: ByteRange[] = [];
-    for (let chunk = 0; chunk < stored.count && leftBytes > 0; chunk++) {
-      if (this.#isUsed[this.#index.find(stored, chunk)!] || stored.isLost(chunk)) continue;
+    for (const [chunk, count] of spareCounts.entries()) {
+      const kind = count === Infinity ? 'run' : 'single';
+      if (count <= 0 || listedBytes[kind] >= bytesMax || stored.isLost(chunk)) continue;
       const [start, length] = [this.#index.startOf(chunk), stored.lengthOf(chunk)];
       ranges.push({ start: ranges.at(-1)?.end === start ? ranges.pop()!.start : start, end: start + length });
-      leftBytes -= length;
+      listedBytes[kind] += length;
     }
     return ranges;
+  }
+
+  /** For the first of equal chunks, how many of them the target leaves unused. Infinity for the chunk of a run. */
+  #spareCounts(): Float32Array {
+    const { stored } = this;
+    const counts = new Float32Array(stored.count);
+    for (let chunk = 0; chunk < stored.count; chunk++) {
+      const isRun = chunk > 0 && stored.isSameChunk(chunk - 1, stored, chunk);
+      counts[this.#index.find(stored, chunk)!]! += isRun ? Infinity : 1;
+    }
+    for (const part of this.#parts) if (typeof part === 'number') counts[this.#index.find(stored, part)!]!--;
+    return counts;
   }
 
   /** Whether the gaps have enough chunks of a sample to justify listing all ranges. */
@@ -92,8 +106,9 @@ export class FileComparison {
     for (const gap of this.#parts.filter((part) => typeof part !== 'number')) {
       for (let chunk = 0; chunk < gap.count; chunk++) matches.add(index.find(gap, chunk));
     }
-    matches.delete(undefined);
-    return matches.size * windowsPerMatchMax >= windowsCount;
+    let matchesCount = 0;
+    for (let chunk = 0; chunk < sample.count; chunk++) if (matches.has(index.find(sample, chunk))) matchesCount++;
+    return matchesCount * windowsPerMatchMax >= windowsCount;
   }
 
   /** `listed` has the transfer chunks of `ranges`. The plan stays within the limits of Assemble. */

@@ -54,14 +54,15 @@ export function isWorthADelta(reusedBytes: number, targetBytes: number): boolean
   return reusedBytes > 0 && reusedBytes * transferLimits.deltaRatioMax >= targetBytes;
 }
 
-/** Estimates the bytes of the stored chunks that the target and its base would have in common. */
+/**
+ * Estimates the bytes of the stored chunks that the target and its base would have in common. A run of copies need not be
+ * contiguous in the base: empty space is copied from one place again and again, whereas moved data has new chunks at its ends.
+ */
 export function sharedBytesOf(steps: readonly Step[]): number {
-  let [sharedBytes, runBytes, runEnd] = [0, 0, -1];
+  let [sharedBytes, runBytes] = [0, 0];
   for (const { length, baseStart, reusesChunks } of steps) {
-    runBytes = baseStart === runEnd ? runBytes + length : length;
-    runEnd = baseStart === undefined ? -1 : baseStart + length;
-    if (reusesChunks) sharedBytes += length;
-    else if (baseStart !== undefined) sharedBytes += Math.max(0, Math.min(length, runBytes - unsharedRunBytes));
+    runBytes = baseStart === undefined ? 0 : runBytes + length;
+    sharedBytes += reusesChunks ? length : Math.max(0, Math.min(length, runBytes - unsharedRunBytes));
   }
   return sharedBytes;
 }

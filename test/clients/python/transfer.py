@@ -1,4 +1,4 @@
-"""Transfers files with one client: transfer.py URL [put|get|sync NAME PATH | cp NAME NEW_NAME]..."""
+"""Transfers files with one client: transfer.py URL [put|get|sync NAME PATH | cp NAME NEW_NAME | like BASE PATH]..."""
 
 import sys
 from pathlib import Path
@@ -13,6 +13,8 @@ with cairn.connect(url, retry_interval=0.001) as client:
                 client.upload(name, Path(path))
             elif action == "sync":
                 client.sync(path, name=name)
+            elif action == "like":
+                client.put(Path(path), like=name)
             elif action == "cp":
                 client.copy(name, path, if_exists="fail")
             else:

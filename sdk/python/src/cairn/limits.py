@@ -135,7 +135,7 @@ SAMPLE_RATIO_MIN = 12
 RANGE_WINDOWS_MIN = 8
 RANGE_WINDOWS_MAX = 256
 RANGE_SAMPLE_RATIO_MIN = 32
-"""A sample of a base's unused ranges has this many windows, and at most one byte in this many."""
+"""A sample of a base's spare ranges has this many windows, and at most one byte in this many."""
 
 WINDOWS_PER_MATCH_MAX = 8
 """The ranges are listed if the content has one chunk of the sample for this many windows."""

@@ -322,8 +322,8 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
 
   /**
    * For a blob: about how many of its bytes are in stored chunks that it would share with the base. Those are the
-   * steps with `reuses_chunks`, and each other run of consecutive copies less 1 MiB. If they are most of the base, the
-   * server may store both as shared chunks. Otherwise it writes the blob whole.
+   * steps with `reuses_chunks`, and each other run of copies, from any places, less 1 MiB. If they are most of the
+   * base, the server may store both as shared chunks. Otherwise it writes the blob whole.
    *
    * @generated from field: uint64 shared_bytes = 8;
    */

@@ -144,6 +144,16 @@ it('gives an edited blob a path, keeps that file, and writes its next edit whole
   expect(second.equals(await readFile(path))).toBe(true);
 });
 
+it('finds the constant part of a whole base, wherever its period begins', async () => {
+  const { client, run } = await start();
+  const base = Buffer.concat([noise(3, 100_001), Buffer.alloc(36 * mib, '0123456789abcdef')]);
+  const { digest } = await client.put(base);
+  const path = join(directory, 'constant');
+  await writeFile(path, spliced(base, 10, 'edit', 4));
+  const { stderr } = await run('put', path, '--like', formatHash(digest.hash), '--compression', 'never', '--json');
+  expect(JSON.parse(stderr).transfer.sentBytes).toBeLessThan(mib / 8);
+});
+
 it('finds damaged chunks, which the client sends again', async () => {
   const { data, client, edit, shareTwo, run } = await start();
   await shareTwo();

@@ -1,4 +1,4 @@
-// This program transfers files with one client: transfer URL [put|get|sync NAME PATH | cp NAME NEW_NAME]...
+// This program transfers files with one client: transfer URL [put|get|sync NAME PATH | cp NAME NEW_NAME | like BASE PATH]...
 package main
 
 import (
@@ -19,6 +19,8 @@ func main() {
 			must(client.UploadFrom(ctx, step[1], must(os.Open(step[2])), cairn.UploadOptions{}))
 		} else if step[0] == "sync" {
 			must(client.Sync(ctx, step[2], cairn.SyncOptions{Name: step[1]}))
+		} else if step[0] == "like" {
+			must(client.PutFrom(ctx, must(os.Open(step[2])), cairn.PutOptions{Like: must(cairn.ParseHash(step[1]))}))
 		} else if step[0] == "cp" {
 			must(client.Copy(ctx, step[1], step[2], cairn.CopyOptions{IfExists: cairn.IfExistsFail}))
 		} else {

@@ -65,9 +65,10 @@ async def list_base(calls: Calls, base: bytes, average: int, end: int) -> tuple[
     return offsets, at
 
 
-async def list_ranges(calls: Calls, base: bytes, average: int, ranges: Iterable[range]) -> dict[Row, int]:
-    """Returns the offsets of the chunks of ascending ranges that do not touch."""
-    offsets: dict[Row, int] = {}
+async def list_ranges(
+    calls: Calls, base: bytes, average: int, ranges: Iterable[range]
+) -> AsyncGenerator[tuple[Row, int], None]:
+    """Yields each chunk of ascending ranges that do not touch, and its offset."""
     left = deque(ranges)
     while left:
         asked = (field(5, field(1, one.start) + field(2, len(one))) for one in islice(left, limits.DELTA_RANGES_MAX))
@@ -77,11 +78,10 @@ async def list_ranges(calls: Calls, base: bytes, average: int, ranges: Iterable[
         for row in rows:
             # This bounds the list, whatever the server sends.
             if not left or row[0] < min(average // 4, len(left[0])):
-                return offsets
-            offsets.setdefault(row, left[0].start)
+                return
+            yield row, left[0].start
             if rest := left.popleft()[row[0] :]:
                 left.appendleft(rest)
-    return offsets
 
 
 async def looks_unrelated(calls: Calls, content: Part, base: bytes) -> bool:

@@ -2,11 +2,12 @@
 Plans a delta in one pass over the content.
 
 A chunk that the base has stored is reused. Each run of other chunks, a gap, is cut into transfer chunks, which are
-compared with those of the base's unused chunks alone.
+compared with those of the base's spare chunks alone.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -64,9 +65,16 @@ class Plan:
         return any(step.base_start is not None for step in self.steps)
 
     def shared_bytes(self) -> int:
-        """Estimates the size of the stored chunks that the content and its base would have in common."""
-        copies = (step for step in self.steps if step.base_start is not None)
-        return sum(max(0, step.length - (0 if step.reuses_chunks else limits.UNSHARED_COPY_BYTES)) for step in copies)
+        """
+        Estimates the size of the stored chunks that the content and its base would have in common.
+
+        A run of copies need not be contiguous in the base, because empty space is copied from one place many times.
+        """
+        shared = run = 0
+        for step in self.steps:
+            run = 0 if step.base_start is None else run + step.length
+            shared += step.length if step.reuses_chunks else max(0, min(step.length, run - limits.UNSHARED_COPY_BYTES))
+        return shared
 
 
 async def plan_delta(calls: Calls, content: Part, base: bytes) -> Plan:
@@ -96,8 +104,10 @@ async def plan_from_stored(
     offsets: dict[Row, int] = {}
     # If the server finds damage in the ranges, the stored chunks are still of use.
     with suppress(StorageError):
-        if comparison.resembles(await list_ranges(calls, base, average, windows), len(windows)):
-            offsets = await list_ranges(calls, base, average, ranges)
+        sample = [row async for row, _ in list_ranges(calls, base, average, windows)]
+        if comparison.resembles(sample, len(windows)):
+            async for row, offset in list_ranges(calls, base, average, ranges):
+                offsets.setdefault(row, offset)
     return comparison.plan(content.size, offsets), digest
 
 
@@ -173,20 +183,28 @@ class _Comparison:
         self._next = index + 1
 
     def ranges_to_list(self) -> list[range]:
-        """The intact parts of the base that are not reused, up to a multiple of the size of the gaps."""
-        used = {self._stored[part] for part in self._parts if isinstance(part, int)}
-        left = self._gap_bytes * limits.DELTA_RATIO_MAX
+        """
+        One copy of each intact chunk that the base has more often than the content, or twice in a row, as it has empty
+        space. Each of these two kinds is limited to a multiple of the size of the gaps.
+        """
+        spare = Counter(self._stored)
+        spare.subtract(self._stored[part] for part in self._parts if isinstance(part, int))
+        runs = {row for row, following in zip(self._stored, self._stored[1:]) if row == following}
+        left = dict.fromkeys((True, False), self._gap_bytes * limits.DELTA_RATIO_MAX)
         ranges: list[range] = []
-        for row, start in zip(self._stored, self._starts):
-            if left > 0 and row not in used and row[1] != _LOST_HASH:
+        for index, (row, start) in enumerate(zip(self._stored, self._starts)):
+            is_run = row in runs
+            is_spare = self._indexes[row] == index and (is_run or spare[row] > 0)
+            if is_spare and left[is_run] > 0 and row[1] != _LOST_HASH:
                 first = ranges.pop().start if ranges and ranges[-1].stop == start else start
                 ranges.append(range(first, start + row[0]))
-                left -= row[0]
+                left[is_run] -= row[0]
         return ranges
 
-    def resembles(self, sample: dict[Row, int], window_count: int) -> bool:
-        """Whether the gaps have enough chunks of a sample to justify listing all ranges."""
-        return len(sample.keys() & self._parts) * limits.WINDOWS_PER_MATCH_MAX >= window_count
+    def resembles(self, sample: list[Row], window_count: int) -> bool:
+        """Whether the gaps have enough chunks of a sample to justify listing all ranges. Equal chunks each count."""
+        matches = set(sample).intersection(self._parts)
+        return sum(row in matches for row in sample) * limits.WINDOWS_PER_MATCH_MAX >= window_count
 
     def plan(self, size: int, offsets: dict[Row, int]) -> Plan:
         self._parts += map(row_of, self._gap.finish())
