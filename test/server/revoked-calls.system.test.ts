@@ -47,7 +47,7 @@ it.concurrent.for([
     const [accounts, access] = [await teams.root.client.accounts(), await teams.root.client.access()];
     const fileId = await storeLargeContent(teams.root);
     // With `open`, every caller keeps some right to read.
-    for (const namespace of ['web', 'open']) await access.setNamespace({ namespace, isPublic: true });
+    for (const namespace of ['web', 'open', 'site']) await access.setNamespace({ namespace, isPublic: true });
     const leaked = await accounts.createToken({});
     const grants = ['web', 'other'].map((namespace) => ({ namespace, operations: everything }));
 
@@ -55,41 +55,59 @@ it.concurrent.for([
     const revoked = callsOf(teams.as(leaked.token));
     const narrowed = callsOf(await teams.add('ann', [], grants));
     const anonymous = callsOf(teams.as(undefined));
+    // It loses a grant and a public namespace that its calls do not use.
+    const unrelated = callsOf(await teams.add('bo', [], grants));
+    await unrelated.readNames(fileId);
+    await unrelated.readLinks();
     await anonymous.readNames(fileId);
     for (const calls of [valid, revoked, narrowed]) {
       await calls.readNames(fileId);
-      await calls.readLinksAndEvents();
+      await calls.readLinks();
+      await calls.watchEvents();
     }
     for (const calls of [valid, revoked]) {
       await calls.useBlobs();
       await Promise.all(adminMethods.map((method) => calls.beginRequest(method)));
     }
     // These come last, because a silent LMOF upload times out after a minute.
-    for (const [index, calls] of [revoked, narrowed, valid].entries()) await calls.writeNames(`web/new-${index}`);
+    for (const [index, calls] of [revoked, narrowed, valid, unrelated].entries())
+      await calls.writeNames(`web/new-${index}`);
     const shortLived = await teams.scoped({ web: ['read', 'write'] }, 8);
     const [expired, endless] = [callsOf(shortLived), callsOf(shortLived)];
+    await teams.add('cy', [], grants);
+    const ofCy = teams.as((await accounts.createToken({ account: 'cy', grants, seconds: 8 })).token);
+    const removed = callsOf(ofCy);
     await Promise.all([
-      expired.downloadBlob(),
-      expired.downloadNames(),
-      expired.beginRequest(FileService.method.writeFile),
-      expired.beginRequest(FileService.method.uploadFilePart),
+      ...[expired, removed].flatMap((calls) => [
+        calls.downloadBlob(),
+        calls.downloadNames(),
+        calls.download('GET /files/web/big'),
+        calls.download('GET /files/web/big', { range: 'bytes=0-' }),
+        calls.upload('PUT /files/web/slow'),
+        calls.beginRequest(FileService.method.writeFile),
+        calls.beginRequest(FileService.method.uploadFilePart),
+      ]),
       endless.beginRequest(ContentAddressableStorage.method.negotiateBlobs),
       endless.beginRequest(RetentionService.method.holdParts),
     ]);
 
     await accounts.revokeToken(undefined, leaked.id);
     await accounts.setGrant('ann', { namespace: 'web', operations: [] });
-    await access.setNamespace({ namespace: 'web', isPublic: false });
+    await accounts.setGrant('bo', { namespace: 'other', operations: [] });
+    for (const namespace of ['web', 'site']) await access.setNamespace({ namespace, isPublic: false });
+    await vi.waitUntil(async () => (await ofCy.status('GET /files/web/')) === 401, patiently);
+    await accounts.removeAccount('cy');
     await nextRecheck(teams);
     // The first recheck has now finished for all callers.
     await nextRecheck(teams);
-    // Perhaps only the second has seen the expiry.
-    await vi.waitUntil(async () => (await endless.open()).length === 0, patiently);
 
-    expect.soft(await valid.open()).toEqual(valid.kinds);
+    for (const calls of [valid, unrelated]) expect.soft(await calls.open()).toEqual(calls.kinds);
     expect.soft(await expired.served()).toEqual(expired.kinds);
-    for (const [name, calls] of Object.entries({ revoked, narrowed, anonymous }))
+    for (const [name, calls] of Object.entries({ revoked, anonymous, removed, endless }))
       expect.soft(await calls.served(), name).toEqual([]);
+    // These have not sent their names yet. The access matrix shows that they are refused when they do.
+    const withoutName = ['POST /api/v1/files', `POST /${ruleOf(FileService.method.writeFile)}`, 'LMOF UPLOAD'];
+    expect.soft(await narrowed.served()).toEqual(withoutName);
     for (const [calls, code] of [
       [revoked, Code.Unauthenticated],
       [endless, Code.Unauthenticated],

@@ -13,6 +13,11 @@ export interface Received {
   readonly body: Buffer;
 }
 
+function jsonBody(action: Action, requestId: bigint, data: unknown, extra: object = {}): Buffer {
+  const text = JSON.stringify({ type: `${action}_REQUEST`, data, ...extra });
+  return Buffer.from(text.replace('{', `{"request_id":${requestId},`));
+}
+
 export class LmofClient {
   readonly stream: Duplex;
   readonly #received: Received[] = [];
@@ -36,9 +41,22 @@ export class LmofClient {
 
   /** Sends a request of version 1. */
   sendJson(action: Action, requestId: bigint, data: unknown, extra: object = {}): void {
-    const type = `${action}_REQUEST` as const;
-    const id = JSON.stringify({ type, data, ...extra }).replace('{', `{"request_id":${requestId},`);
-    this.send(1, messageTypes[type], requestId, Buffer.from(id));
+    this.send(1, messageTypes[`${action}_REQUEST`], requestId, jsonBody(action, requestId, data, extra));
+  }
+
+  /** Sends the body only after `before`. Resolves to whether a response has arrived. */
+  async sendJsonLate(action: Action, requestId: bigint, data: unknown, before: () => Promise<void>): Promise<boolean> {
+    const body = jsonBody(action, requestId, data);
+    // The response to the heartbeat shows that the server has the header too.
+    this.stream.cork();
+    this.sendJson('HEARTBEAT', 0n, {});
+    this.send(1, messageTypes[`${action}_REQUEST`], requestId, body.subarray(0, 1), BigInt(body.length));
+    this.stream.uncork();
+    await this.receive();
+    await before();
+    this.stream.write(body.subarray(1));
+    const response = await this.receive();
+    return response !== undefined && this.#received.unshift(response) > 0;
   }
 
   /** Sends a request of version 2. */

@@ -97,15 +97,15 @@ export class LongCalls {
       '/cache/web/key',
       `/lfs/web/objects/${oid}`,
     ])
-      await this.#download(`GET ${path}`);
-    await this.#download('GET /files/web/big', { range: 'bytes=0-' });
-    await this.#download(
+      await this.download(`GET ${path}`);
+    await this.download('GET /files/web/big', { range: 'bytes=0-' });
+    await this.download(
       'POST /api/v1/files/batch/download',
       { 'content-type': 'application/json' },
       JSON.stringify({ file_ids: [fileId] }),
     );
     const { readFile } = FileService.method;
-    await this.#download(
+    await this.download(
       `POST /${ruleOf(readFile)}`,
       { 'content-type': 'application/connect+proto' },
       messageOf(readFile, { name: 'web/big' }),
@@ -122,15 +122,18 @@ export class LongCalls {
     this.#addPaused('LMOF DOWNLOAD', lmof.stream, lmof.stream);
   }
 
-  /** The reads of names that need credentials. */
-  async readLinksAndEvents(): Promise<void> {
+  /** The downloads that need credentials. */
+  async readLinks(): Promise<void> {
     const access = await this.caller.client.access();
     const pathOf = async (target: Parameters<typeof access.createLink>[0]) =>
       new URL((await access.createLink(target)).url).pathname;
-    await this.#download(`GET ${await pathOf({ file: 'web/big' })}`, { range: 'bytes=0-' });
-    await this.#download(`GET ${await pathOf({ tree: 'web/tree' })}big`);
-    await this.#download('POST /save', {}, `path=/files/web/big&name=big&token=${this.caller.token}`);
-    await this.#follow(EventService.method.watchEvents, {});
+    await this.download(`GET ${await pathOf({ file: 'web/big' })}`, { range: 'bytes=0-' });
+    await this.download(`GET ${await pathOf({ tree: 'web/tree' })}big`);
+    await this.download('POST /save', {}, `path=/files/web/big&name=big&token=${this.caller.token}`);
+  }
+
+  watchEvents(): Promise<void> {
+    return this.#follow(EventService.method.watchEvents, {});
   }
 
   async writeNames(name: string): Promise<void> {
@@ -183,7 +186,7 @@ export class LongCalls {
   /** The calls that need no right to a name. */
   async useBlobs(): Promise<void> {
     await this.downloadBlob();
-    await this.#download(`GET /blobs/${hashHex(blob)}`);
+    await this.download(`GET /blobs/${hashHex(blob)}`);
     await this.#downloadRpc(BlobService.method.readSlice, { hash: blob });
     await this.#downloadRpc(ByteStream.method.read, { resourceName: `blobs/${oid}/${large.length}` });
     await this.#downloadRpc(DeltaService.method.readRanges, {
@@ -211,7 +214,7 @@ export class LongCalls {
     this.#addOpen(line, call);
   }
 
-  async #download(line: string, headers = {}, body?: string | Uint8Array): Promise<void> {
+  async download(line: string, headers = {}, body?: string | Uint8Array): Promise<void> {
     const [response] = await once(this.#request(line, headers).end(body), 'response');
     if (response.statusCode >= 300) throw new Error(`${line}: ${response.statusCode}`);
     this.#addPaused(`${line} ${Object.values(headers)}`, response.socket, response);

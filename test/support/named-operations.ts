@@ -83,7 +83,8 @@ export async function lmof(caller: TeamCaller, action: Action, data: object): Pr
     client.sendJson('AUTH', 1n, { token: caller.token });
     await client.receiveJson();
   }
-  client.sendJson(action, 2n, data);
+  if (caller.beforeBody === undefined) client.sendJson(action, 2n, data);
+  else if (!(await client.sendJsonLate(action, 2n, data, caller.beforeBody))) return undefined;
   const { type, text } = await client.receiveJson();
   client.stream.destroy();
   caller.probe?.onResponse(Buffer.from(text));

@@ -2,10 +2,11 @@
 
 import type { Authorizer } from '../../src/api/auth/authorizer.js';
 import { unrestrictedPrincipal } from '../../src/api/auth/principal.js';
+import { unwatched } from '../../src/api/auth/revocation-watch.js';
 
 export const openAuthorizer: Authorizer = {
   isOpen: () => true,
   admit: () => unrestrictedPrincipal,
-  readmit: async () => {},
-  watch: () => () => {},
+  readmit: async (principal) => principal,
+  watch: () => unwatched,
 };

@@ -1,9 +1,10 @@
 // A server that two teams share, and raw requests to it as any caller.
 
+import { once } from 'node:events';
 import { request } from 'node:http';
 import { type DescService, type Message, toBinary } from '@bufbuild/protobuf';
 import { ConnectError, createClient, type Interceptor } from '@connectrpc/connect';
-import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
+import { createGrpcTransport, type GrpcTransportOptions, Http2SessionManager } from '@connectrpc/connect-node';
 import { gatewayNames } from '../../src/api/gateway/gateway-deps.js';
 import { connect } from '../../src/client/connect.js';
 import type { GrantInfo, RoleName } from '../../src/client/services/account-client.js';
@@ -11,6 +12,9 @@ import type { ServerConfig } from '../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
 import { serve } from './served.js';
 import { withWebSocket } from './web-socket-call.js';
+
+type SessionManager = NonNullable<GrpcTransportOptions['sessionManager']>;
+type Step = (...args: unknown[]) => unknown;
 
 export const everything = ['read', 'write', 'delete'];
 
@@ -60,10 +64,33 @@ function probing({ fields, onResponse }: Probe): Interceptor {
   };
 }
 
+/** Sends the body of each call only when the server has asked for it, and `before` has resolved. */
+function holding(sessions: Http2SessionManager, before: () => Promise<void>): SessionManager {
+  return {
+    authority: sessions.authority,
+    notifyResponseByteRead: (stream) => sessions.notifyResponseByteRead(stream),
+    async request(method, path, headers, options) {
+      const stream = await sessions.request(method, path, { ...headers, expect: '100-continue' }, options);
+      const [write, end] = [stream.write.bind(stream), stream.end.bind(stream)] as Step[];
+      const ready = once(stream, 'continue').then(before);
+      const later =
+        (step: Step) =>
+        (...args: unknown[]) =>
+          void ready.then(
+            () => step(...args),
+            () => {},
+          );
+      return Object.assign(stream, { write: later(write!), end: later(end!) });
+    },
+  };
+}
+
 /** One caller. Without a token, it presents no credentials. */
 export class TeamCaller {
   readonly client: ReturnType<typeof connect>;
   probe: Probe | undefined;
+  /** Runs when the server has admitted a request, whose body waits for it. */
+  beforeBody: (() => Promise<void>) | undefined;
   readonly #sessions: Http2SessionManager;
 
   constructor(
@@ -80,12 +107,14 @@ export class TeamCaller {
     const [method, path] = line.split(' ');
     const isJson = typeof body === 'object' && !(body instanceof Uint8Array);
     const sent = Buffer.from((isJson ? JSON.stringify(body) : (body as string | undefined)) ?? '');
+    const beforeBody = sent.length > 0 ? this.beforeBody : undefined;
     const all = {
       ...(this.token && { authorization: `Bearer ${this.token}` }),
       ...(isJson && { 'content-type': 'application/json' }),
       ...(body !== undefined && { 'content-length': `${sent.length}` }),
       ...headers,
       ...this.probe?.headers,
+      ...(beforeBody && { expect: '100-continue' }),
     };
     return new Promise((resolve, reject) => {
       const sending = request(this.url, { method, path, headers: all }, (response) => {
@@ -95,7 +124,9 @@ export class TeamCaller {
         };
         response.toArray().then(read, reject);
       });
-      sending.on('error', reject).end(sent);
+      sending.on('error', reject);
+      if (beforeBody === undefined) sending.end(sent);
+      else sending.once('continue', () => beforeBody().then(() => sending.end(sent), reject));
     });
   }
 
@@ -112,7 +143,7 @@ export class TeamCaller {
   rpc<Service extends DescService>(service: Service) {
     const grpc = createGrpcTransport({
       baseUrl: this.url,
-      sessionManager: this.#sessions,
+      sessionManager: this.beforeBody ? holding(this.#sessions, this.beforeBody) : this.#sessions,
       interceptors: [
         ...(this.probe ? [probing(this.probe)] : []),
         (next) => (call) => {

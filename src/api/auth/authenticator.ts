@@ -8,13 +8,13 @@ import { decodeJwt } from 'jose';
 import { resultWithin } from '../../base/async/result-within.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
 import { covers, matchedNamespace, type NamespaceSettings } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
-import { type Credential, isShortToken } from './account-records.js';
+import type { Credential } from './account-records.js';
 import type { Account, AccountStore, LongLivedToken } from './account-store.js';
 import { type Caller, parseAuthorization } from './credentials.js';
 import { allows, commonGrants, type Grant, ownRights } from './grants.js';
@@ -88,6 +88,11 @@ export class Authenticator {
     return this.#outage !== undefined && this.deps.outageGraceMilliseconds !== undefined
       ? this.#promptly(found)
       : found;
+  }
+
+  /** Changes whenever a caller may have lost a right. */
+  get generation(): number {
+    return this.#changes;
   }
 
   /** Whether the watch on the accounts is down, and the grace period is over. */
@@ -241,27 +246,52 @@ export class Authenticator {
     const until = record?.expiresAt ?? Number.POSITIVE_INFINITY;
     const credential = `${session.kind}:${session.id}`;
     if (account === undefined || record === undefined || until <= clock.now()) throw ended({ name, credential });
+    const principal = { ...principalOf(account, session, token), credential };
+    if (token?.parent === undefined || token.expiresAt === undefined) return { principal, until };
     // Deleting the many short tokens of a revoked parent takes a while.
-    if (token?.parent && isShortToken(token) && !(await this.#exists(token.parent))) throw ended({ name, credential });
-    return { principal: { ...principalOf(account, session, token), credential }, until };
+    const parent = await this.#recordOf(token.parent);
+    if (parent === undefined) throw ended(principal);
+    return { principal: { parent: { expiresAt: parent.expiresAt, ...token.parent }, ...principal }, until };
   }
 
-  async #exists({ name, kind, id }: Credential): Promise<boolean> {
-    const { accountStore, logins } = this.deps;
-    return (await (kind === 'login' ? logins.get(name, id) : accountStore.token(name, id))) !== undefined;
+  #recordOf({ name, kind, id }: Credential): Promise<{ readonly expiresAt?: number } | undefined> {
+    return kind === 'login' ? this.deps.logins.get(name, id) : this.deps.accountStore.token(name, id);
   }
 
   /**
    * Returns an earlier principal with its current permissions. Throws `unauthenticated` if its account, password, login
    * or token is gone. An expired access token is accepted as long as its login is valid, so `expiresAt` is that of the login.
+   * With `forgivesExpiry`, so is any token that has only expired.
    */
-  async reauthenticate(principal: Principal, permission?: Permission): Promise<Principal> {
+  async reauthenticate(principal: Principal, permission?: Permission, forgivesExpiry = false): Promise<Principal> {
     if (isAnonymous(principal)) return this.#publicReader();
     for (const verified of this.#outage?.verified.values() ?? []) {
       if (hasSameCredentials(verified, principal) && this.#isInGrace(verified, permission)) return verified;
     }
-    const current = principal.issuerStamp ? this.deps.issuers.confirm(principal) : await this.#lookUpAgain(principal);
+    const current = principal.issuerStamp
+      ? this.deps.issuers.confirm(principal, { forgivesExpiry })
+      : await this.#lookUpAgain(principal).catch((error: unknown) => {
+          const hasExpired = principal.session?.kind === 'token' && this.#hasExpired(principal);
+          if (forgivesExpiry && hasExpired && errorCode(error) === 'unauthenticated')
+            return this.#lookUpExpired(principal);
+          throw error;
+        });
     return withNamespaces(current, this.deps.namespaces());
+  }
+
+  #hasExpired({ expiresAt = Number.POSITIVE_INFINITY }: { readonly expiresAt?: number | undefined }): boolean {
+    return expiresAt <= this.deps.clock.now();
+  }
+
+  /** The record of an expired token can be deleted at any time. So this checks its account and its parent, and keeps its limits. */
+  async #lookUpExpired(principal: Principal): Promise<Principal> {
+    const { name, parent, accountStamp } = principal;
+    const account = await this.deps.accountStore.get(name);
+    const isOrphan = parent !== undefined && (await this.#recordOf(parent)) === undefined && !this.#hasExpired(parent);
+    if (account === undefined || creationStamp(account) !== accountStamp || isOrphan) throw ended(principal);
+    const [had, has] = [ownRights(principal), principalOf(account, undefined)];
+    const operations = new Set([...has.operations].filter((each) => had.operations.has(each)));
+    return { ...principal, roles: has.roles, operations, grants: commonGrants(had, has) };
   }
 
   async #lookUpAgain({ name, session, accountStamp }: Principal): Promise<Principal> {

@@ -4,16 +4,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Authenticator } from './authenticator.js';
 import type { Caller } from './credentials.js';
-import { type DataOperation, namespacesOf } from './grants.js';
-import {
-  anonymousPrincipal,
-  authorize,
-  authorizeName,
-  operationOf,
-  type Permission,
-  type Principal,
-  unrestrictedPrincipal,
-} from './principal.js';
+import { anonymousPrincipal, authorize, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
 import { type Readmit, RevocationWatch } from './revocation-watch.js';
 
 export interface Authorizer {
@@ -25,32 +16,21 @@ export interface Authorizer {
    */
   admit(caller: Caller, permission: Permission): Principal | Promise<Principal>;
   readonly readmit: Readmit;
-  /** For long-running calls; see `RevocationWatch`. */
+  /** See `RevocationWatch`. */
   readonly watch: RevocationWatch['watch'];
 }
 
 export interface AuthorizerDeps {
-  readonly authenticator: Pick<Authenticator, 'authenticate' | 'reauthenticate'>;
+  readonly authenticator: Pick<Authenticator, 'authenticate' | 'reauthenticate'> & { readonly generation: unknown };
   readonly clock: Pick<Clock, 'after'>;
   /** Whether any account exists. */
   readonly isClosed: () => boolean;
 }
 
 export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerDeps): Authorizer {
-  const readmit: Readmit = async (principal, permission) => {
-    if (!isClosed()) return;
-    const current = await authenticator.reauthenticate(principal, permission);
-    authorize(current, permission);
-    if (!permission.endsWith(':name') && !permission.endsWith(':report')) return;
-    // The call may be using any name that the caller had, so it ends if the caller has lost one.
-    const operation = operationOf(permission) as DataOperation;
-    const before = namespacesOf(principal, operation);
-    if (before === undefined) authorize(current, operation);
-    for (const namespace of before ?? []) authorizeName({ ...current, settings: undefined }, operation, namespace);
-    if (operation !== 'write') return;
-    for (const namespace of namespacesOf(principal, 'cache') ?? []) authorizeName(current, 'cache', namespace);
-  };
-  const revocations = new RevocationWatch(clock, readmit);
+  const readmit: Readmit = async (principal, permission, forgivesExpiry) =>
+    isClosed() ? authenticator.reauthenticate(principal, permission, forgivesExpiry) : principal;
+  const revocations = new RevocationWatch({ clock, readmit, generation: () => authenticator.generation });
   return {
     readmit,
     watch: revocations.watch.bind(revocations),

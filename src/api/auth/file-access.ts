@@ -16,7 +16,7 @@ export async function authorizeFile(
   operation: DataOperation,
   fileId: string,
 ): Promise<Condition | undefined> {
-  if (!needsName(principal, operation)) return undefined;
+  if (!needsName(principal, operation)) return void authorizeName(principal, operation, '');
   const check: Condition = (file) =>
     file && authorizeFound(principal, operation, file.name, () => fileNotFound(fileId));
   check(await files.info(fileId));
@@ -29,7 +29,11 @@ export async function openFileAs(
   principal: Principal,
   ...[fileId, options]: Parameters<NamedFiles['open']>
 ): ReturnType<NamedFiles['open']> {
-  if (!needsName(principal, 'read')) return files.open(fileId, options);
+  if (!needsName(principal, 'read')) {
+    const file = await files.open(fileId, options);
+    authorizeName(principal, 'read', file.info.name);
+    return file;
+  }
   const latest = await files.open(fileId);
   authorizeFound(principal, 'read', latest.info.name, () => fileNotFound(fileId));
   if (options?.version === undefined || options.version === latest.info.version) return latest;

@@ -22,7 +22,18 @@ export interface Rights {
   /** The operations on the whole store. */
   readonly operations: ReadonlySet<string>;
   readonly grants?: readonly Grant[] | undefined;
+  /** Set in the rights of one request. `allows` and `namespacesOf` add what they permit, so that no handler can omit a name. */
+  readonly call?: { readonly uses: NameUse[] } | undefined;
 }
+
+/** A right that a request depends on. The empty name stands for the whole store. */
+export interface NameUse {
+  readonly operation: GrantOperation;
+  readonly name: string;
+}
+
+/** A request with more names depends on the whole of the grants that allow the further ones. */
+const usedNamesCountMax = 64;
 
 /** The operation that includes this one. */
 export function widened(operation: GrantOperation): DataOperation {
@@ -34,17 +45,35 @@ export function isGranted({ operations }: Grant, operation: GrantOperation): boo
 }
 
 /** Whether the rights allow the operation on this name, and so on all names below it. */
-export function allows({ operations, grants }: Rights, operation: GrantOperation, name: string): boolean {
-  if (operations.has(widened(operation))) return true;
-  return grants?.some((grant) => isGranted(grant, operation) && covers(grant.namespace, name)) === true;
+export function allows({ operations, grants, call }: Rights, operation: GrantOperation, name: string): boolean {
+  const namespace = operations.has(widened(operation))
+    ? ''
+    : grants?.find((grant) => isGranted(grant, operation) && covers(grant.namespace, name))?.namespace;
+  if (namespace === undefined) return false;
+  if (call !== undefined) addUse(call.uses, operation, call.uses.length < usedNamesCountMax ? name : namespace);
+  return true;
+}
+
+function addUse(uses: NameUse[], operation: GrantOperation, name: string): void {
+  if (!uses.some((use) => use.operation === operation && use.name === name)) uses.push({ operation, name });
 }
 
 export function allowsAnywhere({ operations, grants }: Rights, operation: GrantOperation): boolean {
   return operations.has(widened(operation)) || grants?.some((grant) => isGranted(grant, operation)) === true;
 }
 
-/** The namespaces in which the rights allow the operation, none below another. Undefined for the whole store. */
-export function namespacesOf({ operations, grants = [] }: Rights, operation: GrantOperation): string[] | undefined {
+/**
+ * The namespaces in which the rights allow the operation, none below another. Undefined for the whole store. A listing that
+ * stays within a folder passes it, so that it depends on no other namespace.
+ */
+export function namespacesOf(rights: Rights, operation: GrantOperation, folder = ''): string[] | undefined {
+  const all = grantedNamespaces(rights, operation);
+  if (rights.call !== undefined && operation === 'read' && !allows(rights, operation, folder))
+    for (const name of all!) if (name.startsWith(folder)) addUse(rights.call.uses, operation, name);
+  return all;
+}
+
+function grantedNamespaces({ operations, grants = [] }: Rights, operation: GrantOperation): string[] | undefined {
   if (operations.has(widened(operation))) return undefined;
   const all = [...new Set(grants.flatMap((grant) => (isGranted(grant, operation) ? grant.namespace : [])))];
   return all.filter((name) => !all.some((other) => other !== name && covers(other, name))).sort();

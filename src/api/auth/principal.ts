@@ -10,6 +10,7 @@ import {
   type DataOperation,
   type Grant,
   type GrantOperation,
+  type NameUse,
   namespacesOf,
   widened,
 } from './grants.js';
@@ -91,6 +92,10 @@ export interface Principal extends AuditedCaller {
   readonly expiresAt?: number;
   /** Set if the authenticator has cached this principal: when its entry expires, in Unix milliseconds. */
   readonly cachedUntil?: number;
+  /** The login or token with which an expiring token is revoked, and when that expires. */
+  readonly parent?: (Session & { readonly name: string; readonly expiresAt?: number | undefined }) | undefined;
+  /** Set by `forRequest`: the principal that was admitted, and the rights that the request has used since. */
+  readonly call?: { readonly admitted: Principal; readonly uses: NameUse[] } | undefined;
 }
 
 /** The principal of every caller on a server without accounts. */
@@ -133,6 +138,11 @@ export function isAnonymous({ name, operations: granted }: Principal): boolean {
   return name === '' && granted.size === 0;
 }
 
+/** Whether the caller presented a signed link. */
+export function isLink(caller: Pick<Principal, 'credential'> | undefined): boolean {
+  return caller?.credential?.startsWith('link:') === true;
+}
+
 /** Throws `permission_denied` unless the principal has the permission, or `unauthenticated` if it is anonymous. */
 export function authorize(principal: Principal, permission: Permission): void {
   const operation = operationOf(permission);
@@ -145,24 +155,44 @@ export function authorize(principal: Principal, permission: Permission): void {
   throw refusal(principal, operation, isGranted ? ' for the whole store' : '');
 }
 
-/** The principal for one request. If a namespace logs writes, it is a copy in which `authorizeName` lists them. */
-export function forRequest(principal: Principal): Principal {
-  return principal.settings?.some(({ logsWrites }) => logsWrites) ? { ...principal, writes: new Set() } : principal;
+/** The principal for one request. Where names matter, it is a copy that records those that the request uses, and its logged writes. */
+export function forRequest(admitted: Principal, permission: Permission): Principal {
+  if (admitted === unrestrictedPrincipal || admitted === anonymousPrincipal || permission.endsWith(':blob'))
+    return admitted;
+  const call = { admitted, uses: [] };
+  const isLogged = admitted.settings?.some(({ logsWrites }) => logsWrites);
+  return isLogged ? { call, writes: new Set(), ...admitted } : { call, ...admitted };
+}
+
+/**
+ * Throws like `authorizeName` unless `current` has the permission, and every right that the request has used. Otherwise gives the
+ * request these rights, for the names that have yet to arrive.
+ */
+export function applyCurrentRights(request: Principal, permission: Permission, current: Principal): void {
+  authorize(current, permission);
+  if (request.call === undefined) return;
+  for (const { operation, name } of request.call.uses) {
+    if (name === '') authorize(current, widened(operation));
+    else if (!allows(current, operation, name)) throw nameRefusal(current, operation, name);
+  }
+  const { operations: granted, grants, settings } = current;
+  Object.assign(request, { operations: granted, grants, settings });
 }
 
 /** Like `authorize`, for an operation on one name. `logged` is what the audit log calls the target of a write. */
 export function authorizeName(principal: Principal, operation: GrantOperation, name: string, logged = name): void {
-  if (!needsName(principal, widened(operation))) return;
-  if (!allows(principal, operation, name)) {
-    const narrower = operation === 'cache' ? ' (a "cache" grant is enough)' : '';
-    throw refusal(principal, widened(operation), ` for ${JSON.stringify(name)}${narrower}`);
-  }
+  if (!allows(principal, operation, name)) throw nameRefusal(principal, operation, name);
   if (principal.writes && widened(operation) === 'write' && logsWrite(principal, operation, name))
     principal.writes.add(logged);
   if (operation !== 'delete' || principal.operations.has('admin')) return;
   if (!principal.settings?.some((each) => each.isWriteOnce && matchedNamespace(each, name) !== undefined)) return;
   const message = `${JSON.stringify(name)} is in a write-once namespace, where only an admin can delete`;
   throw new CairnError('permission_denied', message, { subject: subjectOf(principal) });
+}
+
+function nameRefusal(principal: Principal, operation: GrantOperation, name: string): CairnError {
+  const narrower = operation === 'cache' ? ' (a "cache" grant is enough)' : '';
+  return refusal(principal, widened(operation), ` for ${JSON.stringify(name)}${narrower}`);
 }
 
 /** A write to a folder also reaches the namespaces below it. */
@@ -183,7 +213,7 @@ export function isBoundByWriteOnce({ operations: granted, settings }: Principal)
   return !granted.has('admin') && settings?.some(({ isWriteOnce }) => isWriteOnce) === true;
 }
 
-/** Whether `authorizeName` may refuse or log. If not, the name need not be looked up. */
+/** Whether `authorizeName` may refuse or log. */
 export function needsName({ operations: granted, settings, writes }: Principal, operation: DataOperation): boolean {
   if (operation === 'write' && writes !== undefined) return true;
   return !granted.has(operation) || (operation === 'delete' && settings !== undefined);
@@ -198,7 +228,10 @@ function refusal(principal: Principal, operation: Operation, target: string): Ca
   if (isAnonymous(principal)) return noCredentials();
   const { name, roles } = principal;
   const holder = principal.isLimited || operationsOf(roles).includes(operation) ? 'this token of ' : '';
-  const own = target === '' ? [] : namespacesOf(principal, operation as DataOperation)!;
+  const own =
+    target === ''
+      ? []
+      : namespacesOf({ operations: principal.operations, grants: principal.grants }, operation as DataOperation)!;
   const hint = own.length === 0 ? '' : `; it has that only in ${own.join(', ')}`;
   const message = `${holder}${JSON.stringify(name)} lacks the "${operation}" permission${target}${hint}`;
   return new CairnError('permission_denied', message, { subject: subjectOf(principal) });

@@ -7,7 +7,7 @@ import type { UploadSessions } from '../../names/file/session/upload-sessions.js
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
 import { authorizeFound } from './file-access.js';
 import { allows, type DataOperation, type Grant, ownRights } from './grants.js';
-import { needsName, operationOf, type Permission, type Principal } from './principal.js';
+import { authorizeName, isLink, needsName, operationOf, type Permission, type Principal } from './principal.js';
 import { seesDigests } from './visible-hash.js';
 import { isWriter } from './writers.js';
 
@@ -28,7 +28,11 @@ export async function authorizeUpload(
   uploadId: string,
 ): Promise<void> {
   const operation = operationOf(need) as DataOperation;
-  if (!needsName(principal, operation) && !needsName(principal, 'read')) return;
+  if (!needsName(principal, operation) && !needsName(principal, 'read')) {
+    // The name is needed only if the caller loses its role during the request.
+    const origin = principal.call && (await uploads.originOf(uploadId).catch(() => undefined));
+    return authorizeName(principal, operation, origin?.name ?? '');
+  }
   const missing = () => noSuchUpload(uploadId);
   const origin = await uploads.originOf(uploadId);
   if (origin === undefined) throw missing();
@@ -37,10 +41,6 @@ export async function authorizeUpload(
     authorizeFound(operation === 'read' ? forSessions(principal) : principal, operation, name, missing);
   // The ID of a link's session follows from the link's terms, which another writer can guess.
   if (isLink(creator) && !isLink(principal) && !allows(principal, 'read', name)) throw missing();
-}
-
-function isLink(caller: Pick<Principal, 'credential'> | undefined): boolean {
-  return caller?.credential?.startsWith('link:') === true;
 }
 
 /** Whether the caller may learn the digests of the session's bytes. */

@@ -27,7 +27,7 @@ class BodyBatches implements BatchFeed {
   #piece: Uint8Array | undefined;
   #rest: Uint8Array | undefined;
   #isComplete = false;
-  #failure: CairnError | undefined;
+  #failure: unknown;
   #receivedBytes = 0;
   /** The byte count at the last progress check, and the number of consecutive checks without progress. */
   #seenBytes = 0;
@@ -49,8 +49,10 @@ class BodyBatches implements BatchFeed {
     const { request, response, expectsContinue } = this.#exchange;
     const take = (piece: Uint8Array) => this.#take(piece);
     const cleanUp = finished(request as Readable, { writable: false }, (cause) => {
-      this.#end(cause != null || !request.complete ? interrupted(cause) : undefined);
+      if (cause != null || !request.complete) this.#end(interrupted(cause));
+      else void this.#endIfConfirmed();
     });
+    this.#exchange.onRevoked = (reason) => this.#end(reason);
     request.on('data', take);
     if (expectsContinue) response.writeContinue();
     this.#watch();
@@ -70,7 +72,17 @@ class BodyBatches implements BatchFeed {
     if (this.#rest !== undefined) this.#exchange.request.pause();
   }
 
-  #end(failure: CairnError | undefined): void {
+  async #endIfConfirmed(): Promise<void> {
+    try {
+      const confirming = this.#exchange.confirm();
+      if (confirming !== undefined) await confirming;
+      this.#end(undefined);
+    } catch (error) {
+      this.#end(error);
+    }
+  }
+
+  #end(failure: unknown): void {
     this.#cancelWatch?.();
     this.#isComplete = true;
     this.#failure ??= failure;

@@ -11,7 +11,9 @@ import { refusalMark } from '../audit/audit-entry.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { protectionFor } from '../auth/blob-protection.js';
 import { challengeFor } from '../auth/challenge.js';
-import { anonymousPrincipal, forRequest, type Permission, type Principal } from '../auth/principal.js';
+import { endedLink } from '../auth/links.js';
+import { anonymousPrincipal, forRequest, isLink, type Permission, type Principal } from '../auth/principal.js';
+import { type CallWatch, revokedCallMillisecondsMax, type WatchOptions } from '../auth/revocation-watch.js';
 import type { AuditMark } from '../common/call-log.js';
 import { httpStatus, isServerFault, publicMessage, reasonHeaders, toLumeoError } from '../common/error-map.js';
 import { lingerOver } from '../common/linger.js';
@@ -57,13 +59,16 @@ export class Exchange {
   principal = anonymousPrincipal;
   /** Set if the request was refused. */
   refusal: AuditMark | undefined;
+  /** Set by the reader of the body, which must then fail. */
+  onRevoked: ((reason: unknown) => void) | undefined;
   /** For the response. They return to the pool when it has been sent, and its handler has ended. */
   readonly buffers = new BufferScope();
   #search = '';
   #query: URLSearchParams | undefined;
   #cancelTimeout: (() => void) | undefined;
   #abort: AbortController | undefined;
-  #stopWatching: (() => void) | undefined;
+  #watch: CallWatch | undefined;
+  #revocation: unknown;
   #isClosed = false;
   #clientLeft = false;
   readonly #whenClosed: Promise<void>;
@@ -79,7 +84,7 @@ export class Exchange {
       response.once('close', () => {
         this.#isClosed = true;
         this.#cancelTimeout?.();
-        this.#stopWatching?.();
+        this.#watch?.stop();
         if (!response.writableFinished) {
           this.#fail('canceled');
           this.#clientLeft = true;
@@ -93,19 +98,41 @@ export class Exchange {
     response.once('finish', () => lingerOver(request, response.statusCode, memory.clock));
   }
 
-  /** Records the admitted caller, and aborts the exchange if it loses the permission. */
-  admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
+  /** Records the admitted caller, and ends the exchange if it loses its right. */
+  admitted(
+    authorizer: Pick<Authorizer, 'watch'>,
+    principal: Principal,
+    need: Permission,
+    options?: WatchOptions,
+  ): void {
     this.account = principal.name;
-    this.principal = forRequest(principal);
+    this.principal = forRequest(principal, need);
     this.silentMillisecondsMax = this.isAdmitted
       ? connectionLimits.stalledBodyMillisecondsMax
       : connectionLimits.anonymousStallMillisecondsMax;
     this.protection = protectionFor(principal, (name) => this.header(name));
-    if (this.#isClosed) return;
-    this.#stopWatching = authorizer.watch(principal, need, () => {
-      this.#fail('unauthenticated');
+    this.#watch = authorizer.watch(this.principal, need, (reason) => this.#revoke(reason), options);
+    if (this.#isClosed) this.#watch.stop();
+  }
+
+  /** A reader of the body calls this before it passes bytes on. See `CallWatch`. */
+  confirm(): Promise<void> | undefined {
+    if (this.#revocation !== undefined) throw this.#revocation;
+    return this.#watch?.confirm()?.catch((error: unknown) => Promise.reject(this.#revocation ?? error));
+  }
+
+  /** An upload gets a status. A response that has begun can only be cut off. */
+  #revoke(cause: unknown): void {
+    // The holder of a link must not learn its maker's rights, and a browser must not ask for a password.
+    this.#revocation = isLink(this.principal) ? new CairnError('permission_denied', endedLink, { cause }) : cause;
+    this.#fail(errorCode(this.#revocation));
+    if (this.onRevoked === undefined || this.response.headersSent) {
       this.abortResponse();
-    });
+      return;
+    }
+    this.onRevoked(this.#revocation);
+    const abortUnlessAnswered = () => this.response.writableEnded || this.abortResponse();
+    this.response.once('close', this.clock.after(revokedCallMillisecondsMax, abortUnlessAnswered));
   }
 
   /** Whether the caller has passed a permission check. A reader of a public namespace has, without an account. */
@@ -195,7 +222,9 @@ export class Exchange {
    * Sends an error response, with the status of the error's code unless a `Refusal` overrides it. If the response has
    * already begun, aborts it, so that a truncated body does not look complete.
    */
-  respondWithError(reason: unknown): void {
+  respondWithError(failure: unknown): void {
+    // A handler may have turned the failure of its body into another error.
+    const reason = this.#revocation ?? failure;
     const { cause: error, headers, status } = reason instanceof Refusal ? reason : { cause: reason };
     const code = errorCode(error);
     this.recordFailure(error);

@@ -9,7 +9,7 @@ import type { Logger } from '../../base/monitoring/logger.js';
 import { returnBuffer } from '../../base/node/buffers.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { type Connection, clientOf, type ProxyDeps } from '../auth/connection.js';
-import { anonymousPrincipal, type Permission, type Principal } from '../auth/principal.js';
+import { anonymousPrincipal, forRequest, type Permission, type Principal } from '../auth/principal.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import { isServerFault } from '../common/error-map.js';
 import type { FastPathGet } from '../common/get-fast-path-connections.js';
@@ -73,7 +73,7 @@ export class GetFastPathRequest implements ContentRequest {
   }
 
   admitted(_authorizer: unknown, principal: Principal, need: Permission): void {
-    this.principal = principal;
+    this.principal = forRequest(principal, need);
     this.account = principal.name;
     this.#need = need;
   }
@@ -162,7 +162,7 @@ export class GetFastPathRequest implements ContentRequest {
   }
 
   #watchPermission(): () => void {
-    return this.deps.authorizer.watch(this.principal, this.#need, () => this.#abort('unauthenticated'));
+    return this.deps.authorizer.watch(this.principal, this.#need, (reason) => this.#abort(errorCode(reason))).stop;
   }
 
   #abort(code: OtherCall['code']): void {

@@ -106,7 +106,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
     },
     handler(request, response) {
       const exchange = new Exchange(request, response, deps);
-      const { name, need, handle, describeError } = router.find(
+      const { name, need, isEndless, handle, describeError } = router.find(
         exchange.method,
         exchange.path,
         exchange.header('accept'),
@@ -127,7 +127,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
             if (deps.respondToRefused === undefined) throw error;
             return deps.respondToRefused(exchange, error);
           }
-          exchange.admitted(deps.authorizer, principal, need);
+          exchange.admitted(deps.authorizer, principal, need, { isEndless });
           if (exchange.isAdmitted) return handle(exchange);
           // A public route may find credentials in the path or the body. If it does not, `ended` counts the request again.
           const leave = deps.anonymous.enter(address, () => {

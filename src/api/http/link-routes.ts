@@ -18,6 +18,7 @@ import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { allows } from '../auth/grants.js';
 import { endedLink, type Links, type LinkTarget, permissionOfLink } from '../auth/links.js';
+import { authorizeName } from '../auth/principal.js';
 import { contentTypeOf } from './content-type.js';
 import { isEncoded } from './decoded-body.js';
 import type { Exchange } from './exchange.js';
@@ -92,7 +93,7 @@ async function admit(
 ): Promise<{ readonly target: LinkTarget; readonly caching: ResponseHeaders }> {
   const { target, maker, isStable, validUntil } = await deps.links.open(token);
   request.admitted(deps.authorizer, maker, permissionOfLink(target));
-  if (target.kind === 'tree') await refuseDeletedTree(deps, target);
+  if (target.kind === 'tree') await refuseDeletedTree(deps, request, target);
   if (!isStable) return { target, caching: linkHeaders };
   const seconds = Math.max(0, Math.floor((validUntil - request.clock.now()) / 1000));
   return { target, caching: { ...linkHeaders, 'cache-control': `private, max-age=${seconds}, immutable` } };
@@ -101,9 +102,12 @@ async function admit(
 /** A name that was deleted and used again has the same version numbers, so the hash must match too. */
 async function refuseDeletedTree(
   { treeNames }: LinkRoutesDeps,
+  { principal }: ContentRequest,
   { name, version, hash }: LinkTarget & { kind: 'tree' },
 ): Promise<void> {
-  if (name === undefined || hashHex((await treeNames.find(`${name}@${version}`)).tree) === hash) return;
+  if (name === undefined) return;
+  authorizeName(principal, 'read', name);
+  if (hashHex((await treeNames.find(`${name}@${version}`)).tree) === hash) return;
   throw new CairnError('not_found', "the link's tree was deleted");
 }
 

@@ -138,7 +138,7 @@ async function serveName(deps: NamedFileDeps, exchange: Exchange, path: string):
     return downloadFile(exchange, random, file, contentType, headers);
   }
   const prefix = isFolder ? name : `${name}/`;
-  const within = namespacesOf(principal, 'read');
+  const within = namespacesOf(principal, 'read', prefix);
   if (prefix !== '' && (await files.listAfter({ prefix, after: '', pageSize: 1, within })).items.length === 0) {
     authorizeName(principal, 'read', name);
     const suffix = /@(\d+)$/.exec(name);

@@ -1,4 +1,4 @@
-// Reads request bodies. A body that is truncated, stalled, too long or has the wrong hash always ends with an error,
+// Reads request bodies. A body that is truncated, stalled, revoked, too long or has the wrong hash always ends with an error,
 // never silently, because the store takes the end of its source for the end of the blob.
 
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
@@ -39,9 +39,14 @@ export async function* readBody(
   const { request, response } = exchange;
   if (exchange.expectsContinue) response.writeContinue();
   let received = 0;
+  // Every turn of the loop asks for the confirmation.
+  exchange.onRevoked = () => {};
   for (;;) {
     // The stream's own async iterator costs more than a small body.
     const piece: Uint8Array | null = request.destroyed ? null : request.read(nextPieceBytes(request));
+    const hasEnded = piece === null && (request.readableEnded || (request.complete && !request.destroyed));
+    const confirming = exchange.confirm();
+    if (confirming !== undefined) await confirming;
     if (piece !== null) {
       received += piece.length;
       exchange.bytesIn += piece.length;
@@ -49,10 +54,10 @@ export async function* readBody(
         throw new CairnError('too_large', `a blob must not exceed ${protocolLimits.blobBytesMax} bytes`);
       }
       yield piece;
-    } else if (request.readableEnded) return;
+    } else if (hasEnded) return;
     else if (request.destroyed) throw new CairnError('canceled', 'the upload was interrupted');
-    else if (request.complete) return;
-    else {
+    // Bytes may have arrived during the confirmation.
+    else if (confirming === undefined) {
       const begun = exchange.clock.monotonic();
       await change(exchange, silentMillisecondsMax);
       exchange.waitedMilliseconds += exchange.clock.monotonic() - begun;
@@ -79,8 +84,9 @@ export async function* borrowBody(exchange: Exchange): AsyncGenerator<Uint8Array
   }
 }
 
-/** Resolves when the request is readable or closed. Rejects with `timeout` after the idle timeout. */
-function change({ request, clock }: Exchange, silentMillisecondsMax: number): Promise<void> {
+/** Resolves when the request is readable, closed or revoked. Rejects with `timeout` after the idle timeout. */
+function change(exchange: Exchange, silentMillisecondsMax: number): Promise<void> {
+  const { request, clock } = exchange;
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => () => {
       cancelTimeout();
@@ -93,6 +99,7 @@ function change({ request, clock }: Exchange, silentMillisecondsMax: number): Pr
       end(() => reject(new CairnError('timeout', 'the upload stalled'))),
     );
     request.on('readable', proceed).on('close', proceed);
+    exchange.onRevoked = proceed;
   });
 }
 

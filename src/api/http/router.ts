@@ -6,6 +6,7 @@ import type { Eventual } from '../../base/async/eventual.js';
 import { CairnError } from '../../base/errors.js';
 import { type ChangeKind, refuseRestrictions } from '../../base/restrictions.js';
 import type { Permission } from '../auth/principal.js';
+import type { WatchOptions } from '../auth/revocation-watch.js';
 import { noRouteMessage } from '../common/error-map.js';
 import type { NodeRequest } from '../common/request-listener.js';
 import { refuseConditions } from './conditions.js';
@@ -23,7 +24,7 @@ type OpenRange = (request: ContentRequest, ...parts: string[]) => Eventual<OpenC
  */
 export type WorkerRule = boolean | 'unlessTracing';
 
-export interface RouteMethod {
+export interface RouteMethod extends WatchOptions {
   /** The required permission. */
   readonly need: Permission;
   readonly handle: RouteHandler;
@@ -62,7 +63,7 @@ export function routesAt(paths: readonly RoutePath[], routes: readonly Route[]):
 }
 
 /** The result of routing. `name` identifies the method and route in logs and metrics. */
-export interface Found {
+export interface Found extends WatchOptions {
   readonly name: string;
   readonly need: Permission;
   readonly handle: (exchange: Exchange) => Promise<HttpResponse> | HttpResponse;
@@ -121,10 +122,11 @@ export class Router {
     const { route, parts } = match;
     const found = route.methods[method === 'HEAD' ? 'GET' : method];
     if (Object.hasOwn(route.methods, method === 'HEAD' ? 'GET' : method) && found !== undefined) {
-      const { need, handle, change, isConditional = false } = found;
+      const { need, isEndless, handle, change, isConditional = false } = found;
       return {
         name: `${method} ${route.path}`,
         need,
+        isEndless,
         describeError: route.describeError,
         handle(exchange) {
           if (!isConditional) refuseConditions(exchange);

@@ -31,10 +31,10 @@ export function saveRoute({ authorizer, find, proxies }: SaveRouteDeps): Route {
           const form = await readForm(exchange);
           const [path = '', token = '', name = ''] = ['path', 'token', 'name'].map((field) => form.get(field) ?? '');
           exchange.becomeGet(path);
-          const { need, handle } = find(exchange.path);
+          const { need, isEndless, handle } = find(exchange.path);
           const { address, certificateName } = clientOf({ proxies }, exchange.request);
           const caller = { authorization: `Bearer ${token}`, address, certificateName };
-          exchange.admitted(authorizer, await authorizer.admit(caller, need), need);
+          exchange.admitted(authorizer, await authorizer.admit(caller, need), need, { isEndless });
           const { headers, ...response } = await handle(exchange);
           return { ...response, headers: { ...headers, 'content-disposition': dispositionOf({ name }) } };
         },

@@ -35,13 +35,19 @@ export function streamRoutes(deps: StreamRoutesDeps): Route[] {
     {
       path: '/streams/{key...}',
       methods: {
-        GET: { need: 'read:name', handle: (exchange, key) => readStream(deps, exchange, decodePart(key!)) },
+        GET: {
+          need: 'read:name',
+          isEndless: true,
+          handle: (exchange, key) => readStream(deps, exchange, decodePart(key!)),
+        },
         POST: {
           need: 'write:name',
+          isEndless: true,
           handle: async (exchange, key) => published(await publishBody(deps, exchange, decodePart(key!))),
         },
         PUT: {
           need: 'write:name',
+          isEndless: true,
           async handle(exchange, key) {
             const writer = await publishBody(deps, exchange, decodePart(key!));
             await deps.streams.stop(decodePart(key!), writer.left);

@@ -179,7 +179,7 @@ async function admit({ links, authorizer }: UploadLinkDeps, { exchange, path }: 
   const { target, maker } = await links.open(path('token'));
   if (target.kind !== 'uploadFile') throw new CairnError('permission_denied', 'this link uploads no file');
   exchange.admitted(authorizer, maker, permissionOfLink(target));
-  // For the write log: `open` has checked the right.
+  // `open` has checked the right. This is for the write log, and for the rechecks during the upload.
   if (exchange.method === 'PUT' || exchange.method === 'POST') authorizeName(exchange.principal, 'write', target.name);
   const terms = [maker.name, target.name, target.bytesMax, target.contentType, target.overwrite];
   const defaultId = `u_${hash('sha256', JSON.stringify(terms)).slice(0, 32)}`;

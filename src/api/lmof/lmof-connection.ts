@@ -10,6 +10,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import type { Principal } from '../auth/principal.js';
+import type { CallWatch } from '../auth/revocation-watch.js';
 import { toLumeoError } from '../common/error-map.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import type { Codec } from './codec.js';
@@ -47,9 +48,9 @@ export interface LmofSession {
   readonly caller: Principal;
   /**
    * Called before a request's body is read. Throws if the peer lacks the required permission. Disconnects the peer if it
-   * loses the permission before the returned function is called.
+   * loses its right before the watch is stopped.
    */
-  admit(action: Action): Promise<() => void>;
+  admit(action: Action): Promise<CallWatch>;
   /** Whether the server has accounts and this peer has not presented valid credentials yet. */
   isAnonymous(): boolean;
   perform(request: AnyRequest, signal: AbortSignal): Promise<AnyResponse>;
@@ -149,18 +150,17 @@ export class LmofConnection {
     const { codec, header, action, body } = incoming;
     const held = new HeldBytes(this.deps.budget, this.deps.clock);
     const leave = this.deps.session.isAnonymous() ? this.deps.enterAnonymous(() => this.#stream.destroy()) : undefined;
-    let stopWatching: (() => void) | undefined;
     // A malformed request gets a normal error response, and the rest of its body is discarded.
     const request = await settled(async () => {
       if (action === undefined) throw new CairnError('invalid_argument', `unknown message type ${header.type}`);
-      stopWatching = await this.deps.session.admit(action);
+      body.watch = await this.deps.session.admit(action);
       if (!isPublic(action)) leave?.();
       return codec.read(action, header.requestId, body, held);
     });
     const call = this.#respond(incoming, request, held);
     const done = call.finally(() => {
       held.release();
-      stopWatching?.();
+      body.watch?.stop();
       leave?.();
       this.#inFlight.delete(done);
     });

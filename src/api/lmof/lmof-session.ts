@@ -14,6 +14,7 @@ import type { Connection } from '../auth/connection.js';
 import { authorizeFile, openFileAs } from '../auth/file-access.js';
 import { namespacesOf } from '../auth/grants.js';
 import { anonymousPrincipal, authorizeName, forRequest, isAnonymous, type Permission } from '../auth/principal.js';
+import type { CallWatch } from '../auth/revocation-watch.js';
 import { writerOf } from '../auth/writers.js';
 import { chunkData, listedFileData, pageOf, storedFileData } from '../http/v1/file-shapes.js';
 import type { LmofSession } from './lmof-connection.js';
@@ -42,17 +43,25 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
   let authorization: string | undefined;
   /** As of the last request that was admitted. */
   let caller = anonymousPrincipal;
-  let stopWatching = () => {};
+  /** Watches the connection between requests. Each request has its own watch, and may outlast its token. */
+  let idleWatch: CallWatch | undefined;
+  let idleNeed: Permission = 'public';
+  let requestsCount = 0;
+  const disconnect = () => void socket.destroy();
+  const watchIfIdle = () => {
+    idleWatch?.stop();
+    if (requestsCount > 0 || socket.destroyed) return;
+    idleWatch = authorizer.watch(caller.call?.admitted ?? caller, idleNeed, disconnect, { isEndless: true });
+  };
   const admit = async (need: Permission, presented = authorization) => {
     const principal = await authorizer.admit({ ...connection, authorization: presented }, need);
     if (need === 'public') return principal;
-    caller = forRequest(principal);
-    stopWatching();
-    if (!socket.destroyed)
-      stopWatching = authorizer.watch(principal, isAnonymous(principal) ? need : 'account', () => socket.destroy());
-    return principal;
+    caller = forRequest(principal, need);
+    idleNeed = isAnonymous(principal) ? need : 'account';
+    watchIfIdle();
+    return caller;
   };
-  socket.once('close', () => stopWatching());
+  socket.once('close', watchIfIdle);
 
   const actions: { [A in Action]: (request: Requests[A], signal: AbortSignal) => Promise<Responses[A]> } = {
     async UPLOAD({ file_name, file_size, isSizeExact, content_type, if_exists, content }, signal) {
@@ -118,7 +127,18 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
     isAnonymous: () => authorization === undefined && caller.name === '' && !authorizer.isOpen(),
     async admit(action) {
       const need = lmofPermissions[action];
-      return authorizer.watch(await admit(need), need, () => socket.destroy());
+      const watch = authorizer.watch(await admit(need), need, disconnect);
+      if (need === 'public') return watch;
+      requestsCount++;
+      watchIfIdle();
+      return {
+        confirm: watch.confirm,
+        stop() {
+          watch.stop();
+          requestsCount--;
+          watchIfIdle();
+        },
+      };
     },
     async perform({ action, request }: AnyRequest, signal) {
       const perform = actions[action] as (request: unknown, signal: AbortSignal) => Promise<unknown>;

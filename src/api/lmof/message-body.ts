@@ -1,12 +1,15 @@
 // The body of one incoming message. `discard` skips its unread rest, so that the next message can be read.
 
 import { CairnError } from '../../base/errors.js';
+import type { CallWatch } from '../auth/revocation-watch.js';
 import type { HeldBytes } from '../flow/held-bytes.js';
 import { RunList } from '../flow/run-list.js';
 import type { SocketReader } from './socket-reader.js';
 
 export class MessageBody {
   remaining: number;
+  /** Set once the request is admitted. */
+  watch: CallWatch | undefined;
   readonly #reader: SocketReader;
 
   constructor(reader: SocketReader, bytes: number) {
@@ -18,6 +21,7 @@ export class MessageBody {
   async *pieces(bytesMax = this.remaining): AsyncGenerator<Buffer, void> {
     for await (const piece of this.#reader.pieces(Math.min(bytesMax, this.remaining))) {
       this.remaining -= piece.length;
+      await this.watch?.confirm();
       yield piece;
     }
   }

@@ -18,6 +18,7 @@ import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { clientOf } from '../auth/connection.js';
 import { nodeTokenHeader } from '../auth/node-tokens.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../auth/principal.js';
+import { type CallWatch, revokedCallMillisecondsMax } from '../auth/revocation-watch.js';
 import type { CallRecord } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
@@ -26,14 +27,14 @@ import { auditMarkOf } from './call/audit-mark.js';
 import { refusalOf } from './call/call-ending.js';
 import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
-import { revocationStatus, revokedCallMillisecondsMax, watchCall } from './call/call-revocation.js';
+import { revocationStatus, watchCall } from './call/call-revocation.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { getAsPost } from './call/connect-get.js';
 import { withPlainMessage } from './call/grpc-message.js';
 import { withoutRestrictions } from './call/json-restrictions.js';
 import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
 import { MessageCost } from './call/message-limits.js';
-import { messageLimitsOf, rulesOf } from './call/method-rules.js';
+import { messageLimitsOf, permissionOfMethod, rulesOf } from './call/method-rules.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
 import { streamingProtocol } from './call/protocols.js';
 import { RequestBody } from './call/request-body.js';
@@ -154,13 +155,13 @@ async function serve(
     const admitted = deps.admit(call.method, received.header, caller, sessionOf(request));
     const principal = admitted instanceof Promise ? await admitted : admitted;
     call.account = principal.name;
-    call.caller = forRequest(principal);
+    call.caller = forRequest(principal, permissionOfMethod(call.method));
     values.set(principalKey, call.caller);
     if (principal === anonymousPrincipal) countAnonymous();
     if (!received.signal.aborted)
       received = {
         ...received,
-        signal: endWhenRevoked(deps, call, principal, { signal: received.signal, body, response }),
+        signal: endWhenRevoked(deps, call, call.caller, { signal: received.signal, body, response }),
       };
     if (handler.method === BlobService.method.uploadPart && deps.uploads)
       onClose(deps.uploads.own.expectPart(principal.name));
@@ -256,11 +257,16 @@ function callInterceptor(deps: RpcDeps): Interceptor {
       }
     }
     if (call.refusal !== undefined) throw call.refusal;
-    // The whole request has arrived, and the method may revoke its own caller, as a change of the password does.
-    if (!request.stream) call.stopWatching?.();
     try {
+      const { watch } = call;
+      if (!request.stream) {
+        await watch?.confirm();
+        // The whole request has arrived, and the method may revoke its own caller, as a change of the password does.
+        watch?.stop();
+      }
       const isAudited = rulesOf(method)?.audit !== undefined;
-      const response = await next(isAudited ? marked(call, request) : request);
+      const checked = request.stream && watch ? { ...request, message: confirmed(watch, request.message) } : request;
+      const response = await next(isAudited ? marked(call, checked) : checked);
       if (response.stream) return { ...response, message: translating(response.message) };
       if (isAudited && !request.stream) call.audit = auditMarkOf(request.method, request.message, response.message);
       call.code = 'ok';
@@ -269,6 +275,14 @@ function callInterceptor(deps: RpcDeps): Interceptor {
       throw refuse(error);
     }
   };
+}
+
+async function* confirmed<T>(watch: CallWatch, messages: AsyncIterable<T>): AsyncGenerator<T> {
+  for await (const message of messages) {
+    await watch.confirm();
+    yield message;
+  }
+  await watch.confirm();
 }
 
 /** Marks the call for the audit log as soon as its request message is known. */
@@ -298,7 +312,7 @@ function endWhenRevoked(
   if (deps.watchRevocation === undefined) return signal;
   const ended = new AbortController();
   signal.addEventListener('abort', () => ended.abort(signal.reason));
-  call.stopWatching = watchCall(deps, call.method, principal, (reason) => {
+  call.watch = watchCall(deps, call.method, principal, (reason) => {
     call.refusal = revocationStatus(reason);
     body.refuse(call.refusal);
     ended.abort(call.refusal);
@@ -307,7 +321,7 @@ function endWhenRevoked(
       deps.clock.after(revokedCallMillisecondsMax, () => response.destroy()),
     );
   });
-  response.once('close', call.stopWatching!);
+  response.once('close', call.watch!.stop);
   return ended.signal;
 }
 

@@ -146,16 +146,10 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   );
   const budget = new ByteBudget(config.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const hasAccounts = () => Atomics.load(numbers.needsCredentials, 0) !== 0;
-  const readmit: Readmit = async (principal, permission) => {
-    if (hasAccounts()) await auth.readmit(principal, permission);
-  };
-  const revocations = new RevocationWatch(clock, readmit);
-  const tokenCache = new TokenCache({
-    admit: auth.admit,
-    random,
-    generation: () => Atomics.load(numbers.credentialGeneration, 0),
-    clock,
-  });
+  const readmit: Readmit = async (principal, ...call) => (hasAccounts() ? auth.readmit(principal, ...call) : principal);
+  const generation = () => Atomics.load(numbers.credentialGeneration, 0);
+  const revocations = new RevocationWatch({ clock, readmit, generation });
+  const tokenCache = new TokenCache({ admit: auth.admit, random, generation, clock });
   const authorizer: Authorizer = {
     readmit,
     watch: revocations.watch.bind(revocations),
@@ -199,7 +193,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const nameBarrier = config.meta === 'raft' ? channel.coalesce(channel.proxy('names').barrier) : undefined;
   const names = cacheBy((name) => generationOf(numbers.nameGenerations, name), nameBarrier);
   const treeVersions = keyedBy(names, (reference) => reference.split('@', 1)[0]!);
-  const credentials = cacheBy(() => Atomics.load(numbers.credentialGeneration, 0));
+  const credentials = cacheBy(generation);
   const fileUploads = uploadProxy(channel, { chunking: config.chunking, budget, clock });
   const treeNames = { find: cachedLookup(treeVersions, channel.coalesce(channel.proxy('treeNames').find)) };
   const openLink = channel.coalesce(channel.proxy('links').open);

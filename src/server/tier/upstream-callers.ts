@@ -6,7 +6,14 @@
 import { createHash } from 'node:crypto';
 import type { Caller } from '../../api/auth/credentials.js';
 import { grantOperations, widened } from '../../api/auth/grants.js';
-import { noCredentials, type Operation, operations, type Principal, roles } from '../../api/auth/principal.js';
+import {
+  noCredentials,
+  type Operation,
+  operations,
+  type Permission,
+  type Principal,
+  roles,
+} from '../../api/auth/principal.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import type { Clock } from '../../base/clock.js';
@@ -93,8 +100,13 @@ export class UpstreamCallers {
     );
   }
 
-  /** Returns an earlier principal with its current permissions. */
-  async reauthenticate(principal: Principal): Promise<Principal> {
+  get generation(): string {
+    return this.deps.upstream.contact.info.credentialsVersion;
+  }
+
+  /** Returns an earlier principal with its current permissions. The upstream tells nothing of a token that has expired. */
+  async reauthenticate(principal: Principal, _permission?: Permission, forgivesExpiry = false): Promise<Principal> {
+    if (forgivesExpiry && (principal.expiresAt ?? Number.POSITIVE_INFINITY) <= this.deps.clock.now()) return principal;
     const key = this.#keys.get(principal) ?? '';
     const authorization = this.#entries.peek(key)?.checked?.authorization;
     return this.#remembered(key) ?? this.authenticate({ authorization });

@@ -275,10 +275,10 @@ describe('while the database is away', () => {
     test.clock.pass(59_999);
     // A failed attempt to watch again does not extend the period.
     cutOff();
-    await test.accounts.authorizer.readmit(principal, 'read:blob');
+    await test.accounts.authorizer.readmit(principal, 'read:blob', false);
     test.clock.pass(1);
     expect([await admits(known.text), test.accounts.authenticator.isCutOff]).toEqual(['unavailable', true]);
-    await expect(test.accounts.authorizer.readmit(principal, 'read:blob')).rejects.toThrow();
+    await expect(test.accounts.authorizer.readmit(principal, 'read:blob', false)).rejects.toThrow();
   });
 
   it('admits no token that has expired', async () => {

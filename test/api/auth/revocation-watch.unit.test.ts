@@ -2,8 +2,15 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { namespacesOf } from '../../../src/api/auth/grants.js';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
-import { type Permission, type Principal, unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
+import {
+  authorizeName,
+  forRequest,
+  type Permission,
+  type Principal,
+  unrestrictedPrincipal,
+} from '../../../src/api/auth/principal.js';
 import {
   credentialsRecheckMilliseconds,
   type Readmit,
@@ -24,15 +31,18 @@ beforeEach(async () => {
 });
 afterEach(() => Promise.all([test.accounts.close(), other.accounts.close()]));
 
+const generation = () => 0;
+
 /** Whether a call that is registered now has ended a minute later. */
 async function endsInAMinute(
   principal: Principal,
   readmit: Readmit = other.accounts.authorizer.readmit,
   permission: Permission = 'write',
+  isEndless = true,
 ): Promise<boolean> {
   const clock = new ManualClock();
   const end = vi.fn();
-  new RevocationWatch(clock, readmit).watch(principal, permission, end);
+  new RevocationWatch({ clock, readmit, generation }).watch(principal, permission, end, { isEndless });
   for (let second = 0; second < 59; second++) {
     clock.advance(1000);
     await setImmediate();
@@ -85,19 +95,70 @@ it.each<[string, (admitted: Record<string, Principal>) => unknown, string[]]>([
   expect(ended).toEqual(want);
 });
 
-it.each(['read:name', 'write:name', 'read:report'] as const)(
-  'ends a %s call when its account is narrowed from a role to a namespace',
-  async (permission) => {
-    const { admit, readmit } = other.accounts.authorizer;
-    const admitAnn = () => admit({ authorization: basic('ann'), address: '', certificateName: undefined }, permission);
-    const wide = await admitAnn();
-    await other.accounts.accountStore.setGrant('ann', { namespace: 'team', operations: ['read', 'write'] });
-    expect(await endsInAMinute(wide, readmit, permission)).toBe(false);
-    await other.accounts.accountStore.setRoles('ann', []);
-    expect(await endsInAMinute(wide, readmit, permission)).toBe(true);
-    expect(await endsInAMinute(await admitAnn(), readmit, permission)).toBe(false);
-  },
-);
+const admitAnn = async (permission: Permission, authorization = basic('ann')) =>
+  forRequest(
+    await other.accounts.authorizer.admit({ authorization, address: '', certificateName: undefined }, permission),
+    permission,
+  );
+
+it.each<[string, (principal: Principal) => unknown, boolean]>([
+  ['no name yet', () => {}, false],
+  ['a name of that namespace', (principal) => authorizeName(principal, 'read', 'team/a'), false],
+  ['a folder of that namespace', (principal) => namespacesOf(principal, 'read', 'team/a/'), false],
+  ['another name', (principal) => authorizeName(principal, 'read', 'other/a'), true],
+  ['all names', (principal) => namespacesOf(principal, 'read'), true],
+  [
+    'another name after very many',
+    (principal) => {
+      for (let index = 0; index <= 1000; index++)
+        authorizeName(principal, 'read', index < 1000 ? `team/${index}` : 'other');
+      expect(principal.call!.uses.length).toBeLessThan(100);
+    },
+    true,
+  ],
+])('narrows an account from a role to a namespace, beside a call that uses %s', async (_, use, ends) => {
+  const principal = await admitAnn('read:name');
+  use(principal);
+  await other.accounts.accountStore.setGrant('ann', { namespace: 'team', operations: ['read'] });
+  await other.accounts.accountStore.setRoles('ann', []);
+  expect(await endsInAMinute(principal, undefined, 'read:name')).toBe(ends);
+  if (!ends) expect(() => authorizeName(principal, 'read', 'other/b')).toThrow('lacks');
+});
+
+it.each<[string, (parentId: string) => unknown, boolean]>([
+  ['nothing else', () => {}, false],
+  ['the deletion of its record', () => mintShort(unrestrictedPrincipal), false],
+  ['the expiry of its parent', () => test.clock.pass(7_200_000), false],
+  ['the revocation of its parent', (id) => test.accounts.accountStore.revokeToken('ann', id), true],
+  ['the loss of the role', () => test.accounts.accountStore.setRoles('ann', ['reader']), true],
+  ['the removal of the account', () => test.accounts.accountStore.remove('ann'), true],
+])('forgives a finite call the expiry of its token, and then sees %s', async (_, change, ends) => {
+  const parent = (await admitAll()).token!;
+  const principal = await admitAnn('write:name', `Bearer ${(await mintShort(parent)).text}`);
+  authorizeName(principal, 'write', 'team/a');
+  test.clock.pass(120_000);
+  await change(parent.session!.id);
+  expect(await endsInAMinute(principal, undefined, 'write:name', false)).toBe(ends);
+  expect(await endsInAMinute(principal, undefined, 'write:name', true)).toBe(true);
+});
+
+function mintShort(creator: Principal) {
+  const grants = [{ namespace: 'team', operations: ['write'] as const }];
+  return mintToken(test.accounts, test.clock, creator, { name: 'ann', label: '', operations: [], grants, seconds: 60 });
+}
+
+it('rechecks a write before its bytes take effect, but only after a change', async () => {
+  const { watch } = other.accounts.authorizer;
+  const end = vi.fn();
+  const write = watch(await admitAnn('write:name'), 'write:name', end);
+  expect(write.confirm()).toBeUndefined();
+  await other.accounts.accountStore.setGrant('ann', { namespace: 'team', operations: ['read'] });
+  await expect(write.confirm()).resolves.toBeUndefined();
+  await other.accounts.accountStore.setRoles('ann', []);
+  await expect(write.confirm()).rejects.toMatchObject({ code: 'permission_denied' });
+  expect(write.confirm).toThrow('lacks');
+  expect(end).toHaveBeenCalledOnce();
+});
 
 it('ends a call that began before the first account', async () => {
   expect(await endsInAMinute(unrestrictedPrincipal)).toBe(true);
@@ -107,13 +168,15 @@ it('ends calls while the metadata is unreachable, but tolerates one failure', as
   const failure = new CairnError('unavailable', 'no leader');
   expect(await endsInAMinute(unrestrictedPrincipal, () => new Promise(() => {}))).toBe(true);
   expect(await endsInAMinute(unrestrictedPrincipal, () => Promise.reject(failure))).toBe(true);
-  expect(await endsInAMinute(unrestrictedPrincipal, vi.fn(async () => {}).mockRejectedValueOnce(failure))).toBe(false);
+  expect(
+    await endsInAMinute(unrestrictedPrincipal, vi.fn<Readmit>(async (same) => same).mockRejectedValueOnce(failure)),
+  ).toBe(false);
 });
 
-it('lets a call outlast an outage if it asks for that, and then still ends it for a revocation', async () => {
+it('lets a finite call outlast an outage, and then still ends it for a revocation', async () => {
   const [clock, end] = [new ManualClock(), vi.fn()];
   const readmit = vi.fn<Readmit>().mockRejectedValue(new CairnError('unavailable', 'no leader'));
-  new RevocationWatch(clock, readmit).watch(unrestrictedPrincipal, 'read:blob', end, { failsOpen: true });
+  new RevocationWatch({ clock, readmit, generation }).watch(unrestrictedPrincipal, 'read:blob', end);
   for (let round = 0; round < 10; round++) clock.advance(credentialsRecheckMilliseconds);
   await setImmediate();
   expect(end).not.toHaveBeenCalled();
@@ -125,11 +188,11 @@ it('lets a call outlast an outage if it asks for that, and then still ends it fo
 
 it('checks a caller once for all its calls, and not after they have ended', () => {
   const clock = new ManualClock();
-  const readmit = vi.fn(async () => {});
-  const watch = new RevocationWatch(clock, readmit);
-  const stops = [1, 2, 3].map(() => watch.watch(unrestrictedPrincipal, 'read', () => {}));
+  const readmit = vi.fn<Readmit>(async (same) => same);
+  const watch = new RevocationWatch({ clock, readmit, generation });
+  const watches = [1, 2, 3].map(() => watch.watch(unrestrictedPrincipal, 'read', () => {}));
   clock.advance(credentialsRecheckMilliseconds);
-  for (const stop of stops) stop();
+  for (const each of watches) each.stop();
   clock.advance(credentialsRecheckMilliseconds);
   expect(readmit).toHaveBeenCalledTimes(1);
 });

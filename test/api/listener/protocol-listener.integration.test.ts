@@ -4,6 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
 import { anonymousPrincipal } from '../../../src/api/auth/principal.js';
+import { unwatched } from '../../../src/api/auth/revocation-watch.js';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
 import {
   createProtocolListener,
@@ -60,7 +61,7 @@ const lmof = (socket: Socket) =>
     session: {
       caller: anonymousPrincipal,
       isAnonymous: () => false,
-      admit: async () => () => {},
+      admit: async () => unwatched,
       perform: async () => ({ action: 'DELETE', response: {} }),
     },
     onCall: () => {},

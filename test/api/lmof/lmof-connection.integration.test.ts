@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect as connectTcp, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { anonymousPrincipal } from '../../../src/api/auth/principal.js';
+import { unwatched } from '../../../src/api/auth/revocation-watch.js';
 import {
   type LmofCall,
   LmofConnection,
@@ -46,7 +47,7 @@ async function connect(perform: (request: AnyRequest, signal: AbortSignal) => Pr
         isAnonymous: () => false,
         async admit(action) {
           admit(action);
-          return () => {};
+          return unwatched;
         },
         perform,
       },

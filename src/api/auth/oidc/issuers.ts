@@ -69,9 +69,9 @@ export class Issuers {
   }
 
   /** Returns an earlier principal with those of its grants that the rules still give. Throws `unauthenticated`. */
-  confirm(principal: Principal): Principal {
+  confirm(principal: Principal, { forgivesExpiry = false } = {}): Principal {
     const current = this.withStamp(principal.issuerStamp!) ? principal : this.#underCurrentRules(principal);
-    if (current !== undefined && current.expiresAt! > this.deps.clock.now()) return current;
+    if (current !== undefined && (forgivesExpiry || current.expiresAt! > this.deps.clock.now())) return current;
     const message = current ? 'the token has expired' : "the server's OIDC rules no longer allow the token";
     throw new CairnError('unauthenticated', message, { subject: subjectOf(principal) });
   }

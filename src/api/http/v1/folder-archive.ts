@@ -38,7 +38,7 @@ export async function folderArchive(
 ): Promise<HttpResponse> {
   const { principal, signal } = exchange;
   checkFolder('prefix', prefix);
-  const scan = () => files.scan({ prefix, only, signal, within: namespacesOf(principal, 'read') });
+  const scan = () => files.scan({ prefix, only, signal, within: namespacesOf(principal, 'read', prefix) });
   const pages: FileInfo[][] = [];
   const releases: (() => void)[] = [];
   const end = () => {

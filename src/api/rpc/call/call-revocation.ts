@@ -3,12 +3,10 @@
 import type { ConnectError } from '@connectrpc/connect';
 import { errorCodeHeader } from '../../../base/errors.js';
 import type { Principal } from '../../auth/principal.js';
+import type { CallWatch } from '../../auth/revocation-watch.js';
 import { asConnectError } from '../../common/error-map.js';
 import { permissionOfMethod, rulesOf } from './method-rules.js';
 import type { RpcDeps } from './rpc-deps.js';
-
-/** A revoked call whose client has not read the status after this time is reset. */
-export const revokedCallMillisecondsMax = 5000;
 
 /**
  * The status of a call that `RevocationWatch` ends. Cairn's own clients take `unauthenticated` for a refusal before any effect. For
@@ -20,26 +18,12 @@ export function revocationStatus(reason: unknown): ConnectError {
   return status;
 }
 
-/**
- * Calls `end` if the permission is lost, until the returned function is called. A transfer is finite, so it
- * outlasts an outage of the metadata. It also outlasts the expiry of its token, since a CI job's token can be shorter than one download.
- */
+/** Calls `end` if the call loses its right. `principal` is that of `forRequest`. Undefined for calls from nodes. */
 export function watchCall(
-  { watchRevocation, clock }: Pick<RpcDeps, 'watchRevocation' | 'clock'>,
+  { watchRevocation }: Pick<RpcDeps, 'watchRevocation'>,
   method: string,
   principal: Principal,
   end: (reason: unknown) => void,
-): (() => void) | undefined {
-  if (watchRevocation === undefined) return undefined;
-  const need = permissionOfMethod(method);
-  const isTransfer = rulesOf(method)?.isTransfer ?? need.endsWith(':blob');
-  const onLoss = (reason: unknown) => {
-    if (!isTransfer || !hasExpired(principal, clock.now())) end(reason);
-  };
-  return watchRevocation(principal, need, onLoss, { failsOpen: isTransfer });
-}
-
-/** A login outlives its access token. */
-function hasExpired({ session, expiresAt = Number.POSITIVE_INFINITY }: Principal, now: number): boolean {
-  return session?.kind !== 'login' && expiresAt <= now;
+): CallWatch | undefined {
+  return watchRevocation?.(principal, permissionOfMethod(method), end, rulesOf(method));
 }

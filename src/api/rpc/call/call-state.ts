@@ -5,6 +5,7 @@ import type { Protection } from '../../../base/store/blob-store.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import type { Caller } from '../../auth/credentials.js';
 import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
+import type { CallWatch } from '../../auth/revocation-watch.js';
 import type { AuditMark } from '../../common/call-log.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
 
@@ -21,8 +22,8 @@ export interface CallState {
   readonly held?: HeldBytes;
   /** Why the call was not admitted, or was revoked. Its body is not read from then on. */
   refusal?: ConnectError;
-  /** Stops the rechecks of the caller's credentials. */
-  stopWatching?: (() => void) | undefined;
+  /** The rechecks of the caller's right. */
+  watch?: CallWatch | undefined;
   audit?: AuditMark | undefined;
 }
 

@@ -40,16 +40,12 @@ import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
 import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { Permission } from '../../auth/principal.js';
+import type { WatchOptions } from '../../auth/revocation-watch.js';
 import type { AuditEvent } from '../../common/call-log.js';
 import type { MessageLimits } from './message-limits.js';
 
-interface MethodRules {
+interface MethodRules extends WatchOptions {
   readonly need: Permission;
-  /**
-   * Whether a call may finish if its token expires or cannot be checked. The default is true for the methods on blobs. Others have it only
-   * where released clients depend on it, because a revocation cannot reach a call whose token has expired.
-   */
-  readonly isTransfer?: boolean;
   /** The limits of a request message, if the default ones are too low. */
   readonly message?: MessageLimits;
   /** Set if the method deletes, overwrites or grants. It selects the restrictions that a JSON request must not add. */
@@ -81,7 +77,7 @@ const bazelData = { ...dataMessage, code: Code.InvalidArgument };
 /** By `package.Service/Method`. */
 const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(ContentAddressableStorage, {
-    negotiateBlobs: { need: 'read:blob', isTransfer: false, message: listMessage, tier: 'leases' },
+    negotiateBlobs: { need: 'read:blob', isEndless: true, message: listMessage, tier: 'leases' },
     getTransportDetails: { need: 'read:blob', tier: 'serves' },
   }),
   ...service(Transport, {
@@ -117,13 +113,13 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     getFile: { need: 'read:name' },
     listFolder: { need: 'read:name' },
     listFileVersions: { need: 'read:name' },
-    readFile: { need: 'read:name', isTransfer: true },
-    writeFile: { need: 'write:name', isTransfer: true, message: partMessage, change: 'putFile' },
+    readFile: { need: 'read:name' },
+    writeFile: { need: 'write:name', message: partMessage, change: 'putFile' },
     copyFile: { need: 'write:name', change: 'overwrite' },
     renameFile: { need: 'delete:name', change: 'any', audit: ['move', ['name', 'new_name']] },
     deleteFile: { need: 'delete:name', change: 'deleteFile', audit: ['delete', ['name']] },
     createFileUpload: { need: 'write:name', change: 'overwrite' },
-    uploadFilePart: { need: 'write:name', isTransfer: true, message: partMessage },
+    uploadFilePart: { need: 'write:name', message: partMessage },
     getFileUpload: { need: 'resume:name' },
     completeFileUpload: { need: 'write:name', change: 'overwrite' },
     abortFileUpload: { need: 'write:name', change: 'any', audit: ['delete', ['upload_id']] },
@@ -147,7 +143,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     saveEntry: { need: 'write:name', change: 'overwrite', tier: 'serves' },
   }),
   ...service(RetentionService, {
-    holdParts: { need: 'write:blob', isTransfer: false },
+    holdParts: { need: 'write:blob', isEndless: true },
     holdContent: { need: 'read:blob' },
     extendLease: { need: 'read:blob', message: listMessage, tier: 'leases' },
     collectParts: {
@@ -165,7 +161,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     listPins: { need: 'read:name' },
     removePins: { need: 'delete:name', change: 'unpin', audit: ['delete', ['name', 'hash']] },
     listNotes: { need: 'admin' },
-    writeNotes: { need: 'admin', isTransfer: true, message: dataMessage, audit: ['cluster', []] },
+    writeNotes: { need: 'admin', message: dataMessage, audit: ['cluster', []] },
     checkMetadata: { need: 'admin' },
     getChangeToken: { need: 'admin' },
     getFingerprints: { need: 'admin' },
@@ -173,7 +169,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(StorageService, {
     read: { need: 'read' },
     streamRead: { need: 'read' },
-    write: { need: 'write', isTransfer: true, message: dataMessage },
+    write: { need: 'write', message: dataMessage },
     streamWrite: { need: 'write', message: dataMessage },
   }),
   ...service(BlockService, {
@@ -185,9 +181,9 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     deleteNumberedFile: { need: 'delete', change: 'deleteVersions', audit: ['delete', ['ino']] },
   }),
   ...service(StreamService, {
-    publish: { need: 'write:name', message: dataMessage },
-    appendRecords: { need: 'write:name', isTransfer: true, message: dataMessage },
-    subscribe: { need: 'read:name' },
+    publish: { need: 'write:name', isEndless: true, message: dataMessage },
+    appendRecords: { need: 'write:name', message: dataMessage },
+    subscribe: { need: 'read:name', isEndless: true },
     getStreamStatus: { need: 'read:name' },
     listStreams: { need: 'read:name' },
     stopStream: { need: 'write:name', change: 'deleteStream' },
@@ -195,10 +191,10 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   ...service(CopyService, {
     listForms: { need: 'read', message: listMessage },
-    readFrames: { need: 'read', isTransfer: true, message: listMessage },
+    readFrames: { need: 'read', message: listMessage },
     // These write without a quota.
     getAcceptedForms: { need: 'admin' },
-    writeCopies: { need: 'admin', isTransfer: true, message: listMessage, audit: ['cluster', []] },
+    writeCopies: { need: 'admin', message: listMessage, audit: ['cluster', []] },
     writeCopy: { need: 'admin', audit: ['cluster', []] },
     writeChunked: { need: 'admin', audit: ['cluster', []] },
   }),
@@ -213,9 +209,9 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     getUpstreamInfo: { need: 'read:blob', tier: 'serves' },
     getCaller: { need: 'read:report', tier: 'serves' },
     readKeys: { need: 'read:name', tier: 'serves' },
-    writeKeys: { need: 'write:name', isTransfer: true, message: dataMessage, tier: 'serves' },
-    readValue: { need: 'read:name', isTransfer: true, tier: 'serves' },
-    writeValues: { need: 'write:name', isTransfer: true, message: dataMessage, tier: 'serves' },
+    writeKeys: { need: 'write:name', message: dataMessage, tier: 'serves' },
+    readValue: { need: 'read:name', tier: 'serves' },
+    writeValues: { need: 'write:name', message: dataMessage, tier: 'serves' },
     uploadValue: { need: 'write:name', message: dataMessage, tier: 'serves' },
   }),
   ...service(AgentService, {
@@ -249,17 +245,17 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     listNodes: { need: 'read', tier: 'serves' },
     updateNodeStatus: { need: 'admin', audit: ['cluster', ['node_id', 'status']] },
     heartbeat: { need: 'node' },
-    watchNodes: { need: 'read' },
+    watchNodes: { need: 'read', isEndless: true },
     getClusterInfo: { need: 'read', tier: 'serves' },
     getNodeHealth: { need: 'read', tier: 'serves' },
     checkStop: { need: 'read' },
     locateReplicas: { need: 'read' },
   }),
   ...service(EventService, {
-    syncEvents: { need: 'write' },
-    watchEvents: { need: 'read:report' },
-    messageStream: { need: 'read:report' },
-    watchTask: { need: 'read' },
+    syncEvents: { need: 'write', isEndless: true },
+    watchEvents: { need: 'read:report', isEndless: true },
+    messageStream: { need: 'read:report', isEndless: true },
+    watchTask: { need: 'read', isEndless: true },
     batchGetNodes: { need: 'read' },
     batchGetFiles: { need: 'read:name' },
   }),
@@ -273,7 +269,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     rangeKeys: { need: 'admin' },
     countKeys: { need: 'admin' },
     commitTxn: { need: 'admin', message: listMessage, audit: ['cluster', []] },
-    watchKeys: { need: 'admin' },
+    watchKeys: { need: 'admin', isEndless: true },
     compactHistory: { need: 'admin', audit: ['cluster', ['revision']] },
     getMetaStatus: { need: 'admin' },
   }),
@@ -319,8 +315,8 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     getCapabilities: { need: 'read:blob', tier: 'serves' },
   }),
   ...service(ActionCache, {
-    getActionResult: { need: 'read:name', isTransfer: true, tier: 'serves' },
-    updateActionResult: { need: 'write:name', isTransfer: true, message: bazelData, tier: 'serves' },
+    getActionResult: { need: 'read:name', tier: 'serves' },
+    updateActionResult: { need: 'write:name', message: bazelData, tier: 'serves' },
   }),
   ...service(RemoteStorage, {
     findMissingBlobs: { need: 'read:blob', message: bazelLongList, tier: 'serves' },

@@ -12,6 +12,7 @@ import type { Protection } from '../../../base/store/blob-store.js';
 import { protectionFor } from '../../auth/blob-protection.js';
 import { nodeTokenHeader } from '../../auth/node-tokens.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../../auth/principal.js';
+import { revokedCallMillisecondsMax } from '../../auth/revocation-watch.js';
 import type { AuditMark } from '../../common/call-log.js';
 import type { ErrorContext } from '../../common/error-map.js';
 import { callerStalled } from '../../flow/cut-off.js';
@@ -20,11 +21,11 @@ import type { SpoolFile } from '../../flow/message-spool.js';
 import type { BatchCall } from '../blobs/batch-call.js';
 import { type CallSignal, refusalOf } from '../call/call-ending.js';
 import { callRecorder } from '../call/call-recorder.js';
-import { revocationStatus, revokedCallMillisecondsMax } from '../call/call-revocation.js';
+import { revocationStatus } from '../call/call-revocation.js';
 import type { CallState } from '../call/call-state.js';
 import { compressEnvelopes, responseCompression } from '../call/message-compression.js';
 import { MessageCost } from '../call/message-limits.js';
-import { messageLimitsOf } from '../call/method-rules.js';
+import { messageLimitsOf, permissionOfMethod } from '../call/method-rules.js';
 import type { RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { WebTextDecoder } from '../call/web-text.js';
@@ -110,7 +111,7 @@ export class FastPathCall implements CallSignal {
 
   admitted(principal: Principal): void {
     this.#isAdmitted = true;
-    this.principal = forRequest(principal);
+    this.principal = forRequest(principal, permissionOfMethod(this.#state.method));
     this.#state.caller = this.principal;
     this.#state.account = principal.name;
     this.protection = protectionFor(principal, (name) => this.#exchange.headers[name]);

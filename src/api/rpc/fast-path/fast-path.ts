@@ -10,6 +10,7 @@ import { protocolLimits } from '../../../base/limits/protocol.js';
 import { TransientMap } from '../../../base/memory/transient-map.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import { authorizationOf } from '../../auth/challenge.js';
+import type { CallWatch } from '../../auth/revocation-watch.js';
 import { isHost } from '../../common/authority.js';
 import { logException } from '../../common/contain-errors.js';
 import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
@@ -131,7 +132,7 @@ export class FastPath {
     timeoutError: ConnectError | undefined,
     method: FastPathMethod,
   ): Promise<void> {
-    let stopWatching: (() => void) | undefined;
+    let watch: CallWatch | undefined;
     let messages: RequestMessages | undefined;
     try {
       const caller = { authorization: authorizationOf(call.requestHeaders), ...exchange.connection };
@@ -140,7 +141,7 @@ export class FastPath {
       const principal = admitted instanceof Promise ? await admitted : admitted;
       call.admitted(principal);
       exchange.invite();
-      stopWatching = watchCall(this.deps, method.name, principal, (reason) => call.revoke(reason));
+      watch = watchCall(this.deps, method.name, call.principal, (reason) => call.revoke(reason));
       const encoding = requestEncoding(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
       messages = new RequestMessages(call.envelopes, protocol, encoding, {
@@ -148,6 +149,7 @@ export class FastPath {
         spool: this.deps.spool,
         cost: call.messageCost,
         jsonMethod: call.json,
+        watch,
       });
       let last = await method.serve(call, messages);
       if (call.compression === 'all') last = await compressEnvelopes(last);
@@ -162,7 +164,7 @@ export class FastPath {
       call.fail(error);
     } finally {
       messages?.release();
-      stopWatching?.();
+      watch?.stop();
     }
   }
 }

@@ -7,6 +7,7 @@ import { compressedFlag } from '@connectrpc/connect/protocol';
 import { callLimits } from '../../../base/limits/call.js';
 import { freeBuffer } from '../../../base/node/buffers.js';
 import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
+import type { CallWatch } from '../../auth/revocation-watch.js';
 import { refuseJsonRestrictions } from '../call/json-restrictions.js';
 import { type ArrivalDeps, MessageArrival, type MessageMemory } from '../call/message-arrival.js';
 import type { MessageEncoding } from '../call/message-compression.js';
@@ -28,6 +29,8 @@ interface RequestMessagesDeps extends ArrivalDeps {
   readonly cost: MessageCost;
   /** The method, if its message arrives as JSON. */
   readonly jsonMethod: DescMethod | undefined;
+  /** Confirms the message of `only`. The methods with more messages write no names. */
+  readonly watch?: CallWatch | undefined;
 }
 
 export class RequestMessages implements MessageMemory {
@@ -35,6 +38,7 @@ export class RequestMessages implements MessageMemory {
   readonly #protocol: RpcProtocol;
   readonly #encoding: MessageEncoding | undefined;
   readonly #jsonMethod: DescMethod | undefined;
+  readonly #watch: CallWatch | undefined;
   /** Charged with each message until the next one begins, or until `release`. */
   readonly #cost: MessageCost;
   /** Whether a message's head has been read, but not all its bytes. */
@@ -53,6 +57,7 @@ export class RequestMessages implements MessageMemory {
     deps: RequestMessagesDeps,
   ) {
     this.#jsonMethod = deps.jsonMethod;
+    this.#watch = deps.watch;
     this.#cost = deps.cost;
     this.#arrival = new MessageArrival(deps, deps.cost, this);
     this.envelopes = envelopes;
@@ -96,7 +101,7 @@ export class RequestMessages implements MessageMemory {
   /** Reads a request that must have exactly one message. */
   async only<T>(kind: 'unary' | 'server-streaming', readBinary: Read<T>): Promise<T> {
     const read = this.#jsonMethod ? jsonReader(this.#jsonMethod, readBinary) : readBinary;
-    if (!this.#protocol.hasEnvelopes) return read(await this.#wholeBody(), this.#cost);
+    if (!this.#protocol.hasEnvelopes) return this.#confirmed(read(await this.#wholeBody(), this.#cost));
     await this.#firstBytes();
     const first = this.next(read);
     const message = first instanceof Promise ? await first : first;
@@ -104,7 +109,12 @@ export class RequestMessages implements MessageMemory {
     const second = this.next(read);
     const extra = second instanceof Promise ? await second : second;
     if (extra !== undefined) throw miscounted(`received extra input message for ${kind} method`);
-    return message;
+    return this.#confirmed(message);
+  }
+
+  #confirmed<T>(message: T | Promise<T>): T | Promise<T> {
+    if (message instanceof Promise) return message.then((read: T) => this.#confirmed(read));
+    return this.#watch?.confirm()?.then(() => message) ?? message;
   }
 
   /** The decompressed message of a request without envelopes. */

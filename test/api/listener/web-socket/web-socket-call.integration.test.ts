@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { create, fromBinary, type MessageInitShape, toBinary, toJsonString } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { unrestrictedPrincipal } from '../../../../src/api/auth/principal.js';
+import { unwatched } from '../../../../src/api/auth/revocation-watch.js';
 import { createProtocolListener } from '../../../../src/api/listener/protocol-listener.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { deferred } from '../../../../src/base/async/deferred.js';
@@ -274,7 +275,7 @@ it.each([true, false])('ends the call of a revoked caller; fast path: %s', async
   const revoke = deferred<(reason: unknown) => void>();
   const watchRevocation: GivenDeps['watchRevocation'] = (_principal, _permission, end) => {
     revoke.resolve(end);
-    return () => {};
+    return unwatched;
   };
   const call = await begin((await start({ withFastPath, watchRevocation })).baseUrl + negotiate);
   (await revoke.promise)(new CairnError('unauthenticated', 'revoked'));
@@ -282,13 +283,13 @@ it.each([true, false])('ends the call of a revoked caller; fast path: %s', async
 });
 
 it.each([upload, negotiate])('lets only a finite transfer outlast an outage of the metadata: %s', async (path) => {
-  const failsOpen = deferred<boolean | undefined>();
+  const isEndless = deferred<boolean>();
   const watchRevocation: GivenDeps['watchRevocation'] = (_principal, _permission, _end, options) => {
-    failsOpen.resolve(options?.failsOpen);
-    return () => {};
+    isEndless.resolve(options?.isEndless ?? false);
+    return unwatched;
   };
   await begin((await start({ watchRevocation })).baseUrl + path);
-  expect(await failsOpen.promise).toBe(path === upload);
+  expect(await isEndless.promise).toBe(path === negotiate);
 });
 
 it("pings an idle call within a proxy's timeout, and leaves no timer behind", async () => {
