@@ -396,7 +396,7 @@ export async function feedUpload(
 export function notReceived(offset: number, receivedBytes: number): CairnError {
   const cause =
     receivedBytes === 0
-      ? 'the upload has not begun or has expired, or its server has restarted or is unreachable'
+      ? 'the upload has not begun with these credentials or has expired, or its server has restarted or is unreachable'
       : `the server has only ${receivedBytes} bytes`;
   return new CairnError(
     'out_of_range',

@@ -1,6 +1,7 @@
 // Blob uploads that their caller can resume. The caller, the digest and the write options identify an open upload, so a
 // client keeps no state, and cannot reach the upload of another caller.
 
+import { hash } from 'node:crypto';
 import { type Digest, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
@@ -42,13 +43,15 @@ export interface Resumption {
 
 /** Has no slash, so no ByteStream resource has this name. */
 function nameOf({ principal, digest, collectable, copiesMin }: UploadIdentity): string {
-  const caller = [
-    principal.name,
-    principal.accountStamp,
-    principal.job?.issuer ?? principal.issuerStamp,
-    principal.session?.id,
-  ];
+  const { name, accountStamp, job, issuerStamp } = principal;
+  const caller = [name, accountStamp, job?.issuer ?? issuerStamp, credentialsOf(principal)];
   return encodeURIComponent(JSON.stringify([caller, hashHex(digest.hash), digest.size, collectable, copiesMin || 0]));
+}
+
+/** Scoped tokens that expire are renewed during long uploads. Those with the same parent and grants count as one. */
+function credentialsOf({ session, expiresAt, operations, parent, grants = [] }: Principal): string | undefined {
+  if (session?.kind !== 'token' || expiresAt === undefined || operations.size > 0) return session?.id;
+  return hash('sha256', JSON.stringify([parent?.id, grants.filter(({ isPublic }) => !isPublic)]), 'base64url');
 }
 
 /** The offset at which the caller can resume: 0 for an unknown upload, and the size for a stored blob. */

@@ -866,7 +866,8 @@ export const BlobService: GenService<{
    * does not match the digest.
    *
    * Any node takes any part. The upload is lost if the node that took the first part stops, or if the caller pauses for two
-   * minutes between parts. The next part then fails with OUT_OF_RANGE.
+   * minutes between parts. The next part then fails with OUT_OF_RANGE. So does a part with other credentials, unless both are
+   * scoped tokens that expire, of the same account, and with the same parent and grants.
    *
    * @generated from rpc cairn.v1.BlobService.UploadPart
    */

@@ -69,6 +69,19 @@ it('verifies the content, obeys the options, and keeps callers apart', async () 
   expect(await blobs.uploadPart({ digest })).toMatchObject({ offset: BigInt(size), existed: true });
 });
 
+it('lets a renewed short token continue an upload, but no token with other grants or another parent', async () => {
+  const teams = await startTeams(await testDirectory(), { workers: 1 });
+  onTestFinished(() => teams.close());
+  const short = (namespace: string) => teams.scoped({ [namespace]: ['write'] }, 900);
+  await send(await short('ann'), 0, 10);
+  const backend = await teams.root.client.accounts();
+  const sibling = await teams.as((await backend.createToken({})).token).client.accounts();
+  const grants = [{ namespace: 'ann', operations: ['write'] }];
+  for (const other of [await short('bo'), teams.as((await sibling.createToken({ grants, seconds: 900 })).token)])
+    await expect(send(other, 10, size)).rejects.toThrow('with these credentials');
+  expect(await send(await short('ann'), 10, size)).toBe(size);
+});
+
 it('limits the open uploads, but still takes a blob in one part', async () => {
   // On a slow machine, the first upload would stall and be replaced.
   lowerLimits(fileLimits, { openUploadsCountMax: 8, uploadStalledMilliseconds: Number.POSITIVE_INFINITY });
