@@ -13,6 +13,7 @@ import { WholeBlobs } from '../../src/base/node/whole-blobs.js';
 import { readCacheKey } from '../../src/names/cache-key/cache-key.js';
 import { CacheKeyWriter } from '../../src/names/cache-key/cache-key-writer.js';
 import { LfsObjects } from '../../src/names/cache-key/lfs-objects.js';
+import { putValue } from '../../src/names/cache-key/put-value.js';
 import { sha256Digest } from '../../src/names/cache-key/sha256-store.js';
 import { gatewayBlobs } from '../../src/server/compose/gateways.js';
 import { Channel } from '../../src/server/threads/channel.js';
@@ -53,7 +54,7 @@ async function startWorker(disk: Disk, rows: MemoryRowDb, random: SeededRandom) 
   const share = local.share((change) => store.changed(change));
   main.expose('store', storeService(share.mainThread));
   main.expose('disk', share.mainThread);
-  main.expose('values', valueService({ keyWriter, usage: () => local.usage() }));
+  main.expose('values', valueService({ keyWriter, usage: () => local.usage() }, new AbortController().signal));
   main.expose('lfsObjects', new LfsObjects({ ...keys, index: { reached: async () => {} } }));
   main.expose('fileUploads', uploadService({ files, sessions, maintenance: noWriteHooks }));
 
@@ -64,7 +65,7 @@ async function startWorker(disk: Disk, rows: MemoryRowDb, random: SeededRandom) 
     ...gatewayBlobs({ store, keyRecords: store.keyRecords, durability: 'disk' }, wholeBlobs),
     keyRecords: store.keyRecords,
     files,
-    putValue: valueProxy(channel.proxy('values'), { store, wholeBlobs, compresses: true }),
+    putValue: putValue.bind(undefined, { keys: valueProxy(channel, true), store, wholeBlobs }),
     lfsObjects: channel.proxy('lfsObjects'),
     uploads: uploadProxy(channel, { chunking, budget, clock }),
     async cutPower() {

@@ -89,7 +89,7 @@ export async function openSavingServer(options: SavingServerOptions) {
   const onFailed = (error: unknown) => void failures.push(error);
   const tasks = tasksOn(clock, onFailed);
   const leases = cache && new Leases(shareLeases(cache.keepSeconds, 2 ** 16));
-  const evictor = cache && new Evictor({ ...cache, tasks, random, leases: leases!, onEvicted: () => {} });
+  const evictor = cache && new Evictor({ ...cache, tasks, clock, random, leases: leases!, onEvicted: () => {} });
   const local = await openStoreOn(disk, {
     clock,
     random,

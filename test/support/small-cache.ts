@@ -51,6 +51,7 @@ async function openCache(
   const failures: unknown[] = [];
   const evictor = new Evictor({
     random: systemRandom,
+    clock,
     bytesMax,
     leases: new Leases(shared),
     onEvicted: () => {},

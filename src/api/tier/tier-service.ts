@@ -199,7 +199,7 @@ async function writeKey(
   authorizeKey(principal, 'write', cacheKey);
   const stat = await holdBlob(blobs, blob.hash);
   if (stat?.size !== blob.size) throw new CairnError('not_found', `blob ${hashHex(blob.hash)} not found`);
-  await keyWriter.set(writtenBy(principal, cacheKey, cacheKey.writer), blob, details);
+  await keyWriter.set(writtenBy(principal, cacheKey, cacheKey.writer), blob, { details });
   const [stored] = await keyRecords.read([key]);
   if (stored === undefined || deletedAt(stored) !== undefined) return undefined;
   // A write-once key may have kept the value of another writer.

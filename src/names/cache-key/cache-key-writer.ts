@@ -2,17 +2,17 @@
 // A write succeeds only if the blob is present, and then protects it; see `referenced-blobs.ts`.
 
 import { allDone } from '../../base/async/all-done.js';
+import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import type { Clock } from '../../base/clock.js';
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { overwriteRefusal, type WriteRules } from '../../base/names/namespace.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
-import type { BlobSource, BlobStore, NamedBlob, WriteOptions } from '../../base/store/blob-store.js';
+import type { BlobSource, BlobStore, NamedBlob } from '../../base/store/blob-store.js';
 import type { KeyRecord, KeyRecordStore } from '../../base/store/key-record-store.js';
 import { holdBlob } from '../../base/store/readable-blobs.js';
-import { digestBlob } from '../../lib/blake3/hasher.js';
-import { type Retention, referrerOf } from '../../store/gc/retaining-store.js';
+import { passingValue, type Retention } from '../../store/gc/retaining-store.js';
 import {
   type CacheKey,
   type CacheKeyName,
@@ -28,6 +28,7 @@ import {
   storedNamesOf,
 } from './cache-key.js';
 import { keyExists, type ValueOptions } from './forwarded-calls.js';
+import { type KeyCommitter, type KeyOptions, type PendingKey, putValue } from './put-value.js';
 
 export interface CacheKeyWriterDeps {
   readonly keyRecords: KeyRecordStore;
@@ -58,116 +59,98 @@ export interface KeyRules extends Pick<WriteRules, 'isWriteOnce'> {
   onWritten(cacheKey: LiveCacheKey): void;
 }
 
-/** A value that a worker has received and hashed. One without bytes is in the store already. */
-export type ReceivedValue = NamedBlob | { readonly digest: Digest };
-
-/** How the store is to keep a value. */
-export type ValueStorage = Pick<WriteOptions, 'collectable' | 'isValue'>;
-
 const textOf = ({ namespace, key }: CacheKeyName) => `${namespace}\0${key}`;
 
-export class CacheKeyWriter {
+export class CacheKeyWriter implements KeyCommitter {
   /** Whether the store refused the last value, and so will probably refuse the next. */
   #isRefusing = false;
   /** The number of writes in flight, by name. */
   readonly #writers = new Map<string, number>();
-  /** Serializes the writes of a write-once key. */
+  /** Serializes the writes that must not replace a value. */
   readonly #locks = new NameLocks();
 
   constructor(private readonly deps: CacheKeyWriterDeps) {}
 
-  /** The first step of `put`, which a worker takes before it receives a large value. Throws for `mustBeNew`, and in maintenance. */
-  async admit(name: CacheKeyName, { mustBeNew, isValue }: ValueOptions): Promise<ValueStorage> {
-    const { keyRecords, store, valuesAreCollectable, skipsValueLeases } = this.deps;
-    const known = mustBeNew ? await lookUpCacheKey(keyRecords, name) : undefined;
-    if (known && (await store.stat([known.blob.hash], { intent: 'hold' }))[0]) throw keyExists();
+  /** `putValue` on the main thread. */
+  put(name: KeyWrite, value: BlobSource, options?: ValueOptions): Promise<void> {
+    const { store, wholeBlobs = new WholeBlobs() } = this.deps;
+    return putValue({ keys: this, store, wholeBlobs }, name, value, options);
+  }
+
+  /** The commit also deletes a record under the key's former name, whose value must not come back. */
+  async begin(requested: KeyWrite, options: KeyOptions): Promise<PendingKey> {
+    const { keyRecords, retention, rules, valuesAreCollectable, skipsValueLeases } = this.deps;
+    if (options.mustBeNew) await this.#refuseExisting(requested);
     this.deps.refuseWrites();
-    return { collectable: valuesAreCollectable?.() || undefined, isValue: skipsValueLeases?.() ? isValue : undefined };
-  }
-
-  /** Keeps GC and eviction from a value that has no key yet, until the returned function is called. */
-  hold({ hash }: Digest): () => void {
-    return this.deps.retention.hold(referrerOf([hash]));
-  }
-
-  /** Stores a value, and points the key to it. Deletes a record under its former name, whose value must not come back. */
-  async put(requested: KeyWrite, value: BlobSource | ReceivedValue, options: ValueOptions = {}): Promise<void> {
-    const storage = await this.admit(requested, options);
-    const [name, formerName] = storedNamesOf(requested);
-    const former = formerName && (await readCacheKey(this.deps.keyRecords, formerName));
+    const isValue = skipsValueLeases?.() ? options.isValue : undefined;
+    const [current, formerName] = storedNamesOf(requested);
+    const former = formerName && (await readCacheKey(keyRecords, formerName));
     // A write-once value stays where it is, so that `set` compares the new one with it.
-    const stays = former && this.deps.rules.isWriteOnce(nameOfKey(name)) && (await this.deps.rules.isHit(former));
-    const target = stays || name === requested ? requested : { ...requested, ...name };
-    await this.#counted(target, () => this.#put(target, value, options, storage));
-    if (former && !stays) await this.#delete(requested);
+    const stays = former && rules.isWriteOnce(nameOfKey(current)) && (await rules.isHit(former));
+    const name = stays || current === requested ? requested : { ...requested, ...current };
+    const uncount = this.#count(name);
+    let record: KeyRecord | undefined;
+    let release: (() => void) | undefined;
+    let locked: Deferred<void> | undefined;
+    const hold = ({ hash }: Digest) => {
+      release ??= retention.hold(passingValue(hash));
+    };
+    return {
+      storage: { collectable: valuesAreCollectable?.() || undefined, isValue },
+      hold,
+      earlyRecord: async (value) => {
+        record = await this.#earlyRecord(name, value, options.details);
+        if (record === undefined || !options.mustBeNew) return record;
+        // This write has won. A later one waits until the value is there, because it would take the key for a miss.
+        locked = deferred();
+        const { promise } = locked;
+        void this.#locks.hold(textOf(current), () => promise);
+        return record;
+      },
+      commit: async (value) => {
+        hold(value);
+        await (record ? this.#confirm(name, value, record, isValue) : this.set(name, value, { ...options, isValue }));
+        if (former && !stays) await this.#delete(requested);
+      },
+      close() {
+        release?.();
+        locked?.resolve();
+        uncount();
+      },
+    };
   }
 
-  async #counted(name: CacheKeyName, write: () => Promise<void>): Promise<void> {
+  async #refuseExisting(name: CacheKeyName): Promise<void> {
+    const known = await lookUpCacheKey(this.deps.keyRecords, name);
+    if (known && (await this.deps.store.stat([known.blob.hash], { intent: 'hold' }))[0]) throw keyExists();
+  }
+
+  /** Counts a write in flight, until the returned function is called. */
+  #count(name: CacheKeyName): () => void {
     const text = textOf(name);
     this.#writers.set(text, (this.#writers.get(text) ?? 0) + 1);
-    try {
-      await write();
-    } finally {
+    return () => {
       const others = this.#writers.get(text)! - 1;
       if (others > 0) this.#writers.set(text, others);
       else this.#writers.delete(text);
-    }
-  }
-
-  async #put(
-    name: KeyWrite,
-    value: BlobSource | ReceivedValue,
-    { details = {}, size, quota, signal }: ValueOptions,
-    storage: ValueStorage,
-  ): Promise<void> {
-    const { store, wholeBlobs = new WholeBlobs() } = this.deps;
-    const { collectable, isValue } = storage;
-    if ('digest' in value) {
-      return 'bytes' in value
-        ? this.#putWhole(name, value, details, storage)
-        : this.set(name, value.digest, details, isValue);
-    }
-    const putting = wholeBlobs.receive(value, { size, signal }, (bytes) =>
-      this.#putWhole(name, { digest: digestBlob(bytes), bytes }, details, storage),
-    );
-    if (putting !== undefined) return putting;
-    let record: KeyRecord | undefined;
-    const keyRecordOf = async (digest: Digest) => {
-      record = await this.#earlyRecord(name, digest, details);
-      return record;
     };
-    const { digest } = await store.write(value, { size, quota, signal, collectable, isValue, keyRecordOf });
-    const release = this.hold(digest);
-    await (record ? this.#confirm(name, digest, record, isValue) : this.set(name, digest, details, isValue)).finally(
-      release,
-    );
   }
 
-  async #putWhole(
-    name: KeyWrite,
-    value: NamedBlob,
-    details: CacheKey['details'],
-    { collectable, isValue }: ValueStorage,
-  ) {
+  async putWhole(name: KeyWrite, value: NamedBlob, options: KeyOptions): Promise<void> {
     const { store, keyRecords } = this.deps;
-    const { digest } = value;
+    const key = await this.begin(name, options);
     const writeValue = async () => {
-      const [result] = await store.writeMany([value], {
-        collectable,
-        isValue,
-        areVerified: true,
-        packs: true,
-      });
+      const [result] = await store.writeMany([value], { areVerified: true, packs: true, ...key.storage });
       this.#isRefusing = result instanceof CairnError;
       if (result instanceof CairnError) throw result;
     };
-    const release = this.hold(digest);
     try {
-      const record = await this.#earlyRecord(name, digest, details);
+      key.hold(value.digest);
+      const record = await key.earlyRecord(value.digest);
       await allDone([writeValue(), record ? keyRecords.write([record]) : Promise.resolve()]);
-      await (record ? this.#confirm(name, digest, record, isValue) : this.set(name, digest, details, isValue));
+      await key.commit(value.digest);
     } finally {
-      release();
+      key.close();
     }
   }
 
@@ -196,13 +179,22 @@ export class CacheKeyWriter {
     this.#onWritten(name, value);
   }
 
-  /** Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for a write-once key with another value. */
-  set(name: KeyWrite, blob: Digest, details: CacheKey['details'] = {}, isValue?: true): Promise<void> {
-    const set = () => this.#set(name, blob, details, isValue).then(() => this.#onWritten(name, blob));
-    if (!this.deps.rules.isWriteOnce(nameOfKey(name))) return this.#counted(name, set);
+  /**
+   * Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for `mustBeNew`, or for
+   * a write-once key with another value.
+   */
+  set(name: KeyWrite, blob: Digest, { details = {}, mustBeNew, isValue }: KeyOptions = {}): Promise<void> {
+    const set = async () => {
+      const uncount = this.#count(name);
+      await this.#set(name, blob, details, isValue).finally(uncount);
+      this.#onWritten(name, blob);
+    };
+    const isWriteOnce = this.deps.rules.isWriteOnce(nameOfKey(name));
+    if (!isWriteOnce && !mustBeNew) return set();
     const names = storedNamesOf(name);
     return this.#locks.hold(textOf(names[0]), async () => {
-      for (const each of names.toReversed()) {
+      if (mustBeNew) await this.#refuseExisting(name);
+      for (const each of isWriteOnce ? names.toReversed() : []) {
         const known = await readCacheKey(this.deps.keyRecords, each);
         if (known === undefined || !(await this.deps.rules.isHit(known))) continue;
         if (!hashesEqual(known.blob.hash, blob.hash)) {
@@ -211,7 +203,7 @@ export class CacheKeyWriter {
         }
         if (each === name) return;
       }
-      await this.#counted(name, set);
+      await set();
     });
   }
 

@@ -73,6 +73,7 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   const leases = new Leases(shared, unrecord);
   const evictor = new Evictor({
     random,
+    clock,
     bytesMax,
     leases,
     onEvicted: (evicted) => logger.info(evicted, 'evicted the least recently used blobs'),

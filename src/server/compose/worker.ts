@@ -59,6 +59,7 @@ import { forwardKeyRecords, type KeyRecordStore } from '../../base/store/key-rec
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
+import { type KeyCommitter, putValue } from '../../names/cache-key/put-value.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { WorkerStore } from '../../store/cas/worker-store.js';
 import type { Leases } from '../../store/gc/leases.js';
@@ -195,6 +196,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const treeVersions = keyedBy(names, (reference) => reference.split('@', 1)[0]!);
   const credentials = cacheBy(generation);
   const fileUploads = uploadProxy(channel, { chunking: config.chunking, budget, clock });
+  const keyCommitter = valueProxy(channel, deps.store.compresses && !engineOf(config).isShared);
   const treeNames = { find: cachedLookup(treeVersions, channel.coalesce(channel.proxy('treeNames').find)) };
   const openLink = channel.coalesce(channel.proxy('links').open);
   const links = { open: cachedLookup(credentials, openLink, ({ validUntil }) => validUntil) };
@@ -203,7 +205,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const gateways = enabledGateways(config.gateways);
   const respondToFailed = gradleDiscards({ clock, logger: deps.logger, onDiscarded: metrics.observeDiscard });
   const handlersOver = (store: BlobStore, keyRecords: KeyRecordStore): ClientHandlers => {
-    const keys = gatewayDeps(deps, { store, keyRecords, uploads, budget, metrics });
+    const keys = gatewayDeps(deps, { store, keyRecords, keyCommitter, uploads, budget, metrics });
     const over = { ...fastPathDeps, store, outboards, uploads };
     const { upload, beginVersion } = fileUploads;
     const files = {
@@ -343,18 +345,18 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
 
 interface GatewayBase extends Pick<GatewayRouteDeps, 'keyRecords' | 'uploads'> {
   readonly store: BlobStore;
+  readonly keyCommitter: KeyCommitter;
   readonly budget: ByteBudget;
   readonly metrics: Metrics;
 }
 
 function gatewayDeps(
   deps: ComposeWorkerDeps,
-  { store, keyRecords, uploads, budget, metrics }: GatewayBase,
+  { store, keyRecords, keyCommitter, uploads, budget, metrics }: GatewayBase,
 ): GatewayRouteDeps {
   const { config, channel, numbers, random } = deps;
   const wholeBlobs = new WholeBlobs(budget);
   const values = channel.proxy('values');
-  const compresses = deps.store.compresses && !engineOf(config).isShared;
   const { readersOf, addUploader } = channel.proxy('lfs');
   const filter = new LfsFilter(numbers.lfsFilter);
   return {
@@ -363,7 +365,7 @@ function gatewayDeps(
     uploads,
     wholeBlobs,
     random,
-    putValue: valueProxy(values, { store, wholeBlobs, compresses }),
+    putValue: (...write) => putValue({ keys: keyCommitter, store, wholeBlobs }, ...write),
     keyWriter: values,
     usage: values.usage,
     lfsAccess: { readersOf, addUploader, mayBeRecorded: (oid) => filter.mayHave(oid) },

@@ -196,7 +196,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
     channel.expose('lfsLocks', lfsLocks);
     channel.expose('entries', sharing.gateways.entries);
     channel.expose('entryCounts', sharing.gateways.entryCounts);
-    channel.expose('values', valueService(sharing.gateways));
+    channel.expose('values', valueService(sharing.gateways, exited.signal));
     channel.expose('uploads', finderService(uploads));
     exited.signal.addEventListener('abort', uploads.local.add(holderProxy(channel.proxy('uploads'))));
     if (sharing.unrecord !== undefined) channel.expose('leases', { unrecord: sharing.unrecord });

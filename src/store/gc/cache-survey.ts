@@ -13,6 +13,8 @@ export interface CacheSurveyDeps {
   readonly leases: Pick<Leases, 'rankOf' | 'expiryOf'>;
   /** Returns those of the blobs that nothing but a lease protects. */
   findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  /** Their writes have leased them, but will withdraw those leases. */
+  passingValues?(): readonly BlobHash[];
   /** Blobs that stay although `findEvictable` returns them. */
   readonly unclassified?: Pick<HashSet, 'has'> | undefined;
 }
@@ -32,6 +34,8 @@ export class CacheSurvey {
   next: BlobHash | undefined;
   /** Whether the run passes the last page, and continues at the first. */
   hasWrapped = false;
+  /** Whether some of the evictable blobs are still on their way to their keys. */
+  hasPassingValues = false;
   /** Sums of the sizes that clients read. */
   readonly #sizes = { all: 0, referenced: 0, unclassified: 0 };
 
@@ -57,14 +61,23 @@ export class CacheSurvey {
     return survey;
   }
 
-  async #add({ leases, findEvictable, unclassified }: CacheSurveyDeps, page: readonly Digest[]): Promise<void> {
+  async #add(deps: CacheSurveyDeps, page: readonly Digest[]): Promise<void> {
+    const { leases, findEvictable, unclassified } = deps;
     const evictable = new Set((await findEvictable(page.map(({ hash }) => hash))).map(hashKey));
+    const passing = new Set(deps.passingValues?.().map(hashKey));
     for (const { hash, size } of page) {
       const key = hashKey(hash);
+      if (passing.has(key)) this.hasPassingValues = true;
       this.#sizes.all += size;
       if (!evictable.has(key)) this.#sizes.referenced += size;
       else if (unclassified?.has(hash)) this.#sizes.unclassified += size;
-      else this.evictable.push({ key, size, rank: leases.rankOf(hash), expiry: leases.expiryOf(hash) });
+      else
+        this.evictable.push({
+          key,
+          size,
+          rank: leases.rankOf(hash),
+          expiry: passing.has(key) ? 0 : leases.expiryOf(hash),
+        });
     }
   }
 

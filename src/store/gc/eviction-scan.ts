@@ -38,7 +38,7 @@ export interface EvictableStore extends PagedStore, Pick<BlobStore, 'stat'> {
 
 export interface EvictionStores {
   readonly store: EvictableStore;
-  readonly retaining: Pick<RetainingStore, 'sweep' | 'findEvictable'>;
+  readonly retaining: Pick<RetainingStore, 'sweep' | 'findEvictable' | 'passingValues' | 'untilValuePassed'>;
   /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
   protectedBlobs(): Promise<Pick<HashSet, 'has'>>;
   /** Called before each round. Returns the blobs that quotas reserve. They count as referenced by names. */
@@ -93,8 +93,13 @@ export class EvictionScan {
   /** Surveys the next run, without moving on to it. */
   survey(countMax: number = gcLimits.evictionSampleBlobsCount): Promise<CacheSurvey> {
     const findEvictable = (blobs: readonly BlobHash[]) =>
-      this.deps.retaining.findEvictable(blobs.filter((hash) => !this.#reserved?.has(hash)));
-    return CacheSurvey.take({ ...this.deps, findEvictable, unclassified: this.#protected }, this.#cursor, countMax);
+      this.deps.retaining.findEvictable(
+        blobs.filter((hash) => !this.#reserved?.has(hash)),
+        'soon',
+      );
+    const passingValues = () => this.deps.retaining.passingValues();
+    const deps = { ...this.deps, findEvictable, passingValues, unclassified: this.#protected };
+    return CacheSurvey.take(deps, this.#cursor, countMax);
   }
 
   /** Evicts from one run: the first that has an evictable blob. Calls `excessBytes` before and after each batch. */

@@ -6,6 +6,8 @@
 // In a cluster each node watches its own space. It evicts a blob from all replicas, unless another replica has seen a
 // more recent use.
 
+import { resultWithin } from '../../base/async/result-within.js';
+import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { gcLimits } from '../../base/limits/gc.js';
@@ -40,6 +42,7 @@ export interface EvictorDeps {
   readonly leases: Leases;
   readonly bytesMax: number;
   readonly random: Random;
+  readonly clock: Pick<Clock, 'after'>;
   readonly onEvicted: (evicted: Collected) => void;
   readonly tasks: TaskRunner;
 }
@@ -367,18 +370,27 @@ export class Evictor implements Quota {
     this.onSpaceFreed();
   }
 
+  /** Returns whether a value has reached its key in time. The next round can evict it. */
+  async #awaitPassingValue(): Promise<boolean> {
+    const passed = this.#started!.retaining.untilValuePassed().then(() => true);
+    return (
+      (await this.#rounds.waitFor(resultWithin(this.deps.clock, gcLimits.evictionCheckMilliseconds, passed))) === true
+    );
+  }
+
   /** After a round that has evicted nothing. */
   async #recordShortage(scan: EvictionScan, served: readonly WaitingWrite[], pauseSeconds: number): Promise<void> {
     const waiting = served.filter(({ isAdmitted }) => !isAdmitted);
     if (waiting.length === 0 && this.#fits(0)) return;
-    for (const write of served) {
-      if (write.isAdmitted) break;
-      write.failedTries++;
-    }
     this.#survey = await scan.survey();
     const bytes = [0, ...waiting.map((write) => write.bytes)].sort((a, b) => a - b).find((size) => !this.#fits(size));
     if (bytes === undefined) return;
     const obstacle = this.#obstacleTo(bytes);
+    if (obstacle.cause === 'use' && this.#survey.hasPassingValues && (await this.#awaitPassingValue())) return;
+    for (const write of served) {
+      if (write.isAdmitted) break;
+      write.failedTries++;
+    }
     const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
     if (isPassing && waiting.some(({ failedTries }) => failedTries < gcLimits.evictionTriesCountMax)) return;
     this.#shortage = { bytes, until: this.deps.leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };

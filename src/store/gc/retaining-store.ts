@@ -10,7 +10,7 @@
 // two-phase delete (`shared-blobs.ts`).
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { deferred } from '../../base/async/deferred.js';
+import { type Deferred, deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert, type CairnError } from '../../base/errors.js';
@@ -65,6 +65,9 @@ export interface SweepOptions {
   readonly pause?: ((isAwaited: boolean) => Promise<void>) | undefined;
 }
 
+/** `soon` is for a query that deletes nothing, and disregards the holds of passing values. */
+type Eviction = SweepOptions['evicts'] | 'soon';
+
 /** Blobs that are being deleted, by `hashKey`. */
 interface Sweep {
   readonly blobs: ReadonlySet<string>;
@@ -98,6 +101,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   readonly #onReleased: (referrer: Referrer) => void;
   readonly #onForced: RetainingStoreDeps['onForced'];
   readonly #holds = new Set<Referrer>();
+  #passed: Deferred<void> | undefined;
   readonly #isHeldByClient: (hash: BlobHash) => boolean;
   readonly #epoch: DeletionEpoch;
   readonly #barrier: GcBarrier;
@@ -142,7 +146,24 @@ export class RetainingStore extends ForwardingStore implements Retention {
 
   hold(referrer: Referrer): () => void {
     this.#holds.add(referrer);
-    return () => void this.#holds.delete(referrer);
+    return () => {
+      this.#holds.delete(referrer);
+      if (referrer.passingValue === undefined) return;
+      this.#passed?.resolve();
+      this.#passed = undefined;
+    };
+  }
+
+  /** The cache values that are on their way to their keys. */
+  passingValues(): BlobHash[] {
+    return [...this.#holds].flatMap(({ passingValue }) => (passingValue ? [passingValue] : []));
+  }
+
+  /** Resolves when the next of them has arrived or failed, or at once if there is none. */
+  async untilValuePassed(): Promise<void> {
+    if (this.passingValues().length === 0) return;
+    this.#passed ??= deferred();
+    await this.#passed.promise;
   }
 
   release(referrer: Referrer): void {
@@ -178,10 +199,10 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.#deletions.runExclusive(() => this.#sweepNow(blobs, options));
   }
 
-  /** Returns the blobs that neither a root nor a write in progress protects from eviction now. */
-  async findEvictable(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
+  /** Returns the blobs that neither a root nor a write in progress protects from eviction now. `soon` adds the passing values. */
+  async findEvictable(blobs: readonly BlobHash[], when?: 'soon'): Promise<readonly BlobHash[]> {
     if (blobs.length === 0) return [];
-    return this.#deletions.runExclusive(() => this.#findCandidates(blobs, true, () => nextTurn()));
+    return this.#deletions.runExclusive(() => this.#findCandidates(blobs, when ?? true, () => nextTurn()));
   }
 
   /** Runs work that must not overlap with a reachability query. Deletes wait meanwhile. */
@@ -227,7 +248,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
 
   async #findCandidates(
     blobs: readonly BlobHash[],
-    evicts: SweepOptions['evicts'],
+    evicts: Eviction,
     pause: NonNullable<SweepOptions['pause']>,
   ): Promise<readonly BlobHash[]> {
     const unreachable = await this.#findUnreachable(blobs, evicts, () => pause(this.#deletions.isAwaited));
@@ -271,16 +292,13 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 
   /** Returns the blobs that neither a root nor a write in progress references. */
-  async #findUnreachable(
-    blobs: readonly BlobHash[],
-    evicts: SweepOptions['evicts'],
-    pause?: Pause,
-  ): Promise<BlobHash[]> {
+  async #findUnreachable(blobs: readonly BlobHash[], evicts: Eviction, pause?: Pause): Promise<BlobHash[]> {
     // A write that ends during the query may commit its root too late for the query to see it.
     const before = [...this.#holds];
     const unreachable = await this.#reachability.findUnreachable(blobs, pause);
     const referenced = evicts || unreachable.length === 0 ? [] : await this.#findReferenced(unreachable);
-    return withoutReferenced(unreachable, new Set([referrerOf(referenced), ...before, ...this.#holds]));
+    const holds = [...before, ...this.#holds].filter(({ passingValue }) => evicts !== 'soon' || !passingValue);
+    return withoutReferenced(unreachable, new Set([referrerOf(referenced), ...holds]));
   }
 
   override delete(
@@ -309,6 +327,10 @@ export function referrerOf(blobs: readonly BlobHash[]): Referrer {
       return true;
     },
   };
+}
+
+export function passingValue(hash: BlobHash): Referrer {
+  return { passingValue: hash, mark: referrerOf([hash]).mark };
 }
 
 /** Returns the blobs that none of the referrers marks, or no blobs if a referrer is unreadable. */

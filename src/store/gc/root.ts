@@ -29,6 +29,8 @@ export interface Referrer {
   mark(marks: Marks): Promise<boolean>;
   /** Returns the candidates that a hold protects. If it is defined, a sweep calls it instead of `mark`. */
   select?(candidates: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  /** Set in the hold of a cache value on its way to its key. Eviction waits for that hold to end. */
+  readonly passingValue?: BlobHash;
 }
 
 export interface Root extends Referrer {

@@ -52,9 +52,9 @@ const needed = () =>
 
 it('the last writer wins, and namespaces are isolated', async () => {
   const [one, two] = [await put('one'), await put('two')];
-  await keyWriter.set({ namespace: 'a', key: 'k' }, one, { tag: 'ä' });
+  await keyWriter.set({ namespace: 'a', key: 'k' }, one, { details: { tag: 'ä' } });
   await keyWriter.set({ namespace: 'b', key: 'k' }, one);
-  await keyWriter.set({ namespace: 'a', key: 'k' }, two, { tag: 'é' });
+  await keyWriter.set({ namespace: 'a', key: 'k' }, two, { details: { tag: 'é' } });
   const found = await readCacheKey(store.keyRecords, { namespace: 'a', key: 'k' });
   expect(found).toEqual({ namespace: 'a', key: 'k', blob: two, details: { tag: 'é' }, writtenAt: 1235 });
   expect((await readCacheKey(store.keyRecords, { namespace: 'b', key: 'k' }))?.blob).toEqual(one);
@@ -67,7 +67,7 @@ it('the last writer wins, and namespaces are isolated', async () => {
 it('rejects a cache key for a missing blob, and an oversized one', async () => {
   const setting = keyWriter.set({ namespace: 'a', key: 'gone' }, digestBlob(Buffer.from('was never stored')));
   await expect(setting).rejects.toMatchObject({ code: 'not_found' });
-  const long = { tag: 'x'.repeat(storeLimits.keyRecordBytesMax) };
+  const long = { details: { tag: 'x'.repeat(storeLimits.keyRecordBytesMax) } };
   const oversized = keyWriter.set({ namespace: 'a', key: 'long' }, await put('three'), long);
   await expect(oversized).rejects.toMatchObject({ code: 'invalid_argument' });
 });

@@ -4,11 +4,15 @@ import { MessageChannel } from 'node:worker_threads';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { readWhole } from '../../../src/api/gateway/read-whole.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
+import { deferred } from '../../../src/base/async/deferred.js';
 import { systemClock } from '../../../src/base/clock.js';
+import { errorCode } from '../../../src/base/errors.js';
 import { WholeBlobs } from '../../../src/base/node/whole-blobs.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { compress } from '../../../src/lib/zstd/zstd.js';
 import { readCacheKey } from '../../../src/names/cache-key/cache-key.js';
 import { CacheKeyWriter } from '../../../src/names/cache-key/cache-key-writer.js';
+import { putValue } from '../../../src/names/cache-key/put-value.js';
 import { Channel } from '../../../src/server/threads/channel.js';
 import { type ValueService, valueProxy, valueService } from '../../../src/server/threads/value-proxy.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
@@ -42,13 +46,15 @@ function connect() {
     keyRecords: store.keyRecords,
     retention: { ...withoutDeletions(undefined as never), hold },
     isShared: () => false,
+    sharesLog: () => true,
     clock: systemClock,
   });
   const mainThread = new Channel<{ values: ValueService }, object>(port1);
-  mainThread.expose('values', valueService({ keyWriter, usage: () => store.usage() }));
-  const values = new Channel<object, { values: ValueService }>(port2).proxy('values');
-  const put = valueProxy(values, { store, wholeBlobs: new WholeBlobs(new ByteBudget(1 << 20)), compresses: true });
-  return { put, holds, keyWriter, mainThread, posted: vi.spyOn(port2, 'postMessage') };
+  const worker = new AbortController();
+  mainThread.expose('values', valueService({ keyWriter, usage: () => store.usage() }, worker.signal));
+  const keys = valueProxy(new Channel<object, { values: ValueService }>(port2), true);
+  const put = putValue.bind(undefined, { keys, store, wholeBlobs: new WholeBlobs(new ByteBudget(1 << 20)) });
+  return { put, holds, keyWriter, worker, posted: vi.spyOn(port2, 'postMessage') };
 }
 
 it.each([0, 100, 50_000, 200_000, 600_000])('stores a value of %i bytes once', async (size) => {
@@ -62,21 +68,49 @@ it.each([0, 100, 50_000, 200_000, 600_000])('stores a value of %i bytes once', a
   await expect.poll(() => holds.size).toBe(0);
 });
 
+it.each([100, 600_000])('lets one of several new values of %i bytes win, and keeps it', async (size) => {
+  const { put } = connect();
+  const name = { namespace: 'nx/', key: `contested ${size}` };
+  const values = [0, 1, 2, 3].map(() => random.bytes(size));
+  const won = deferred<unknown>();
+  // The first upload begins before the others, and ends after them.
+  async function* slowly(value: Uint8Array) {
+    await won.promise;
+    yield value;
+  }
+  const writes = values.map((value, index) =>
+    put(name, index === 0 ? slowly(value) : streamOf([value]), { size, mustBeNew: true }).then(() => 'ok', errorCode),
+  );
+  won.resolve(Promise.all(writes.slice(1)));
+  const outcomes = await Promise.all(writes);
+  expect(outcomes.toSorted()).toEqual(['already_exists', 'already_exists', 'already_exists', 'ok']);
+  expect((await readCacheKey(store.keyRecords, name))!.blob).toEqual(digestBlob(values[outcomes.indexOf('ok')]!));
+});
+
 it('sends a small value compressed, in one message', async () => {
   const { put, posted, keyWriter } = connect();
-  const received = vi.spyOn(keyWriter, 'put');
+  const received = vi.spyOn(keyWriter, 'putWhole');
   await put({ namespace: 'nx/', key: 'small' }, compressibleBytes(random, 50_000));
   expect(posted).toHaveBeenCalledOnce();
   expect(received.mock.calls[0]![1]).toMatchObject({ form: [expect.any(Number)] });
 });
 
+it('commits a new key together with its large value', async () => {
+  const { put, keyWriter } = connect();
+  const setAfterwards = vi.spyOn(keyWriter, 'set');
+  const name = { namespace: 'nx/', key: 'large' };
+  await put(name, random.bytes(600_000));
+  expect([await readCacheKey(store.keyRecords, name), setAfterwards.mock.calls]).toMatchObject([name, []]);
+});
+
 it('holds a large value that has no key yet, until its worker dies', async () => {
-  const { put, holds, keyWriter, mainThread } = connect();
-  const setting = vi.spyOn(keyWriter, 'put').mockReturnValue(new Promise(() => {}));
+  const { put, holds, keyWriter, worker } = connect();
+  await put({ namespace: 'nx/', key: 'held' }, random.bytes(10));
+  const setting = vi.spyOn(keyWriter, 'set').mockReturnValue(new Promise(() => {}));
   void put({ namespace: 'nx/', key: 'held' }, random.bytes(600_000));
   await expect.poll(() => setting.mock.calls.length).toBe(1);
   expect(holds.size).toBe(1);
-  mainThread.end();
+  worker.abort();
   await expect.poll(() => holds.size).toBe(0);
 });
 

@@ -101,7 +101,7 @@ export class CacheLife {
     const shared = this.#savedPromises ?? shareLeases(keepSeconds, leaseCellsCount);
     this.#savedPromises = undefined;
     const leases = new Leases(shared);
-    const evictor = new Evictor({ tasks: tasksOn(clock), random, bytesMax, leases, onEvicted: () => {} });
+    const evictor = new Evictor({ tasks: tasksOn(clock), clock, random, bytesMax, leases, onEvicted: () => {} });
     if (this.#bug === 'leases end early') leases.expiryOf = () => 0;
     const local = await openStoreIn('/data', {
       fs: this.#disk.fs,

@@ -38,7 +38,14 @@ class ModelCache implements EvictableStore {
   constructor(keepSeconds = 60) {
     this.leases = new Leases(shareLeases(keepSeconds, undefined, { breaksLeases: true }));
     const tasks = tasksOn(this.#clock);
-    this.evictor = new Evictor({ leases: this.leases, bytesMax, random: this.#random, onEvicted() {}, tasks });
+    this.evictor = new Evictor({
+      leases: this.leases,
+      bytesMax,
+      random: this.#random,
+      clock: this.#clock,
+      onEvicted() {},
+      tasks,
+    });
     const findEvictable = async (hashes: readonly BlobHash[]) =>
       hashes.filter((hash) => !this.named.has(hashHex(hash)));
     const sweep = async (hashes: readonly BlobHash[], { cause }: SweepOptions = {}) => {
@@ -47,7 +54,11 @@ class ModelCache implements EvictableStore {
       await this.evict(deleted);
       return deleted;
     };
-    this.evictor.start({ ...noEvictionHooks, store: this, retaining: { findEvictable, sweep } });
+    this.evictor.start({
+      ...noEvictionHooks,
+      store: this,
+      retaining: { findEvictable, sweep, passingValues: () => [], async untilValuePassed() {} },
+    });
   }
 
   get liveBytes(): number {
