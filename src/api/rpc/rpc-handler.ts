@@ -205,6 +205,7 @@ async function serve(
     const counted =
       sent &&
       observed(sent, {
+        onClose,
         requested: () => cancelWatch(),
         given(bytes) {
           bytesOut += bytes;
@@ -358,15 +359,18 @@ interface BodyObserver {
   requested(): void;
   given(bytes: number): void;
   ended(): void;
+  onClose(callback: () => void): void;
 }
 
 function observed(
   body: AsyncIterable<Uint8Array>,
-  { requested, given, ended }: BodyObserver,
+  { requested, given, ended, onClose }: BodyObserver,
 ): AsyncIterable<Uint8Array> {
   return {
     [Symbol.asyncIterator]() {
       const iterator = body[Symbol.asyncIterator]();
+      // On Node 20, Connect's write to a response that has closed may never settle. The method would keep its files open.
+      onClose(() => void iterator.return?.().catch(() => {}));
       const observing: AsyncIterator<Uint8Array> = {
         async next() {
           requested();
