@@ -101,7 +101,8 @@ export class Authenticator {
   }
 
   #isInGrace({ expiresAt = Number.POSITIVE_INFINITY }: Principal, permission: Permission | undefined): boolean {
-    const needsNoMetadata = permission === 'read:blob' || permission === 'read:metrics';
+    const needsNoMetadata =
+      permission === 'read:blob' || permission === 'transfer:blob' || permission === 'read:metrics';
     return needsNoMetadata && !this.isCutOff && this.deps.clock.now() < expiresAt;
   }
 

@@ -40,12 +40,13 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
  *   unfinished uploads.
  * - `:metrics` is like `:report`, but needs no metadata.
  *
- * `resume:name` is like `read:report`, but also admits writers, which need the offsets of their uploads.
+ * `resume:name` is like `read:report`, but also admits writers, which need the offsets of their uploads. `transfer:blob` is
+ * like `read:blob`, and admits writers too.
  */
 export type Permission =
   | Operation
   | `${DataOperation | 'resume'}:name`
-  | `${'read' | 'write'}:blob`
+  | `${'read' | 'write' | 'transfer'}:blob`
   | `read:${'report' | 'metrics'}`
   | 'account'
   | 'public';
@@ -117,6 +118,7 @@ export function operationsOf(held: readonly Role[]): Operation[] {
 
 const operationsOfPermissions = {
   'read:blob': 'read',
+  'transfer:blob': 'read',
   'read:name': 'read',
   'resume:name': 'read',
   'read:report': 'read',
@@ -147,11 +149,13 @@ export function isLink(caller: Pick<Principal, 'credential'> | undefined): boole
 export function authorize(principal: Principal, permission: Permission): void {
   const operation = operationOf(permission);
   if (operation === 'public' || (operation !== 'account' && principal.operations.has(operation))) return;
-  if (isAnonymous(principal) && permission !== 'read:name' && permission !== 'read:blob') throw noCredentials();
+  if (isAnonymous(principal) && !['read:name', 'read:blob', 'transfer:blob'].includes(permission))
+    throw noCredentials();
   if (operation === 'account') return;
   const isGranted = allowsAnywhere(principal, operation === 'write' ? 'cache' : (operation as DataOperation));
   if (isGranted && isForNamespaces(permission)) return;
   if (permission === 'resume:name' && allowsAnywhere(principal, 'write')) return;
+  if (permission === 'transfer:blob' && allowsAnywhere(principal, 'cache')) return;
   throw refusal(principal, operation, isGranted ? ' for the whole store' : '');
 }
 

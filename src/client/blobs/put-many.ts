@@ -151,11 +151,16 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     }
   }
 
+  async #findMissing(digests: readonly Digest[]): Promise<Digest[]> {
+    const wanted = await this.calls.missing(digests, this.#signal).catch(allIfDenied([...digests]));
+    for (const digest of wanted) this.options.onMissing?.(digest);
+    return wanted;
+  }
+
   /** Resolves when every upload of the group has been started. */
   async #putGroup(group: readonly Item[]): Promise<void> {
     const digests = group.map((item) => item.digest);
-    const wanted = await this.calls.missing(digests, this.#signal).catch(allIfDenied(digests));
-    for (const digest of wanted) this.options.onMissing?.(digest);
+    const wanted = await this.#findMissing(digests);
     const missing = new Set(wanted.map(digestKey));
     const duplicates = new Map<string, Item[]>();
     for (const item of group) {
@@ -177,8 +182,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   /** Resolves when the upload of the pack's missing blobs has started. */
   async #putPack(pack: Pack): Promise<void> {
     const { digests } = pack.pack;
-    const wanted = await this.calls.missing(digests, this.#signal);
-    for (const digest of wanted) this.options.onMissing?.(digest);
+    const wanted = await this.#findMissing(digests);
     if (wanted.length === digests.length) {
       const indexes = digests.map((_, index) => index);
       await this.#transfer(() => this.#sendPack(pack, pack.pack, indexes));

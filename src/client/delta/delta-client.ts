@@ -10,7 +10,7 @@ import { protocolLimits } from '../../base/limits/protocol.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { mib } from '../../base/units.js';
 import { sharedBytesOf } from '../../format/delta/plan-delta.js';
-import { DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
+import { type AssembleResponse_Result, DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { verified } from '../../lib/blake3/verified.js';
 import { getUploadOffset } from '../blobs/upload.js';
 import { transportOver } from '../grpc/connect-transport.js';
@@ -112,7 +112,7 @@ export class DeltaClient implements DeltaCalls {
   async uploadFile(
     { name, size, contentType, failIfExists, knownVersion, equalBlob }: DeltaFile,
     upload: DeltaUpload,
-  ): Promise<{ readonly fileId: string; readonly version: number } | undefined> {
+  ): Promise<AssembleResponse_Result | undefined> {
     const { signal } = upload;
     const planned = equalBlob
       ? withDigest(planCopy(equalBlob), equalBlob, signal)
@@ -129,7 +129,7 @@ export class DeltaClient implements DeltaCalls {
     };
     const target = { file, [digestField]: encodeDigest(digest) };
     const stored = plan && (await orFallBack(sendDelta(this.#service, plan, target, { ...upload, check }), signal));
-    if (stored !== undefined) return { fileId: stored.fileId, version: Number(stored.version) };
+    if (stored !== undefined) return stored;
     await check();
     return undefined;
   }

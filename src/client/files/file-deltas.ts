@@ -2,10 +2,13 @@
 // address serves only HTTP, the transfer falls back like any other that fails.
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
+import { formatTime, systemClock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import { isLoopback } from '../../base/network/loopback.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
+import type { AssembleResponse_Result } from '../../gen/cairn/v1/delta_service_pb.js';
 import { negotiate } from '../blobs/negotiate.js';
 import { ReadHold } from '../blobs/read-hold.js';
 import { sourceArgument } from '../content-argument.js';
@@ -102,7 +105,12 @@ export class FileDeltas {
         { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob },
         { bases, open, openRange, reopenIfChanged, copiesMin, onReused, signal },
       );
-      return stored && this.#describe(stored.fileId, stored.version, signal);
+      if (stored === undefined) return undefined;
+      return this.#describe(stored.fileId, Number(stored.version), signal).catch((error: unknown) => {
+        // The file is stored, although the caller may not read it, or a keep rule has already removed this version.
+        if (!['not_found', 'permission_denied'].includes(errorCode(error))) throw error;
+        return describeResult(name, size, stored);
+      });
     });
   }
 
@@ -144,6 +152,21 @@ export class FileDeltas {
   close(): void {
     this.#transport?.close();
   }
+}
+
+/** It lists no chunks. A server before 0.9.0 reports no times either, so the client's own stands in. */
+function describeResult(name: string, size: number, result: AssembleResponse_Result): UploadedFile {
+  const timeOf = (milliseconds: bigint) => formatTime(Number(milliseconds) || systemClock.now());
+  return {
+    file_id: result.fileId,
+    file_name: name,
+    file_size: size,
+    version: Number(result.version),
+    created_at: timeOf(result.createdMs),
+    modified_at: timeOf(result.modifiedMs),
+    chunks: [],
+    chunk_count: Number(result.chunkCount),
+  };
 }
 
 function isSame(a: StoredContent, b: StoredContent): boolean {

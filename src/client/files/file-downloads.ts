@@ -31,7 +31,7 @@ import { checkFileRange, isWhole, rangeHeader } from './requested-range.js';
 import { rangeOfResponse } from './response-range.js';
 import { continueDownload, type OpenedDownload, resumedDownload } from './resumed-download.js';
 
-export interface DownloadAllOptions extends ReuseOptions {
+export interface DownloadAllOptions extends ReuseOptions, Pick<DownloadFileOptions, 'version'> {
   /** A local file that resembles this one, such as an earlier version. Only the chunks that it lacks are fetched. */
   readonly like?: LocalFile | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -136,8 +136,11 @@ export class FileDownloads {
     return streamOf(download.pieces, download);
   }
 
-  async *all(file: string | KnownFile, { like, onReused, signal }: DownloadAllOptions): AsyncGenerator<Uint8Array> {
-    const { pieces, destroy } = await this.#begin(file, { like, onReused, signal }, true);
+  async *all(
+    file: string | KnownFile,
+    { version, like, onReused, signal }: DownloadAllOptions,
+  ): AsyncGenerator<Uint8Array> {
+    const { pieces, destroy } = await this.#begin(file, { version, like, onReused, signal }, true);
     try {
       yield* pieces;
     } finally {

@@ -41,7 +41,7 @@ import { cursorPageSize } from './page.js';
 import { PendingVersion, type PendingVersionDeps, type UploadOptions, type VersionSink } from './pending-version.js';
 import { storedManifest } from './stored-manifest.js';
 import { type UploadFileDeps, uploadFile } from './upload-file.js';
-import type { Condition } from './version-adder.js';
+import type { Condition, NewVersion } from './version-adder.js';
 import { splitAttributes } from './version-attributes.js';
 import type { NoOptions, VersionOptions } from './version-options.js';
 
@@ -102,7 +102,7 @@ export class NamedFiles {
   async addStored(
     name: string,
     root: BlobHash,
-    options: VersionOptions & Pick<UploadOptions, 'signal'> = {},
+    { isRestored, ...options }: VersionOptions & Pick<UploadOptions, 'signal'> & Pick<NewVersion, 'isRestored'> = {},
   ): Promise<FileInfo> {
     const { attributes, others } = splitAttributes(options);
     const { ifExists = 'version', when, idempotencyKey, copiesMin, expectedSha256, signal, ...rest } = others;
@@ -112,7 +112,17 @@ export class NamedFiles {
     const { store, retention, rules } = this.deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
-    const added = { name, manifest, attributes, ifExists, when, idempotencyKey, deletedCount, skipsIfEqualAfter: 0 };
+    const added = {
+      name,
+      manifest,
+      attributes,
+      ifExists,
+      when,
+      idempotencyKey,
+      deletedCount,
+      isRestored,
+      skipsIfEqualAfter: 0,
+    };
     // The quota already counts the version that a retry repeats.
     const retried = await this.#catalog.findRetried(added);
     // A small manifest can describe a huge file, which the server should not read in vain.

@@ -78,7 +78,7 @@ const bazelData = { ...dataMessage, code: Code.InvalidArgument };
 const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(ContentAddressableStorage, {
     negotiateBlobs: { need: 'read:blob', isEndless: true, message: listMessage, tier: 'leases' },
-    getTransportDetails: { need: 'read:blob', tier: 'serves' },
+    getTransportDetails: { need: 'transfer:blob', tier: 'serves' },
   }),
   ...service(Transport, {
     download: { need: 'read:blob', tier: 'serves' },

@@ -2,6 +2,7 @@
 // like any other upload. Each message is validated before any of its steps runs. The size of the base bounds how much
 // a request can make the server read and write beyond what the client sends.
 
+import type { Message } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
@@ -34,7 +35,7 @@ export interface AssembleDeps extends ContentDeps, UploadDeps, Pick<BlobDeps, 'o
   readonly files: Pick<NamedFiles, 'upload' | 'beginVersion' | 'chunking'> & Pick<OpenFileDeps, 'hold'>;
 }
 
-type Assembled = Partial<Pick<AssembleResponse_Result, 'keptUntilMs' | 'copies' | 'fileId' | 'version'>>;
+type Assembled = Partial<Omit<AssembleResponse_Result, keyof Message>>;
 
 export async function assemble(
   deps: AssembleDeps,
@@ -90,8 +91,9 @@ export async function assemble(
   const storing = chunksDigest
     ? uploadChanges(deps, file.name, assembled<FilePiece>(messages, base, check, reuse), digest, options)
     : deps.files.upload(file.name, verified(assembled<never>(messages, base, check, refuseReuse), digest), options);
-  const { fileId, version } = await storing.finally(endHold);
-  return { fileId, version: BigInt(version) };
+  const { fileId, version, createdAt, modifiedAt, chunkCount } = await storing.finally(endHold);
+  const times = { createdMs: BigInt(createdAt), modifiedMs: BigInt(modifiedAt) };
+  return { fileId, version: BigInt(version), chunkCount: BigInt(chunkCount), ...times };
 }
 
 function refuseReuse(): never {

@@ -153,9 +153,11 @@ async function copyFile(deps: FileCallDeps, request: CopyFileRequest, context: H
   admitName(principal, 'write', newName, 'new_name');
   deps.refuseWrites();
   const { manifest, contentType = '' } = await findVersion(deps, request, principal);
-  const options = { signal: context.signal, ...versionOptions({ contentType, ...request }, principal) };
+  const isRestored = newName === request.name;
+  const options = { signal: context.signal, isRestored, ...versionOptions({ contentType, ...request }, principal) };
   const release = deps.files.hold(manifest);
-  return { file: versionMessage(await deps.files.addStored(newName, manifest, options).finally(release)) };
+  const file = await deps.files.addStored(newName, manifest, options).finally(release);
+  return { file: versionMessage(file), ...expiringField(isRestored ? await deps.files.expiring(file) : undefined) };
 }
 
 async function renameFile(deps: FileCallDeps, request: RenameFileRequest, principal: Principal) {

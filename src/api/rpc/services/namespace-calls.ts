@@ -93,9 +93,8 @@ export function namespaceCalls({
     },
     async deleteCacheKey({ namespace, key }, context) {
       authorizeKey(principalOf(context), 'delete', { namespace, key });
-      const { keyWriter, refuseWrites } = keysOf(namespace);
+      const { keyWriter } = keysOf(namespace);
       if (key === '') throw new CairnError('invalid_argument', 'key must not be empty');
-      refuseWrites();
       if (await keyWriter.delete({ namespace, key })) return { deleted: true };
       // See `asKeyOf`.
       const stored = keyNamed({ namespace, key }, nameOfKey({ namespace, key }));

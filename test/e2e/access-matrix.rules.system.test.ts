@@ -1,0 +1,120 @@
+// The rules about names that do not concern rights, on every route, and the library's calls for a caller that may only write.
+
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { errorCode } from '../../src/base/errors.js';
+import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
+import { collect } from '../conformance/wire-blobs.js';
+import { runCairn } from '../support/cairn-process.js';
+import { content, created, namedOperations, treeNode } from '../support/named-operations.js';
+import { seededRandom } from '../support/random.js';
+import { suiteDirectory } from '../support/suite-directory.js';
+import { startTeams, type Teams } from '../support/teams.js';
+
+const directory = suiteDirectory('rules');
+const random = seededRandom(1);
+
+/** The writes that succeed in maintenance, as in all releases. docs/operating/cluster.md has the rule. */
+const allowedInMaintenance = [
+  // These store nothing.
+  ...['AbortFileUpload', 'CheckTreeQuota', 'CreateLink', 'StopStream', 'POST /api/v1/uploads/check'],
+  ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch'],
+  // These only name blobs that are stored already.
+  ...['AddPin', 'SetNamedTree', 'WriteKeys', 'PUT /lfs/{repository...}/objects/{oid}'],
+  // These write only metadata: a lock, and a stream without records.
+  ...['POST /lfs/{repository...}/locks', 'AppendRecords', 'Publish'],
+].sort();
+
+describe.each([0, 3])('with %i workers', (workers) => {
+  let teams: Teams;
+  let count = 0;
+
+  beforeAll(async () => {
+    teams = await startTeams(join(directory, `${workers}`), { workers, nodeId: 'only' });
+    for (const bytes of [content, treeNode]) await teams.root.client.put(bytes);
+  });
+  afterAll(() => teams.close());
+
+  it('serves every read and delete in maintenance, and only the listed other changes', async () => {
+    const { root } = teams;
+    await (await root.client.access()).setNamespace({ namespace: 'open', isPublic: true });
+    const prepared = [];
+    for (const each of namedOperations) {
+      const name = `team/x${++count}`;
+      prepared.push({ name, id: await each.create(root, name), ...each });
+    }
+    await created(root.http('POST /api/v1/nodes/only/maintenance'));
+    onTestFinished(() => created(root.http('DELETE /api/v1/nodes/only/maintenance')).then(() => {}));
+    const passed = new Set<string>();
+    for (const { rule, operation, attempt, name, id } of prepared) {
+      const outcome = await attempt(root, name, id).catch(String);
+      const isDelete = rule.startsWith('DELETE ') || (operation === 'delete' && !/rename|\/move$/i.test(rule));
+      if (operation === 'read' || isDelete) expect.soft(outcome, rule).toBe(true);
+      else if (outcome === true) passed.add(rule.includes(' ') ? rule : rule.split('/')[1]!);
+      else if (outcome !== false) expect.soft(outcome, rule).toMatch(/maintenance/);
+    }
+    expect([...passed].sort()).toEqual(allowedInMaintenance);
+  });
+
+  it.each<[string, (name: string, fileId: string) => Promise<unknown>]>([
+    [
+      'HTTP',
+      async (_, id) =>
+        JSON.parse((await teams.root.http(`POST /api/v1/files/${id}/versions/2/restore`)).text).data.expiring,
+    ],
+    [
+      'CopyFile',
+      async (name) => (await teams.root.rpc(FileService).copyFile({ name, version: 2n, newName: name })).expiring,
+    ],
+  ])('spares the version that a restore by %s displaces', async (_, restore) => {
+    await (await teams.root.client.access()).setNamespace({ namespace: 'kept', keep: { last: 3 } });
+    const name = `kept/x${++count}`;
+    let fileId = '';
+    for (const draft of 'abc') fileId = await created(teams.root.http(`PUT /files/${name}`, draft), 'file_id');
+    expect(await restore(name, fileId)).toMatchObject({ count: expect.toSatisfy((count) => Number(count) === 1) });
+    const files = await teams.root.client.files();
+    expect(`${Buffer.concat(await collect(files.downloadAll(name, { version: 1 })))}`).toBe('a');
+  });
+
+  it('leaves no session of an upload that loses its name to another', async () => {
+    const files = await teams.root.client.files();
+    async function* overtaken() {
+      await files.upload('contested', 'first');
+      yield random.bytes(10);
+    }
+    expect(await files.uploadStream('contested', 10, overtaken(), { ifExists: 'fail' }).catch(errorCode)).toBe(
+      'already_exists',
+    );
+    expect((await teams.root.http('GET /api/v1/uploads')).text).not.toContain('contested');
+  });
+
+  it.each([[{ inbox: ['write'] }], [{ inbox: ['write'], builds: ['read'] }]])(
+    'stores directories and files with the grants %j',
+    async (grants) => {
+      const { token, client } = await teams.scoped(grants);
+      const [name, large] = [`inbox/x${++count}`, random.bytes(1_300_000)];
+      const local = join(directory, `local-${workers}-${count}`);
+      await mkdir(local);
+      await writeFile(join(local, 'large'), large);
+      await writeFile(join(local, 'small'), random.bytes(6000));
+      const run = (as: string | undefined, ...args: string[]) =>
+        runCairn([...args, '--token', as!], { server: teams.url });
+      expect(await run(token, 'sync', local, '--name', name)).toMatchObject({ code: 0 });
+      expect(await run(teams.root.token, 'verify', name, local)).toMatchObject({ code: 0 });
+      // The server has this content now, so a caller that may read blobs sends a delta.
+      const stored = await (await client.files()).upload(name, large);
+      const { file_id, version, chunk_count, modified_at } = await (await teams.root.client.files()).info(
+        stored.file_id,
+      );
+      expect(stored).toMatchObject({
+        file_id,
+        version,
+        chunk_count,
+        modified_at,
+        file_name: name,
+        file_size: large.length,
+      });
+    },
+  );
+});
