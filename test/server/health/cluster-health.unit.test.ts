@@ -5,7 +5,7 @@ import { ClusterHealth, type ClusterHealthDeps } from '../../../src/server/healt
 import { ManualClock } from '../../support/manual-clock.js';
 
 function withOfflineNode(healthOf: ClusterHealthDeps['healthOf'], isForeign = false): ClusterHealth {
-  const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, url: nodeId, isOnline: nodeId === 'a' }));
+  const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, url: nodeId, isOnline: nodeId === 'a', capabilities: [] }));
   return new ClusterHealth({
     nodeId: 'a',
     monitor: { parts: [], conditions: async () => [] },
