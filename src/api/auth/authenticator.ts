@@ -178,7 +178,8 @@ export class Authenticator {
     const changesBefore = this.#changes;
     const found = await this.#lookUp(caller);
     const known = { ...found, principal: withNamespaces(found.principal, this.deps.namespaces()) };
-    if (!this.#isFollowing || this.#changes !== changesBefore) return known.principal;
+    if (this.#changes !== changesBefore) return { ...known.principal, mayBeOutdated: true };
+    if (!this.#isFollowing) return known.principal;
     const principal = { ...known.principal, cachedUntil: known.until };
     this.#known.set(key, { ...known, principal });
     return principal;

@@ -93,6 +93,8 @@ export interface Principal extends AuditedCaller {
   readonly expiresAt?: number;
   /** Set if the authenticator has cached this principal: when its entry expires, in Unix milliseconds. */
   readonly cachedUntil?: number;
+  /** Some rights changed during the lookup of this principal, so a write must confirm it. */
+  readonly mayBeOutdated?: true;
   /** The login or token with which an expiring token is revoked, and when that expires. */
   readonly parent?: (Session & { readonly name: string; readonly expiresAt?: number | undefined }) | undefined;
   /** Set by `forRequest`: the principal that was admitted, and the rights that the request has used since. */

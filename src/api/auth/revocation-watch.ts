@@ -56,6 +56,8 @@ interface WatchedCall {
   generation: unknown;
   /** The number of checks started since the last successful one. */
   missedCount: number;
+  /** Whether the last confirmation had no result. Until a check succeeds again, the call's bytes wait for no other. */
+  isUndecided: boolean;
   refusal: unknown;
 }
 
@@ -75,8 +77,18 @@ export class RevocationWatch {
     { isEndless = false }: WatchOptions = {},
   ): CallWatch {
     if (permission === 'public') return unwatched;
-    const [id, generation] = [++this.#lastId, this.deps.generation()];
-    const call = { id, principal, permission, isEndless, end, generation, missedCount: 0, refusal: undefined };
+    const [id, generation] = [++this.#lastId, principal.mayBeOutdated ? undefined : this.deps.generation()];
+    const call = {
+      id,
+      principal,
+      permission,
+      isEndless,
+      end,
+      generation,
+      missedCount: 0,
+      isUndecided: false,
+      refusal: undefined,
+    };
     this.#calls.set(id, call);
     this.#schedule();
     return { confirm: () => this.#confirm(call), stop: () => void this.#calls.delete(id) };
@@ -84,13 +96,15 @@ export class RevocationWatch {
 
   #confirm(call: WatchedCall): Promise<void> | undefined {
     if (call.refusal !== undefined) throw call.refusal;
+    if (call.isUndecided) return undefined;
     const generation = this.deps.generation();
     // A blob harms no reader, whichever caller has stored it.
     if (generation === call.generation || call.permission === 'write:blob' || operationOf(call.permission) === 'read')
       return undefined;
-    return resultWithin(this.deps.clock, confirmationMillisecondsMax, this.#check(call)).then(() => {
+    return resultWithin(this.deps.clock, confirmationMillisecondsMax, this.#check(call)).then((hasPassed) => {
       if (call.refusal !== undefined) throw call.refusal;
-      call.generation = generation;
+      if (hasPassed) call.generation = generation;
+      else call.isUndecided = true;
     });
   }
 
@@ -110,8 +124,8 @@ export class RevocationWatch {
     });
   }
 
-  /** Never rejects. */
-  async #check(call: WatchedCall): Promise<void> {
+  /** Resolves to whether the call is known to have its right. Never rejects. */
+  async #check(call: WatchedCall): Promise<boolean> {
     const { permission, isEndless } = call;
     const admitted = call.principal.call?.admitted ?? call.principal;
     const { name, session, accountStamp, issuerStamp, job, expiresAt, operations, grants } = admitted;
@@ -128,9 +142,11 @@ export class RevocationWatch {
     try {
       const current = await this.#lookups.run(key, () => this.deps.readmit(admitted, permission, !isEndless));
       applyCurrentRights(call.principal, permission, current);
-      call.missedCount = 0;
+      [call.missedCount, call.isUndecided] = [0, false];
+      return true;
     } catch (error) {
       if (['unauthenticated', 'permission_denied'].includes(errorCode(error))) this.#end(call, error);
+      return false;
     }
   }
 

@@ -49,6 +49,7 @@ export class TokenCache {
     }
     this.#entries.delete(key);
     return admit(caller, permission).then((principal) => {
+      if (generation() !== current) return { ...principal, mayBeOutdated: true };
       const { cachedUntil: expiresAt } = principal;
       if (expiresAt !== undefined) this.#entries.set(key, { principal, generation: current, expiresAt });
       return principal;

@@ -27,6 +27,8 @@ export function declaredBytes(exchange: Exchange): number | undefined {
 export function takeBufferedBody(exchange: Exchange, size: number | undefined): Uint8Array | undefined {
   const { request } = exchange;
   if (!size || request.readableLength !== size || request.destroyed) return undefined;
+  // The reader that takes over confirms again, and reports a refusal.
+  if (exchange.confirm()?.catch(() => {}) !== undefined) return undefined;
   exchange.bytesIn += size;
   return request.read(size);
 }

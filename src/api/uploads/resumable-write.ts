@@ -1,5 +1,5 @@
 // Blob uploads that their caller can resume. The caller, the digest and the write options identify an open upload, so a
-// client keeps no state, and cannot reach the upload of another caller.
+// client keeps no state, and cannot reach the upload of a caller with other rights.
 
 import { hash } from 'node:crypto';
 import { type Digest, hashHex } from '../../base/digest.js';

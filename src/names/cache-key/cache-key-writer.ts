@@ -2,7 +2,7 @@
 // A write succeeds only if the blob is present, and then protects it; see `referenced-blobs.ts`.
 
 import { allDone } from '../../base/async/all-done.js';
-import { type Deferred, deferred } from '../../base/async/deferred.js';
+import { deferred } from '../../base/async/deferred.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import type { Clock } from '../../base/clock.js';
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
@@ -91,7 +91,8 @@ export class CacheKeyWriter implements KeyCommitter {
     const uncount = this.#count(name);
     let record: KeyRecord | undefined;
     let release: (() => void) | undefined;
-    let locked: Deferred<void> | undefined;
+    // A worker may exit at any time, so `close` can precede the lock.
+    const closed = options.mustBeNew ? deferred<void>() : undefined;
     const hold = ({ hash }: Digest) => {
       release ??= retention.hold(passingValue(hash));
     };
@@ -100,11 +101,8 @@ export class CacheKeyWriter implements KeyCommitter {
       hold,
       earlyRecord: async (value) => {
         record = await this.#earlyRecord(name, value, options.details);
-        if (record === undefined || !options.mustBeNew) return record;
         // This write has won. A later one waits until the value is there, because it would take the key for a miss.
-        locked = deferred();
-        const { promise } = locked;
-        void this.#locks.hold(textOf(current), () => promise);
+        if (record && closed) void this.#locks.hold(textOf(current), () => closed.promise);
         return record;
       },
       commit: async (value) => {
@@ -114,15 +112,17 @@ export class CacheKeyWriter implements KeyCommitter {
       },
       close() {
         release?.();
-        locked?.resolve();
+        closed?.resolve();
         uncount();
       },
     };
   }
 
-  async #refuseExisting(name: CacheKeyName): Promise<void> {
+  /** `stored` is the caller's own value. It may just have brought back the evicted value of the key. */
+  async #refuseExisting(name: CacheKeyName, stored?: Digest): Promise<void> {
     const known = await lookUpCacheKey(this.deps.keyRecords, name);
-    if (known && (await this.deps.store.stat([known.blob.hash], { intent: 'hold' }))[0]) throw keyExists();
+    if (known === undefined || (stored && hashesEqual(known.blob.hash, stored.hash))) return;
+    if ((await this.deps.store.stat([known.blob.hash], { intent: 'hold' }))[0]) throw keyExists();
   }
 
   /** Counts a write in flight, until the returned function is called. */
@@ -193,7 +193,7 @@ export class CacheKeyWriter implements KeyCommitter {
     if (!isWriteOnce && !mustBeNew) return set();
     const names = storedNamesOf(name);
     return this.#locks.hold(textOf(names[0]), async () => {
-      if (mustBeNew) await this.#refuseExisting(name);
+      if (mustBeNew) await this.#refuseExisting(name, blob);
       for (const each of isWriteOnce ? names.toReversed() : []) {
         const known = await readCacheKey(this.deps.keyRecords, each);
         if (known === undefined || !(await this.deps.rules.isHit(known))) continue;

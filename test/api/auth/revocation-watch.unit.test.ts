@@ -142,6 +142,9 @@ it.each<[string, (parentId: string) => unknown, boolean]>([
   expect(await endsInAMinute(principal, undefined, 'write:name', true)).toBe(true);
 });
 
+/** The start of the watch on the accounts counts as a change. */
+const untilFollowing = () => expect.poll(async () => (await admitAnn('write')).cachedUntil).toBeDefined();
+
 function mintShort(creator: Principal) {
   const grants = [{ namespace: 'team', operations: ['write'] as const }];
   return mintToken(test.accounts, test.clock, creator, { name: 'ann', label: '', operations: [], grants, seconds: 60 });
@@ -150,6 +153,7 @@ function mintShort(creator: Principal) {
 it('rechecks a write before its bytes take effect, but only after a change', async () => {
   const { watch } = other.accounts.authorizer;
   const end = vi.fn();
+  await untilFollowing();
   const write = watch(await admitAnn('write:name'), 'write:name', end);
   expect(write.confirm()).toBeUndefined();
   await other.accounts.accountStore.setGrant('ann', { namespace: 'team', operations: ['read'] });
@@ -158,6 +162,28 @@ it('rechecks a write before its bytes take effect, but only after a change', asy
   await expect(write.confirm()).rejects.toMatchObject({ code: 'permission_denied' });
   expect(write.confirm).toThrow('lacks');
   expect(end).toHaveBeenCalledOnce();
+});
+
+it('rechecks a write whose rights have changed during its admission', async () => {
+  await untilFollowing();
+  other.accounts.authenticator.forget('ann');
+  const admitting = admitAnn('write:name');
+  other.accounts.authenticator.forget('root');
+  const write = other.accounts.authorizer.watch(await admitting, 'write:name', () => {});
+  await expect(write.confirm()).resolves.toBeUndefined();
+  expect(write.confirm()).toBeUndefined();
+});
+
+it('lets the bytes of a write wait only once for metadata that is unreachable', async () => {
+  let count = 0;
+  const deps = {
+    clock: new ManualClock(),
+    readmit: () => Promise.reject(new Error('no leader')),
+    generation: () => count++,
+  };
+  const write = new RevocationWatch(deps).watch(unrestrictedPrincipal, 'write:name', () => {});
+  await expect(write.confirm()).resolves.toBeUndefined();
+  expect(write.confirm()).toBeUndefined();
 });
 
 it('ends a call that began before the first account', async () => {

@@ -318,7 +318,7 @@ describe('a long range', () => {
     const watch = vi.spyOn(openAuthorizer, 'watch');
     onTestFinished(() => watch.mockRestore());
     const { expectEnd } = await begin();
-    watch.mock.calls[0]![2](new Error('revoked'));
+    watch.mock.calls[0]![2](new CairnError('unauthenticated', 'revoked'));
     await expectEnd('unauthenticated');
   });
 

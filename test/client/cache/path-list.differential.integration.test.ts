@@ -38,9 +38,9 @@ function optionsAt(top: string) {
   return { cwd: join(top, 'work') };
 }
 
-async function restore(list: readonly string[]) {
+async function restore(list: readonly string[], requireAll = false) {
   const top = await jobWith();
-  const result = await client.restoreCache('ci/a', list, optionsAt(top));
+  const result = await client.restoreCache('ci/a', list, { requireAll, ...optionsAt(top) });
   return { isExact: result?.isExact, files: filesAmong(top, readdirSync(top, { recursive: true, encoding: 'utf8' })) };
 }
 
@@ -128,15 +128,14 @@ itRandom('an exact hit for an edited list has all that its own save would have',
   const edited = list.toSpliced(at, added === widened ? 1 : random.below(2), ...added);
   const own = await cached(top, edited);
   if (!own || !(await cached(top, list))?.length) return;
-  const { isExact, files: got } = await restore(edited);
+  const excludesOnlyInSave = list.some((line) => line.startsWith('!')) && !edited.join().includes('!');
+  const { isExact, files: got } = await restore(edited, excludesOnlyInSave);
   const isPath = (line: string) => !/[!*?[]/.test(line);
   const paths = list.filter(isPath).map((path) => path.replace(/\/$/, ''));
   const hasNested = paths.some((outer) => paths.some((path) => isInside(outer, path)));
   const mayBeExpansion =
     paths.length > 0 && added.some((line) => !isPath(line) && (hasNested || !line.includes('**/')));
-  const excludesOnlyInSave = list.some((line) => line.startsWith('!**/')) && !edited.join().includes('!');
-  if (isExact && !mayBeExpansion && !excludesOnlyInSave)
-    expect(got, `${list.join(' ')}, then ${edited.join(' ')}`).toEqual(own);
+  if (isExact && !mayBeExpansion) expect(got, `${list.join(' ')}, then ${edited.join(' ')}`).toEqual(own);
 });
 
 it.each([

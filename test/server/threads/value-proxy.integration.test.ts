@@ -87,6 +87,14 @@ it.each([100, 600_000])('lets one of several new values of %i bytes win, and kee
   expect((await readCacheKey(store.keyRecords, name))!.blob).toEqual(digestBlob(values[outcomes.indexOf('ok')]!));
 });
 
+it('takes a new value again after its eviction', async () => {
+  const { put } = connect();
+  const [name, value] = [{ namespace: 'nx/', key: 'evicted' }, random.bytes(100)];
+  await put(name, value, { mustBeNew: true });
+  await store.delete([digestBlob(value).hash]);
+  await expect(put(name, value, { mustBeNew: true })).resolves.toBeUndefined();
+});
+
 it('sends a small value compressed, in one message', async () => {
   const { put, posted, keyWriter } = connect();
   const received = vi.spyOn(keyWriter, 'putWhole');

@@ -721,7 +721,8 @@ export type CreateFileUploadResponse = Message<"cairn.v1.CreateFileUploadRespons
    * If `sha256` proves that the content is equal, the offset is the size, and the client may stop. Otherwise the offset is 0.
    * The server then compares the parts with this version, stores nothing, and needs no quota. Other content gets
    * INVALID_ARGUMENT, also from the completion. A caller that may not see the etag gets that error only for the last part.
-   * A client that has used the key for this content alone may stop in either case.
+   * A client that has used the key for this content alone may stop in either case. Concurrent uploads with one key are one
+   * upload, and must have the same content.
    *
    * @generated from field: cairn.v1.FileVersion file = 2;
    */

@@ -1,6 +1,6 @@
 // A client that has lost the response to a completion repeats its steps, beginning with the creation. A *repeat* lasts from that
 // creation to the next completion or abort. The server stores none of its parts, but compares them with the version, because the
-// client may have reused its key for other content. Once a part has arrived, only equal content can be completed.
+// client may have reused its key for other content. After a part with other bytes, the completion fails too.
 
 import { hash } from 'node:crypto';
 import { fileLimits } from '../../../base/limits/file.js';
