@@ -1,6 +1,7 @@
 // Keeps a cache server from evicting the blobs of a bucket that it shares with a server without a size limit. That server
 // vetoes evictions only while it runs, so its restart would otherwise let one mistaken `--cache` empty the bucket. The cache
-// servers therefore record it in the metadata, and evict nothing until it returns as a cache, or stays away for a day.
+// servers therefore record it in the metadata, and evict nothing until it returns as a cache, or one of them has run
+// for a day without it. The day begins anew at each start: while no cache server runs, nobody records that server.
 
 import type { Clock } from '../../base/clock.js';
 import type { Task } from '../../base/tasks/task.js';
@@ -68,7 +69,7 @@ export class EvictionHold {
       return stopped.map((nodeId) => ({
         code: 'eviction_paused',
         state: 'degraded',
-        message: `eviction is paused for up to a day, because ${nodeId} has used this bucket without a size limit`,
+        message: `eviction is paused until a cache server has run for a day without a restart, because ${nodeId} has used this bucket without a size limit`,
         advice: `unless this deployment is meant to be a cache, restart its servers without --cache and --max-size; to evict now, run \`cairn meta del ${shellWord(prefix + nodeId)}\``,
       }));
     },

@@ -35,9 +35,14 @@ it.each(['returns as a cache', 'stays away for a day'])(
     await stop();
     await nodes.unregister('store');
     await settle();
+    // No cache server runs meanwhile, so the other server may have run until just now.
+    clock.advance(2 * evictionHoldMilliseconds);
     hold = new EvictionHold(deps);
     stop = hold.start();
     expect(await isHeldAfter(evictionHoldMilliseconds / 2)).toBe(true);
+    expect(hold.check.read(false)).toMatchObject([
+      { message: expect.stringContaining('until a cache server has run for a day without a restart') },
+    ]);
     if (end === 'returns as a cache') await register('store', ['--max-size=1000']);
     expect(await isHeldAfter(end === 'returns as a cache' ? 1 : evictionHoldMilliseconds / 2)).toBe(false);
 
