@@ -164,7 +164,10 @@ export class LiveSession {
       onSessionLost();
     };
     const { signal } = this.#stopping;
-    if (deps.proof) deps.proof.onMismatch = over;
+    if (deps.proof) {
+      deps.proof.onMismatch = over;
+      deps.proof.session = id;
+    }
     // Every request for a sorted run adds a listener.
     setMaxListeners(0, signal);
     // A guest checks or rebuilds the bucket, and must not rely on derived data.
@@ -321,6 +324,7 @@ export class LiveSession {
       report,
       clock,
       isGuest: deps.isGuest === true,
+      isBucketProven: () => this.#isBucketProven,
       onLost: () => this.maintenance.onLost(),
     });
     this.encodings = new SessionEncodings({
@@ -380,6 +384,7 @@ export class LiveSession {
       heartbeat: this.#heartbeat,
       inline,
       writer,
+      isBucketProven: () => this.#isBucketProven,
       store: this.store,
       encodings,
       runWriter: usesRuns ? runWriter : undefined,
@@ -389,6 +394,10 @@ export class LiveSession {
       intervalMilliseconds: deps.maintenanceIntervalMilliseconds,
       scrubIntervalSeconds: deps.scrubIntervalSeconds,
     });
+  }
+
+  get #isBucketProven(): boolean {
+    return this.deps.proof?.isProven ?? true;
   }
 
   /** The part of the blob index that is loaded; undefined once it is complete. */
@@ -413,6 +422,8 @@ export class LiveSession {
   /** See `ReachabilityDeps`. While the bucket lacks an object, an operator may still bring its blobs back. */
   areSomeDeleted(hashes: readonly BlobHash[]): boolean {
     if (!this.#commitLog.isWhole || !this.fence.isTrusted || this.difference.missing > 0) return false;
+    // Lost objects are not counted before the proof.
+    if (!this.#isBucketProven) return false;
     const present = hashes.filter((hash) => this.has(hash));
     return present.length < hashes.length && present.every((hash) => isEmptyBlob(hash) || this.hasIntact(hash));
   }

@@ -75,6 +75,8 @@ export interface SessionStoreDeps {
   readonly queue: Pick<CommitQueue, 'whenStored'>;
   readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded' | 'refuseSupersededNow'>;
   readonly isGuest: boolean;
+  /** See `BucketProof.isProven`. */
+  readonly isBucketProven: () => boolean;
   /** Called when an object is found missing. Never rejects. */
   readonly onLost: () => Promise<void>;
   readonly clock: Clock;
@@ -259,9 +261,9 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     );
   }
 
-  /** Marks the copy as damaged on all nodes. Returns the error to throw to the reader. */
+  /** Marks the copy as damaged on all nodes, if the bucket is proven. Returns the error to throw to the reader. */
   async damaged(hash: BlobHash, row: BlobRow, err: unknown): Promise<CairnError> {
-    const { rows, commitLog, writer, fence, onLost, report } = this.deps;
+    const { rows, commitLog, writer, fence, isBucketProven, onLost, report } = this.deps;
     const blob = formatHash(hash);
     const isPresent = () => rows.isAt(hash, row);
     // If this session has expired, other nodes may have deleted the object legitimately.
@@ -272,7 +274,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     // If this metadata is superseded, the current one may have moved the blob.
     await fence.refuseSupersededNow();
     const object = rows.object(row.segment);
-    if (isPresent() && !rows.catalog.find(hash)?.damaged && object !== undefined) {
+    if (isBucketProven() && isPresent() && !rows.catalog.find(hash)?.damaged && object !== undefined) {
       report('error', 'a blob is damaged: it counts as missing until its bytes are stored again', { blob, err });
       await writer
         .append({ entry: { kind: 'damaged', hash, object: object.name, offset: row.offset } })

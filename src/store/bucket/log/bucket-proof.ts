@@ -56,6 +56,8 @@ export class BucketProof {
   readonly objects: ObjectStore;
   /** Called when the `mismatch` is found. The current session sets it. */
   onMismatch: (error: CairnError) => void = () => {};
+  /** This server's session, which cannot respond to its own challenge. The current session sets it. */
+  session: string | undefined;
   /** The last marker row that this server has accepted. */
   #marker: KeyValue | undefined;
   #isProven = false;
@@ -82,6 +84,11 @@ export class BucketProof {
   /** Why this server must not use its bucket, as an `unavailable` error. It is final, because a later copy could bring the marker. */
   get mismatch(): CairnError | undefined {
     return this.#mismatch;
+  }
+
+  /** Until then, an object that this server's bucket lacks may be intact in the bucket of the others. */
+  get isProven(): boolean {
+    return this.#isProven;
   }
 
   /** Holds until another server names a new marker. */
@@ -146,10 +153,21 @@ export class BucketProof {
     await this.followMarker();
     if (!this.#isProven) return;
     const { items } = await kv.range({ start: keptKey(0), end: keptKey(1) });
+    const undeleted: unknown[] = [];
     for (const item of items) {
-      await objects.delete([keyText(item.value)]);
+      const name = keyText(item.value);
+      try {
+        await objects.delete([name]);
+      } catch (error) {
+        // A server that may not delete still responds to a challenge from a different bucket.
+        if ((await objects.get(name)) !== undefined) {
+          undeleted.push(error);
+          continue;
+        }
+      }
       await kv.txn({ compares: [this.isMarkerUnchanged], success: [{ kind: 'delete', range: { start: item.key } }] });
     }
+    if (undeleted.length > 0) throw undeleted[0];
   }
 
   #prove(): Promise<void> {
@@ -177,7 +195,9 @@ export class BucketProof {
   async #challenge(): Promise<'same bucket' | 'different bucket' | 'no response'> {
     const { kv, objects, random } = this.deps;
     const { items } = await kv.range(prefixRange(textKey(sessionsPrefix)));
-    const sessions = items.filter(({ value }) => decodeSession(value).state === 'ready');
+    const sessions = items.filter(
+      ({ key, value }) => decodeSession(value).state === 'ready' && nameAfter(sessionsPrefix, key) !== this.session,
+    );
     if (sessions.length === 0) return 'no response';
     const id = uniqueName(random).slice(0, 16);
     const [name, key] = [`probes/challenge-${id}`, keptKey(0, `-${id}`)];

@@ -60,6 +60,8 @@ export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>
 export interface LostObjectsDeps extends Omit<FindInBucketDeps, 'objects'>, InventoryDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly writer: Pick<CommitWriter, 'append'>;
+  /** See `BucketProof.isProven`. */
+  readonly isBucketProven: () => boolean;
   readonly report: StoreReport;
 }
 
@@ -102,16 +104,22 @@ export class LostObjects {
     // A rebuild may have removed them meanwhile.
     await commitLog.catchUp();
     const large = lost.filter(({ hash, row }) => !isMissing.has(row.segment) && rows.isAt(hash, row));
-    const missing = inventory.missing.filter(({ name }) => rows.has(name)).length + large.length;
-    const difference = { forgotten: inventory.isNewer ? inventory.unregistered.length : 0, missing };
-    if (difference.forgotten !== commitLog.difference.forgotten || missing !== commitLog.difference.missing) {
+    const found = {
+      forgotten: inventory.isNewer ? inventory.unregistered.length : 0,
+      missing: inventory.missing.filter(({ name }) => rows.has(name)).length + large.length,
+    };
+    const [known, isProven] = [commitLog.difference, this.deps.isBucketProven()];
+    // Forgotten objects count even before the proof, because that count keeps outdated metadata from deleting objects.
+    const difference = isProven ? found : { ...known, forgotten: Math.max(known.forgotten, found.forgotten) };
+    const { missing } = difference;
+    if (difference.forgotten !== known.forgotten || missing !== known.missing) {
       await publishDifference(kv, difference);
       await commitLog.catchUp();
       if (difference.forgotten + missing > 0) {
         report('error', 'the bucket and the metadata differ: run `cairn rebuild`', difference);
       }
     }
-    await this.#markDamaged(lost);
+    if (isProven) await this.#markDamaged(lost);
     this.#missingCount = missing;
     return inventory;
   }

@@ -4,9 +4,11 @@ import { describe, expect, it } from 'vitest';
 import { type Clock, sleep } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
+import { textKey } from '../../../../src/meta/keys.js';
 import type { KvStore } from '../../../../src/meta/kv.js';
 import { otherBucketCheck } from '../../../../src/server/health/watched-bucket.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
+import { challengeKey, keptKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { bucketSilenceMilliseconds } from '../../../../src/store/bucket/log/heartbeat.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
@@ -16,6 +18,8 @@ const random = seededRandom(1);
 const refused = { code: 'failed_precondition', message: expect.stringContaining('stop all servers, copy') };
 const on = (objects: Map<string, Uint8Array>) => ({ objects: new MemoryObjectStore(objects) });
 const write = async (store: BucketStore) => (await store.write(random.bytes(100))).digest;
+
+const forbidden = () => Promise.reject(new CairnError('storage', 'access denied'));
 
 async function expectShared(...stores: BucketStore[]): Promise<void> {
   for (const writer of stores) {
@@ -166,3 +170,41 @@ it.each([
     else await expectShared(first, second);
   }),
 );
+
+it('refuses a copy beside a server that cannot delete, and accepts the same bucket', () =>
+  withTurningNodes(async (nodes) => {
+    const first = await nodes.start({ objects: Object.assign(on(nodes.objects).objects, { delete: forbidden }) });
+    await write(first);
+    // The challenge of a server that has crashed is listed first, and stays.
+    nodes.objects.set('probes/challenge-0', textKey('\n'));
+    await nodes.kv.txn({ success: [{ kind: 'put', key: keptKey(0, '-'), value: textKey('probes/challenge-0') }] });
+    await expect(nodes.start(on(new Map(nodes.objects)))).rejects.toMatchObject(refused);
+    await expectShared(first, await nodes.start());
+  }));
+
+it.each(['a read', 'a scan'])('reports no loss to the others after %s of a read-only, incomplete copy', (finder) =>
+  withTurningNodes(async (nodes) => {
+    const first = await nodes.start();
+    const objects = Object.assign(on(new Map(nodes.objects)).objects, { put: forbidden, delete: forbidden });
+    const digest = await write(first);
+    const second = await nodes.start({ objects });
+    if (finder === 'a read') await expect(readWhole(second, digest)).rejects.toMatchObject({ code: 'corrupt' });
+    else await second.runMaintenance().catch(() => {});
+    // This commit follows all those of the second server.
+    await write(first);
+    expect([first.difference.missing, first.damagedCount]).toEqual([0, 0]);
+    await readWhole(first, digest);
+  }),
+);
+
+it('does not challenge its own session when the bucket accepts writes again', () =>
+  withTurningNodes(async (nodes) => {
+    await (await nodes.start()).close();
+    const { objects } = on(nodes.objects);
+    const put = objects.put.bind(objects);
+    objects.put = forbidden;
+    const store = await nodes.start({ objects });
+    objects.put = put;
+    await expectShared(store);
+    expect(await nodes.kv.get(challengeKey)).toBeUndefined();
+  }));
