@@ -1,6 +1,6 @@
 // The replicas that may lack acknowledged changes although no writer has marked them stale.
 
-import { sharedAddresses } from '../../../cluster/shared-addresses.js';
+import { type AddressedNode, sharesAddress } from '../../../cluster/shared-addresses.js';
 import type { Placement } from './placement.js';
 import type { PartitionReplica } from './stale-marks.js';
 
@@ -12,15 +12,15 @@ export function sharedReplicasOf({ partitions }: Placement, nodeId: string): Par
 }
 
 /**
- * Every replica of the node's partitions if another node has the same address, and otherwise none. Up to release 0.8.0,
+ * Every replica of the node's partitions if it shares its address, and otherwise none. Up to release 0.8.0,
  * such nodes acknowledged each other's writes, and a backfill could read the wrong one, so no replica is known to be current.
  */
 export function replicasOfSharedAddress(
   placement: Placement,
-  nodes: Parameters<typeof sharedAddresses>[0],
+  nodes: readonly AddressedNode[],
   nodeId: string,
 ): PartitionReplica[] {
-  if (![...sharedAddresses(nodes).values()].flat().includes(nodeId)) return [];
+  if (!sharesAddress(nodes, nodeId)) return [];
   return sharedReplicasOf(placement, nodeId).flatMap(({ partition }) =>
     placement.partitions[partition]!.replicas.map((replica) => ({ nodeId: replica, partition })),
   );
