@@ -37,11 +37,21 @@ async function coordinatorOf(group: RaftProcesses): Promise<string> {
   return group.names.find((name) => stdout.includes(name))!;
 }
 
-async function storeBlobs(url: string): Promise<Ledger> {
+/** Leaves a tombstone, and returns the bytes. */
+async function storeAndDelete(url: string): Promise<Uint8Array> {
+  const bytes = random.bytes(703);
+  const client = connect(url);
+  const { digest } = await client.put(bytes);
+  expect(await client.delete([digest.hash])).toEqual([true]);
+  client.close();
+  return bytes;
+}
+
+async function storeBlobs(url: string, deleted: Uint8Array): Promise<Ledger> {
   const ledger = newLedger();
   const client = connect(url);
-  for (const size of [700, 701, 702, 200_000, 2_000_000]) {
-    const bytes = random.bytes(size);
+  for (const bytes of [deleted, ...[700, 701, 702, 200_000, 2_000_000].map((size) => random.bytes(size))]) {
+    const size = bytes.length;
     const { digest } = await client.put(bytes);
     ledger.blobs.set(formatHash(digest.hash), { digest, size, sha256: sha256Of(bytes), acknowledgedAt: 0 });
   }
@@ -92,10 +102,11 @@ describeWith('a cluster of release 0.8.0', 'the whole git history', findRelease(
         const first = await coordinatorOf(group);
         const server = group.urlOf(first)!;
         const balancer = await balancerTo(server);
+        const deleted = await storeAndDelete(server);
         const wrong = [...group.names.filter((name) => name !== first), first].slice(0, count);
         for (const name of wrong) await restart(group, name, ['--advertise', balancer]);
         await group.settled();
-        const ledger = await storeBlobs(server);
+        const ledger = await storeBlobs(server, deleted);
         const disks = group.names.map((name) => join(directory, name));
         const copies = await Promise.all(group.names.map((name) => copyOfDisk(directory, name)));
         expect(await findWrongReplicas(copies, ledger)).toEqual(

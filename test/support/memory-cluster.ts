@@ -95,7 +95,7 @@ export class MemoryCluster {
   /** The dependencies for backfill and hand-off on node `self`. */
   moveDepsAt(
     self: string,
-    known: Partial<Pick<MoveDeps, 'isExpected' | 'hasPreexistingBlobs' | 'writesSettled'>> = {},
+    known: Partial<Pick<MoveDeps, 'isExpected' | 'sharesAddress' | 'hasPreexistingBlobs' | 'writesSettled'>> = {},
   ): MoveDeps {
     const map = this.mapAt(self);
     return {
@@ -114,6 +114,7 @@ export class MemoryCluster {
       readMany: (nodeId, digests) => readEach(this.stores.get(nodeId)!, digests),
       keyRecords: { backfill: async () => {}, leave: async () => {}, hasLocal: async () => false },
       isExpected: () => true,
+      sharesAddress: () => false,
       hasPreexistingBlobs: () => false,
       writesSettled: async () => {},
       ...known,

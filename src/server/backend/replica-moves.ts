@@ -6,6 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { RecoveryDeps } from '../../cluster/recovery.js';
+import { sharesAddress } from '../../cluster/shared-addresses.js';
 import type { KvStore } from '../../meta/kv.js';
 import { claimsOf } from '../../savings/claim-rows.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
@@ -70,6 +71,8 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
       readFrames: (pieces) => call((forms) => forms.readFrames(pieces)),
     };
   };
+  const isExpected = (nodeId: string) =>
+    dataNodes(nodes.list(), clock.now()).some((node) => node.nodeId === nodeId && node.use !== 'lost');
   let storeChunked: StoreChunked | undefined;
   const moveDeps: MoveDeps = {
     formsAt,
@@ -87,8 +90,12 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
     throttle: (...bytes) => rateLimiter.take(...bytes),
     transfers: new Semaphore(clusterLimits.copiesConcurrencyMax),
     readMany: (nodeId, digests) => stores.call(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
-    isExpected: (nodeId) =>
-      dataNodes(nodes.list(), clock.now()).some((node) => node.nodeId === nodeId && node.use !== 'lost'),
+    isExpected,
+    sharesAddress(nodeId) {
+      const url = nodes.find(nodeId)?.url;
+      const expected = nodes.list().filter((node) => node.url === url && isExpected(node.nodeId));
+      return sharesAddress(expected, nodeId);
+    },
     async writesSettled(blobs) {
       const { placementRevision } = map;
       // An offline node has no writes in flight.

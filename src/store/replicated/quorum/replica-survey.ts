@@ -58,17 +58,25 @@ export function lackingCountMin(partition: Pick<Partition, 'replicas'>): number 
  * - `deleted`: no later write can have been acknowledged;
  * - `probably deleted`: the same, but on the evidence of a current replica alone;
  * - `unknown`: only a replica that has not responded can decide it.
+ *
+ * `trustedNodeId` is a replica whose store is known not to have been rolled back.
  */
 export function weighTombstone(
   partition: Pick<Partition, 'replicas'>,
   responses: readonly ReplicaResponse[],
   revision: number,
+  trustedNodeId?: string,
 ): 'stored' | 'deleted' | 'probably deleted' | 'unknown' {
   const lacking = responses.filter(({ hasCopy }) => !hasCopy);
   const currentLackingCount = lacking.filter(isCurrent).length;
   // A replica that missed the delete was marked stale before the tombstone was last written.
-  if (responses.some((response) => response.hasCopy && (isCurrent(response) || response.staleSince! > revision))) {
-    // A current replica can then lack the blob only after an undetected rollback or an interrupted change.
+  const holders = responses.filter(
+    (response) => response.hasCopy && (isCurrent(response) || response.staleSince! > revision),
+  );
+  if (holders.some(({ nodeId }) => nodeId === trustedNodeId)) return 'stored';
+  if (holders.length > 0) {
+    // A current replica can then lack the blob only after an undetected rollback, an interrupted change, or a write
+    // that another node acknowledged in its place.
     return currentLackingCount >= majority(partition) ? 'deleted' : 'stored';
   }
   if (lacking.length >= lackingCountMin(partition)) return 'deleted';

@@ -267,6 +267,8 @@ export class Rebalancer {
     const { deps } = this;
     return {
       ...deps,
+      // Only an unclean stop can hide a rollback. A change of address cannot, although it also causes a comparison.
+      isStoreTrusted: !deps.needsComparison || this.isCompared,
       throttle: (...args) => task.waitFor(deps.throttle(...args)),
       writesSettled: (...args) => task.waitFor(deps.writesSettled(...args)),
     };

@@ -5,6 +5,7 @@ import { sleep, systemClock } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { movedPrefix } from '../../../../src/store/replicated/placement/move-reports.js';
+import { backfillPartition } from '../../../../src/store/replicated/repair/backfill.js';
 import {
   antiEntropyPauseMillisecondsMax,
   Rebalancer,
@@ -161,4 +162,36 @@ it.each([
   await cluster.close();
   clock.stop();
   expect(warnings.length > 0).toBe(warns);
+});
+
+it.each([
+  { name: 'is restored by anti-entropy', isClean: true, hasMoved: false, count: 3 },
+  { name: 'is restored after a change of address', isClean: true, hasMoved: true, count: 3 },
+  { name: 'is dropped after an unclean stop, which may hide a rollback', isClean: false, hasMoved: false, count: 0 },
+])('a deleted blob that is on one disk again $name', async ({ isClean, hasMoved, count }) => {
+  const clock = new TurnClock(antiEntropyPauseMillisecondsMax / 2);
+  const names = ['a', 'b', 'c'];
+  const placement = { bits: 0, partitions: [{ replicas: names, joining: [], leaving: [] }] };
+  const cluster = await MemoryCluster.open({ names, placement, clock });
+  const bytes = Buffer.from('stored twice');
+  const { digest } = await cluster.storeAt('a').write(bytes, { copiesMin: 3 });
+  await cluster.storeAt('a').delete([digest.hash]);
+  await cluster.stores.get('a')!.write(bytes);
+  const mover = new Rebalancer({
+    ...cluster.moveDepsAt('a'),
+    kv: cluster.kv,
+    needsComparison: !isClean,
+    onInPlace: async () => {},
+    tasks: tasksOn(clock),
+  });
+  if (hasMoved) mover.compareAgain();
+  mover.start();
+  await sleep(clock, 3 * antiEntropyPauseMillisecondsMax);
+  await mover.close();
+  await cluster.readBehind();
+  for (const name of ['b', 'c']) for await (const _ of backfillPartition(cluster.moveDepsAt(name), 0));
+  const lists = await Promise.all([...cluster.stores.values()].map((store) => store.list({ limit: 10 })));
+  expect(lists.flat()).toEqual(Array(count).fill(digest));
+  await cluster.close();
+  clock.stop();
 });
