@@ -52,7 +52,10 @@ export function addEntryCommands(cache: Command): void {
       'after a miss, restore the newest entry whose key starts with this; repeatable, and tried in order',
       (value: string, before: readonly string[] = []) => [...before, value],
     )
-    .option('--require-all', 'exit with 3 if a path is absent, or if the save has excluded a part of these paths')
+    .option(
+      '--require-all',
+      'restore, but exit with 3, if a path is absent, or if the save has excluded a part of these paths',
+    )
     .option('--timeout <duration>', timeoutHelp, parseDuration)
     .option('--idle-timeout <duration>', idleTimeoutHelp, parseDuration)
     .action(withContext(restore));

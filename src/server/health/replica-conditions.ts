@@ -4,7 +4,7 @@ import type { Condition } from '../../base/monitoring/health.js';
 import { count } from '../../base/text/quantities.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import { type ClusterNode, lacksSpace } from '../../cluster/node-rows.js';
-import { sharedAddresses } from '../../cluster/shared-addresses.js';
+import { sharedAddresses, sharesAddress } from '../../cluster/shared-addresses.js';
 import type { ClusterMap } from '../../store/replicated/placement/cluster-map.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
@@ -64,9 +64,12 @@ export function nodeConditions(view: ClusterView): Condition[] {
         ...about,
         code: isOnline ? 'node_unreachable' : 'node_offline',
         message: isOnline ? `the node does not respond at ${url}` : 'the node is offline',
-        advice: view.areStateless
-          ? 'if it has stopped, wait: it leaves the list within a minute; otherwise check its --advertise and the network'
-          : `start it, or check the network to it if it is running; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
+        advice:
+          isOnline && sharesAddress(nodes, nodeId)
+            ? addressAdvice
+            : view.areStateless
+              ? 'if it has stopped, wait: it leaves the list within a minute; otherwise check its --advertise and the network'
+              : `start it, or check the network to it if it is running; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
       });
     }
     if (state === 'maintenance') {

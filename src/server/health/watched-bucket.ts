@@ -208,7 +208,7 @@ export function bucketInventoryCheck(
       }
       if (missing > 0) {
         const message = `the bucket lacks ${count(missing, 'object', 'objects')} that the metadata lists`;
-        const ways = `${advice}, which drops their blobs from the index; if you can undelete them, do that and scrub instead`;
+        const ways = `bring them back if you can, as from the old bucket after a move or by undeleting them, and run \`cairn scrub --now\`; only if they are lost, ${advice}, which drops their blobs for good`;
         found.push({ code: 'missing_objects', state: 'failing', message, advice: ways });
       }
       return found;

@@ -683,7 +683,8 @@ export type CreateFileUploadRequest = Message<"cairn.v1.CreateFileUploadRequest"
 
   /**
    * The same request with the same key, of at most 256 characters, returns the same upload, also for a day after its
-   * completion. Continue at its offset. Other content needs another key, or `sha256`.
+   * completion. Continue at its offset. Other content needs another key, or `sha256`: it would otherwise continue an
+   * unfinished upload of the earlier content.
    *
    * @generated from field: string idempotency_key = 5;
    */
@@ -718,7 +719,8 @@ export type CreateFileUploadResponse = Message<"cairn.v1.CreateFileUploadRespons
 
   /**
    * The version that an earlier upload with this key has added, if there is one. Since 0.8.0.
-   * If `sha256` proves that the content is equal, the offset is the size, and the client may stop. Otherwise the offset is 0.
+   * The request must equal the earlier one. Any other begins a new upload, whose completion refuses other content.
+   * If both requests have `sha256`, the content is equal: the offset is the size, and the client may stop. Otherwise it is 0.
    * The server then compares the parts with this version, stores nothing, and needs no quota. Other content gets
    * INVALID_ARGUMENT, also from the completion. A caller that may not see the etag gets that error only for the last part.
    * A client that has used the key for this content alone may stop in either case. Concurrent uploads with one key are one
@@ -1012,7 +1014,8 @@ export const FileService: GenService<{
     output: typeof GetFileUploadResponseSchema;
   },
   /**
-   * Adds the version. INVALID_ARGUMENT if bytes are missing. A retry within a day gets the same response.
+   * Adds the version. INVALID_ARGUMENT if bytes are missing. A retry within a day gets the same response, and so does a
+   * completion that follows a repeated creation without any new part.
    * The etag is all zeros unless the caller may read the file, or has created the upload with the same credential.
    *
    * @generated from rpc cairn.v1.FileService.CompleteFileUpload

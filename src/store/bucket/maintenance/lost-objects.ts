@@ -116,7 +116,7 @@ export class LostObjects {
       await publishDifference(kv, difference);
       await commitLog.catchUp();
       if (difference.forgotten + missing > 0) {
-        report('error', 'the bucket and the metadata differ: run `cairn rebuild`', difference);
+        report('error', 'the bucket and the metadata differ: `cairn status` has the remedy', difference);
       }
     }
     if (isProven) await this.#markDamaged(lost);
