@@ -77,8 +77,6 @@ export interface Cluster {
   info(): Promise<ClusterInfo>;
   /** A node in maintenance accepts no new blobs. The state survives restarts. `not_found` for an unknown node. */
   setMaintenance(nodeId: string, maintenance: boolean): Promise<NodeInfo>;
-  /** Throws `no_node` if no node accepts new blobs. */
-  refuseWrites(): void;
   /** Starts a task that verifies and repairs all replicas of the chunks. `not_found` if no node has one of them. */
   recover(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask>;
   /** `not_found` for an unknown or pruned task. */

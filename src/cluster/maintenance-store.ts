@@ -10,12 +10,11 @@ import type {
   WriteResult,
 } from '../base/store/blob-store.js';
 import { ForwardingStore } from '../base/store/forwarding-store.js';
-import type { Cluster } from './cluster.js';
 
 export class MaintenanceStore extends ForwardingStore {
   constructor(
     store: BlobStore,
-    private readonly node: Pick<Cluster, 'refuseWrites'>,
+    private readonly node: { refuseWrites(): void },
   ) {
     super(store);
   }

@@ -29,7 +29,6 @@ export interface MemberClusterDeps {
   /** Undefined if blobs are not replicated. */
   readonly replicaInfo?: Pick<Cluster, 'replicasMin' | 'replicasOf'> | undefined;
   readonly stats: () => Promise<NodeStats>;
-  readonly refuseWrites: () => void;
   /** The number of chunks in all files, counting each occurrence. */
   readonly chunkCount: () => Promise<number>;
 }
@@ -52,10 +51,6 @@ export class MemberCluster implements Cluster {
   async setMaintenance(nodeId: string, maintenance: boolean): Promise<NodeInfo> {
     await this.deps.nodes.setMaintenance(nodeId, maintenance);
     return (await this.info()).nodes.find((node) => node.nodeId === nodeId)!;
-  }
-
-  refuseWrites(): void {
-    this.deps.refuseWrites();
   }
 
   recover(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask> {

@@ -59,16 +59,12 @@ export class Nodes {
     return this.#listeners.add(listener);
   }
 
-  /** Throws `no_node` if the node is in maintenance. */
-  refuseWrites(nodeId: string): void {
-    if (this.deps.rows.get(maintenancePrefix + nodeId) === undefined) return;
-    throw new CairnError('no_node', 'the node is in maintenance and accepts no writes');
+  isInMaintenance(nodeId: string): boolean {
+    return this.deps.rows.get(maintenancePrefix + nodeId) !== undefined;
   }
 
-  /** Throws `no_node` if all nodes are in maintenance. For deployments in which other nodes can take over a write. */
-  refuseWritesOfAll(): void {
-    if (this.#list.length === 0 || this.#list.some(({ state }) => state !== 'maintenance')) return;
-    throw new CairnError('no_node', 'all nodes are in maintenance and accept no writes');
+  areAllInMaintenance(): boolean {
+    return this.#list.length > 0 && this.#list.every(({ state }) => state === 'maintenance');
   }
 
   /** Adds a node or updates its description. Its maintenance and draining states are preserved. */

@@ -14,12 +14,15 @@ it('rejects writes for the cluster only when all nodes are in maintenance', asyn
     await nodes.register({ nodeId, url, roles: ['datanode'], zone: '', capabilities: [], capacityBytes: 1 });
   }
   await nodes.setMaintenance('a', true);
-  expect(() => nodes.refuseWrites('a')).toThrow('maintenance');
-  nodes.refuseWritesOfAll();
+  expect([nodes.isInMaintenance('a'), nodes.isInMaintenance('b'), nodes.areAllInMaintenance()]).toEqual([
+    true,
+    false,
+    false,
+  ]);
   await nodes.setMaintenance('b', true);
-  expect(() => nodes.refuseWritesOfAll()).toThrow('maintenance');
+  expect(nodes.areAllInMaintenance()).toBe(true);
   await nodes.setMaintenance('a', false);
-  nodes.refuseWritesOfAll();
+  expect(nodes.areAllInMaintenance()).toBe(false);
   nodes.close();
   await rows.close();
   await kv.close();

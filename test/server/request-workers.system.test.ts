@@ -423,7 +423,6 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           store,
           retaining: store,
           numbers: newSharedNumbers(),
-          maintenance: { refuseWrites: () => {} },
           sessions: {} as Sharing['sessions'],
           files: {
             find: noNames,

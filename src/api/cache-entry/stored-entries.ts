@@ -15,12 +15,10 @@ export interface StoredEntriesDeps extends Pick<GatewayDeps, 'blobs' | 'keyRecor
   readonly keyQuotas: Pick<KeyQuotas, 'limitOf' | 'bytesOf'>;
   /** The limit without quotas. */
   readonly storeLimit: EntryLimit;
-  /** Throws while the store refuses all writes. */
-  refuseWrites(): void;
 }
 
 export function storedEntries(deps: StoredEntriesDeps): CacheEntries {
-  const { blobs, keyRecords, keyWriter, kv, keyQuotas, storeLimit, refuseWrites } = deps;
+  const { blobs, keyRecords, keyWriter, kv, keyQuotas, storeLimit } = deps;
   const order = new EntryOrder({
     kv,
     async exists(name) {
@@ -32,12 +30,10 @@ export function storedEntries(deps: StoredEntriesDeps): CacheEntries {
     newest: async (prefix, skippedKeys) =>
       (await order.newest(prefix)).filter((name) => !skippedKeys.includes(formatEntryKey(name))),
     async limitOf(name) {
-      refuseWrites();
       const quota = await keyQuotas.limitOf(nameOfKey(name));
       return quota && quota.bytesMax < storeLimit.bytesMax ? { ...storeLimit, ...quota } : storeLimit;
     },
     async save(name, blob, signal) {
-      refuseWrites();
       if (!(await isWholeEntry(blobs, blob, { signal }))) throw evictedEntry();
       const quota = await keyQuotas.limitOf(nameOfKey(name));
       if (quota && (await keyQuotas.bytesOf({ blob, details: {}, writtenAt: 0, ...name })) > quota.bytesMax) {

@@ -16,12 +16,12 @@ import { Exchange, type ExchangeDeps } from './exchange.js';
 import { fitsGetFastPath, serveFastPathGet } from './get-fast-path.js';
 import { withoutLink } from './link-routes.js';
 import type { HttpResponse } from './response.js';
-import { type Found, type Route, type RoutePath, Router, routesAt } from './router.js';
+import { type Found, type Route, type RoutePath, Router, type RouterDeps, routesAt } from './router.js';
 import { type RoutesDeps, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
 import { sendResponse } from './send-response.js';
 
-export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
+export interface HttpDeps extends ExchangeDeps, RouterDeps, RoutesDeps, ProxyDeps {
   /** Consulted before any request body is read. */
   readonly authorizer: Authorizer;
   /** Limits the requests that are not admitted. */
@@ -31,7 +31,6 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps, ProxyDeps {
   readonly apiRoutes?: readonly Route[] | undefined;
   /** In a worker: the paths of the main thread's routes, so that a request matches the same route in every thread. */
   readonly allPaths?: readonly RoutePath[] | undefined;
-  readonly explainUnknownPath?: ((path: string) => string | undefined) | undefined;
   /** Applied to every route, to restrict what the server offers. */
   readonly guardRoute?: ((route: Route) => Route) | undefined;
   /** Responds in place of the route if the check of a caller's credentials fails, or throws. */
@@ -57,7 +56,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
   const find = (path: string) => router.find('GET', path);
   const own = [...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])];
   const all = deps.allPaths ? routesAt(deps.allPaths, own) : own;
-  const router: Router = new Router(deps.guardRoute ? all.map(deps.guardRoute) : all, deps.explainUnknownPath);
+  const router: Router = new Router(deps.guardRoute ? all.map(deps.guardRoute) : all, deps);
   const inFlight = new Set<Promise<void>>();
 
   function run(

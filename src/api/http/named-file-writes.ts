@@ -29,6 +29,7 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
     method: 'PUT',
     path: '/files/{name...}',
     need: 'write:name',
+    refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
     isConditional: true,
     change: 'putFile',

@@ -27,6 +27,8 @@ export type WorkerRule = boolean | 'unlessTracing';
 export interface RouteMethod extends WatchOptions {
   /** The required permission. */
   readonly need: Permission;
+  /** The server refuses the request in maintenance. Without this, it refuses only the new blobs and keys that the handler stores. */
+  readonly refusedInMaintenance?: true | ((exchange: Exchange) => boolean) | undefined;
   readonly handle: RouteHandler;
   /**
    * For the GET fast path: authorizes and opens the content that `handle` would describe or send uncompressed.
@@ -76,6 +78,13 @@ export interface FoundRange extends Pick<Found, 'name' | 'need'> {
   readonly parts: readonly string[];
 }
 
+export interface RouterDeps {
+  /** May say why a path has no route. */
+  readonly explainUnknownPath?: ((path: string) => string | undefined) | undefined;
+  /** Throws during maintenance. */
+  readonly refuseWrites?: (() => void) | undefined;
+}
+
 interface Row {
   readonly route: Route;
   readonly pattern: RegExp;
@@ -88,10 +97,9 @@ export class Router {
   readonly #anywhere: readonly Row[];
   readonly #rangeRoutes: readonly (Omit<FoundRange, 'parts'> & { readonly pattern: RegExp })[];
 
-  /** `explainUnknown` may say why a path has no route. */
   constructor(
     routes: readonly Route[],
-    private readonly explainUnknown?: (path: string) => string | undefined,
+    private readonly deps: RouterDeps = {},
   ) {
     this.routes = routes.map((route) => ({ route, pattern: patternOf(route.path) }));
     const segmentOf = ({ route }: Row) => firstSegment(route.path);
@@ -116,19 +124,20 @@ export class Router {
     const match = this.#match(path, accept);
     if (match === undefined) {
       return other(() => {
-        throw new CairnError('not_found', this.explainUnknown?.(path) ?? noRouteMessage);
+        throw new CairnError('not_found', this.deps.explainUnknownPath?.(path) ?? noRouteMessage);
       });
     }
     const { route, parts } = match;
     const found = route.methods[method === 'HEAD' ? 'GET' : method];
     if (Object.hasOwn(route.methods, method === 'HEAD' ? 'GET' : method) && found !== undefined) {
-      const { need, isEndless, handle, change, isConditional = false } = found;
+      const { need, isEndless, handle, change, refusedInMaintenance: refused, isConditional = false } = found;
       return {
         name: `${method} ${route.path}`,
         need,
         isEndless,
         describeError: route.describeError,
-        handle(exchange) {
+        handle: (exchange) => {
+          if (refused === true || refused?.(exchange)) this.deps.refuseWrites?.();
           if (!isConditional) refuseConditions(exchange);
           if (change !== undefined) refuseRestrictions(change, exchange.query);
           return handle(exchange, ...parts);

@@ -59,6 +59,7 @@ export function uploadLinkPuts(deps: UploadLinkDeps & UploadPartDeps): ApiRoute[
     method: 'PUT',
     path: linkPath,
     need: 'public',
+    refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
     change: 'putFile',
     summary: 'Store the body as the file of an upload link',
@@ -86,11 +87,12 @@ export function uploadLinkPuts(deps: UploadLinkDeps & UploadPartDeps): ApiRoute[
 }
 
 export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRoute[] {
-  const { uploads, cluster } = deps;
+  const { uploads } = deps;
   const create = apiRoute({
     method: 'POST',
     path: sessionPath,
     need: 'public',
+    refusedInMaintenance: true,
     change: 'overwrite',
     summary: 'Start a resumable upload through an upload link',
     headers: uploadHeaders,
@@ -114,7 +116,6 @@ export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRo
         sender,
         ...sessionOptions(call.exchange, allowedUpload(target, size, type)),
       };
-      cluster.refuseWrites();
       return sessionData(await uploads.create(target.name, size, options).catch(withoutUsage));
     },
   });
@@ -122,6 +123,7 @@ export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRo
     method: 'POST',
     path: `${sessionPath}/complete`,
     need: 'public',
+    refusedInMaintenance: true,
     change: 'overwrite',
     summary: 'Complete the upload of an upload link, and create its file',
     query: Type.Object({ ...sessionQuery, ...senderQuery }),
@@ -129,7 +131,6 @@ export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRo
     data: listedFile,
     async handle(call) {
       const link = await admit(deps, call);
-      cluster.refuseWrites();
       const options = {
         sender: call.query.sender,
         ...uploadOptions(call, { ifExists: undefined, contentType: undefined }),

@@ -34,7 +34,7 @@ import { withPlainMessage } from './call/grpc-message.js';
 import { withoutRestrictions } from './call/json-restrictions.js';
 import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
 import { MessageCost } from './call/message-limits.js';
-import { messageLimitsOf, permissionOfMethod, rulesOf } from './call/method-rules.js';
+import { messageLimitsOf, permissionOfMethod, refuseInMaintenance, rulesOf } from './call/method-rules.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
 import { streamingProtocol } from './call/protocols.js';
 import { RequestBody } from './call/request-body.js';
@@ -259,6 +259,7 @@ function callInterceptor(deps: RpcDeps): Interceptor {
     }
     if (call.refusal !== undefined) throw call.refusal;
     try {
+      refuseInMaintenance(deps, method);
       const { watch } = call;
       if (!request.stream) {
         await watch?.confirm();

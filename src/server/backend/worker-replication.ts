@@ -28,8 +28,6 @@ export interface WorkerReplicationDeps
 export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {
   readonly blobs: BlobStore;
   readonly keyRecords: KeyRecordStore;
-  /** Throws while the cluster is in maintenance. */
-  refuseWrites(): void;
   close(): Promise<void>;
 }
 
@@ -54,7 +52,6 @@ export async function openWorkerReplication(deps: WorkerReplicationDeps): Promis
   return {
     blobs: clients,
     keyRecords: keyRecordsOverReplicas(replicas, deps.replicaKeyRecords).replicated,
-    refuseWrites: () => nodeView.nodes.refuseWritesOfAll(),
     settled: (...args) => replicated.settled(...args),
     async close() {
       await clients.close();

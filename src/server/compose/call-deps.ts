@@ -12,6 +12,7 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { Random } from '../../base/random.js';
 import { privateFileSystem } from '../../lib/log/node-file-system.js';
 import type { ServerConfig } from '../config/config.js';
+import { maintenanceGuard } from '../threads/maintenance.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { type CallObserversDeps, callObservers } from './observers.js';
@@ -46,6 +47,7 @@ export function callDeps(deps: ThreadDeps, nextId: () => string, verify: Sharing
       ownKib: shares?.spoolKib,
     }),
     lookups: new TurnBudget(callLimits.lookupSliceCountMax),
+    refuseWrites: maintenanceGuard(numbers),
     negotiateConcurrency: config.negotiateConcurrency,
     ...callObservers(deps, nextId),
   };

@@ -159,10 +159,9 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     random,
     isEncrypted: config.tls !== undefined,
   };
-  const { keyQuotas, refuseWrites, countUnusable } = deps;
+  const { keyQuotas, countUnusable } = deps;
   const entries =
-    forwarded?.entries ??
-    storedEntries({ kv, keyQuotas, refuseWrites, storeLimit: entryLimit(config), ...gatewayDeps });
+    forwarded?.entries ?? storedEntries({ kv, keyQuotas, storeLimit: entryLimit(config), ...gatewayDeps });
   const gateways = enabledGateways(config.gateways);
   return {
     keys: gatewayDeps,

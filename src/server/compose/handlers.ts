@@ -146,7 +146,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     treeNames,
   };
   const copies = composeCopies(deps, deps.retention.savings);
-  const namedFiles = { files, sessions: deps.files.sessions, refuseWrites: deps.refuseWrites };
+  const namedFiles = { files, sessions: deps.files.sessions };
   const rpcDeps: RpcDeps & ServiceDeps = {
     ...rpcDepsOf(deps),
     ...blobs,

@@ -34,6 +34,7 @@ import {
 } from '../health/access-check.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { quotaCheck } from '../health/quota-check.js';
+import { followMaintenance, maintenanceGuard } from '../threads/maintenance.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
@@ -166,8 +167,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { replication } = backend;
   closers.add(() => replication?.close());
   closers.add(() => backend.close?.());
-  const refuseWrites = () =>
-    replication?.isReplicated ? nodes.refuseWritesOfAll() : nodes.refuseWrites(config.nodeId);
+  closers.add(followMaintenance(numbers, nodes, config.nodeId));
+  const refuseWrites = maintenanceGuard(numbers);
   if (backend.disk) backend.disk.refuseUploads = refuseWrites;
   const base = {
     ...common,
@@ -325,7 +326,6 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       store: backend.shareable,
       retaining: retention.deleter,
       numbers,
-      maintenance: cluster.cluster,
       sessions: files.sessions,
       files: files.files,
       edits: retention.savings?.edits,

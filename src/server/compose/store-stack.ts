@@ -34,11 +34,12 @@ import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store
 import { MeteredStore } from '../../store/cas/metered-store.js';
 import type { Leases, SharedLeases } from '../../store/gc/leases.js';
 import { LeasingStore } from '../../store/gc/leasing-store.js';
+import { maintenanceGuard } from '../threads/maintenance.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 
 export interface StoreStackDeps<Guard extends BlobStore> {
   readonly backend: BlobStore;
-  readonly numbers: Pick<SharedNumbers, 'holds' | 'isReplicated'>;
+  readonly numbers: Pick<SharedNumbers, 'holds' | 'isReplicated' | 'maintenance'>;
   readonly space: WriteSpace;
   /** Applies here and not on the replicas, which must still accept the repair of a blob that is older than the limit. */
   readonly blobBytesMax?: number | undefined;
@@ -49,12 +50,10 @@ export interface StoreStackDeps<Guard extends BlobStore> {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'observeStore'>;
   guardDeletes(store: BlobStore): Guard;
-  /** Throws during maintenance. Undefined in a worker whose writes the main thread commits, and checks. */
-  readonly refuseWrites: (() => void) | undefined;
 }
 
 export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>): { store: BlobStore; guard: Guard } {
-  const { backend, numbers, leases, clock, metrics, refuseWrites } = deps;
+  const { backend, numbers, leases, clock, metrics } = deps;
   const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds, isRemote: deps.isRemote });
   const guard = deps.guardDeletes(leasing);
   const guarded = deps.isRemote ? new DelegatedDeletes(guard, backend) : guard;
@@ -64,7 +63,7 @@ export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>)
     deps.blobBytesMax,
   );
   const metered = new MeteredStore({ store: admitting, clock, observe: metrics.observeStore });
-  return { store: refuseWrites ? new MaintenanceStore(metered, { refuseWrites }) : metered, guard };
+  return { store: new MaintenanceStore(metered, { refuseWrites: maintenanceGuard(numbers) }), guard };
 }
 
 /** Sends deletes to the store that knows the GC roots: a worker's main thread, or a tier's upstream. */

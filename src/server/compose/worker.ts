@@ -170,7 +170,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     admit,
     shutdown: shutdown.signal,
   };
-  const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
+  const stackOver = (backend: BlobStore) =>
     storeStack({
       backend,
       space: writeSpace(config, config.hasBucket, deps.reclaimer),
@@ -179,7 +179,6 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       leases: deps.leases,
       clock,
       metrics,
-      refuseWrites,
       guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
     }).store;
   const uploads = openUploads(config, clock, finderProxy(channel.proxy('uploads')));
@@ -217,18 +216,18 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     const httpDeps = { ...over, authorizer, random, treeNames, readHolds: channel.proxy('readHolds') };
     const apiRoutes = [
       ...routerRows([
-        batchUploadRoute({ files, cluster: fileUploads }),
+        batchUploadRoute({ files }),
         fileContentRoute({ files, random }),
         fileUploadRoute({ files }),
-        uploadPartRoute({ uploads: fileUploads, cluster: fileUploads }),
+        uploadPartRoute({ uploads: fileUploads }),
       ]),
-      ...tusRoutes({ files, uploads: fileUploads, cluster: fileUploads }),
+      ...tusRoutes({ files, uploads: fileUploads }),
       namedFileRoute({ files, random }),
-      ...routerRows(uploadLinkPuts({ links, authorizer, files, uploads: fileUploads, cluster: fileUploads })),
+      ...routerRows(uploadLinkPuts({ links, authorizer, files, uploads: fileUploads })),
       ...linkRoutes({ ...httpDeps, files, links }),
       ...gateways.routes(keys),
     ];
-    const namedFiles = { files, sessions: fileUploads, refuseWrites: fileUploads.refuseWrites };
+    const namedFiles = { files, sessions: fileUploads };
     const methods = [
       ...ownMethods(over),
       ...fileReadMethods(namedFiles),
@@ -299,9 +298,9 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     async settled() {
       await Promise.all([unreplicated.http.settled(), replicated?.http.settled()]);
     },
-    useReplication({ blobs, keyRecords, refuseWrites }) {
+    useReplication({ blobs, keyRecords }) {
       replicatedKeyRecords = keyRecords;
-      replicated = handlersOver(stackOver(blobs, refuseWrites), keyRecords);
+      replicated = handlersOver(stackOver(blobs), keyRecords);
     },
     listenersFor({ protocol, host }, forwarder) {
       const hasFastPath = protocol !== 'http' && config.fastPath;

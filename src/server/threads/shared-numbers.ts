@@ -23,6 +23,8 @@ export interface SharedNumbers {
   readonly nameGenerations: Int32Array;
   /** 1 once the blobs have replicas on other nodes. */
   readonly isReplicated: Int32Array;
+  /** See `maintenance.ts`. */
+  readonly maintenance: Int32Array;
   /** The number of two-phase deletes that are prepared on this node. */
   readonly pendingDeletes: Int32Array;
   /** Undefined unless the server is a cache. */
@@ -53,6 +55,7 @@ export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
     keyGeneration: number(),
     nameGenerations: new Int32Array(new SharedArrayBuffer(4 * nameCountersCount)),
     isReplicated: number(),
+    maintenance: number(),
     pendingDeletes: number(),
     leases,
     holds: shareHolds(),

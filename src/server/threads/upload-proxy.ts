@@ -38,7 +38,6 @@ export interface SharedUploads {
   readonly files: Pick<NamedFiles, 'beginVersion'>;
   readonly sessions: SessionCalls & Pick<UploadSessions, 'create' | 'beginPart' | 'repeats'>;
   readonly edits?: BlobEdits | undefined;
-  readonly maintenance: { refuseWrites(): void };
 }
 
 /** The methods of `VersionSink`, `PartSink` and `BlobSink`, with the id that the worker has given the sink. */
@@ -46,7 +45,6 @@ export interface UploadService extends SessionCalls, Pick<BlobEdits, 'manifestOf
   create(name: string, size: number, options: Sent<CreateUploadOptions>, signal?: AbortSignal): Promise<UploadInfo>;
   readonly findRepeat: UploadRepeats['find'];
   readonly addRepeatedPart: UploadRepeats['addPart'];
-  refuseWrites(): void;
   /** Closes all sinks when the signal aborts, as it does when the worker exits. */
   closeAllOn(signal: AbortSignal): Promise<void>;
   beginVersion(id: number, name: string, options: Sent<UploadOptions>, when: SentCondition): void;
@@ -89,7 +87,7 @@ interface OpenSink {
 }
 
 /** Serves one worker. */
-export function uploadService({ files, sessions, edits, maintenance }: SharedUploads): UploadService {
+export function uploadService({ files, sessions, edits }: SharedUploads): UploadService {
   const sinks = new TransientMap<OpenSink>();
   let hasExited = false;
   const call = <Sink extends ChunkSink, T>(id: number, method: (sink: Sink) => Promise<T>): Promise<T> => {
@@ -107,7 +105,6 @@ export function uploadService({ files, sessions, edits, maintenance }: SharedUpl
   };
   return {
     close,
-    refuseWrites: () => maintenance.refuseWrites(),
     info: (uploadId) => sessions.info(uploadId),
     originOf: (uploadId) => sessions.originOf(uploadId),
     create: (name, size, options, signal) => sessions.create(name, size, { signal, ...options }),
@@ -185,7 +182,6 @@ async function withBytes<T>(memory: ArrayBuffer, use: (bytes: Uint8Array) => Pro
 
 export interface UploadProxy extends Pick<NamedFiles, 'upload' | 'beginVersion'>, TusSessions, BlobEdits {
   readonly repeats: Pick<UploadRepeats, 'find' | 'addPart'>;
-  refuseWrites(): Promise<void>;
 }
 
 /** A thread has one. */
@@ -268,7 +264,6 @@ export function uploadProxy(
     forget: remote.forget,
     info: remote.info,
     originOf: remote.originOf,
-    refuseWrites: remote.refuseWrites,
   };
 }
 

@@ -18,13 +18,12 @@ import type { UploadRouter } from '../../api/uploads/upload-router.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore, WriteResult } from '../../base/store/blob-store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
-import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { CacheEntries } from '../../names/cache-key/forwarded-calls.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
-import type { CommonCalls, SharedChange, SharedDeps, StoreShare } from '../../store/cas/main-thread-store.js';
+import type { SharedChange, SharedDeps, StoreShare } from '../../store/cas/main-thread-store.js';
 import type { CommitOptions } from '../../store/cas/writes/write-blob.js';
 import type { Unrecord } from '../../store/gc/leases.js';
 import type { NodeKeyRecords } from '../../store/replicated/key-records/node-key-records.js';
@@ -120,7 +119,6 @@ export interface Sharing {
   readonly unrecord: Unrecord | undefined;
   /** Undefined on a bucket. */
   readonly reclaimer?: DiskReclaimer | undefined;
-  readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly sessions: SharedUploads['sessions'];
   readonly edits?: SharedUploads['edits'];
   readonly files: SharedFiles & SharedUploads['files'];
@@ -176,8 +174,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
   const exited = new AbortController();
   const serve = (channel: MainThreadChannel) => {
     changes.add(channel.notifier('worker').changed);
-    const store = inMaintenance(mainThread, sharing.maintenance);
-    channel.expose('store', storeService({ ...store, delete: (...args) => sharing.retaining.delete(...args) }));
+    channel.expose('store', storeService({ ...mainThread, delete: (...args) => sharing.retaining.delete(...args) }));
     if ('bucket' in share) channel.expose('bucket', bucketService(share.bucket));
     else channel.expose('disk', share.mainThread);
     const { bodySenders } = sharing.store;
@@ -240,20 +237,5 @@ function authService({ authorizer, admit, verifyNode }: Sharing): AuthService {
         session === undefined ? undefined : sessionOf(session),
       ),
     sessionEnded: (id) => void sessions.delete(id),
-  };
-}
-
-/** Refuses new blobs from the worker while the node is in maintenance, as `MaintenanceStore` does. */
-function inMaintenance(mainThread: CommonCalls, maintenance: Sharing['maintenance']): CommonCalls {
-  const unlessRefused = async <T>(commit: () => Promise<T>): Promise<T> => {
-    maintenance.refuseWrites();
-    const committed = await commit();
-    maintenance.refuseWrites();
-    return committed;
-  };
-  return {
-    ...mainThread,
-    commitLarge: (...blob) => unlessRefused(() => mainThread.commitLarge(...blob)),
-    commitMany: (...blobs) => unlessRefused(() => mainThread.commitMany(...blobs)),
   };
 }

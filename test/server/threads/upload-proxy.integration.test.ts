@@ -20,7 +20,7 @@ async function openWorker(averageBytes = 1024, budgetBytes = 1 << 26) {
   const main = new Channel<{ fileUploads: UploadService }, object>(port1);
   const channel = new Channel<object, { fileUploads: UploadService }>(port2);
   const { files, uploads: sessions } = retained;
-  main.expose('fileUploads', uploadService({ files, sessions, maintenance: { refuseWrites() {} } }));
+  main.expose('fileUploads', uploadService({ files, sessions }));
   const budget = new ByteBudget(budgetBytes);
   const exit = () => [main.end(), channel.end()];
   return { ...retained, budget, exit, port2, worker: uploadProxy(channel, { chunking, budget, clock: systemClock }) };

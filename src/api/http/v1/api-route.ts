@@ -30,6 +30,8 @@ interface RouteHead {
   readonly path: string;
   readonly summary: string;
   readonly need: Permission;
+  /** See `RouteMethod`. */
+  readonly refusedInMaintenance?: true;
   /** The handler checks the request's preconditions atomically with the change. */
   readonly isConditional?: true;
   /** Set if the route deletes or overwrites. It then refuses the restrictions that its schemas lack. */
@@ -89,6 +91,7 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
     const names = [...route.path.matchAll(/\{(\w+)/g)].map(([, name]) => name!);
     row.methods[route.method] = {
       need: route.need,
+      refusedInMaintenance: route.refusedInMaintenance,
       inWorkers: route.inWorkers,
       isConditional: route.isConditional,
       handle: (exchange, ...parts) => serveRoute(route, exchange, (name) => decodePart(parts[names.indexOf(name)]!)),

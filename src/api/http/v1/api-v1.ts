@@ -1,5 +1,6 @@
 // All routes of the file API, which implements the LumeoFS specification, and its OpenAPI document.
 
+import type { ConversionDeps } from '../../trees/conversion-deps.js';
 import { namedFileDownload } from '../named-file-route.js';
 import { namedFileWrites } from '../named-file-writes.js';
 import { jsonResponse } from '../response.js';
@@ -10,12 +11,12 @@ import { batchRoutes } from './batch-routes.js';
 import { type ClusterRoutesDeps, clusterRoutes } from './cluster-routes.js';
 import { digestRoutes } from './digest-routes.js';
 import { type FileRoutesDeps, fileRoutes } from './file-routes.js';
-import { type FolderRoutesDeps, folderRoutes } from './folder-routes.js';
+import { folderRoutes } from './folder-routes.js';
 import { openApiDocument } from './openapi.js';
 import { tusRoutes } from './tus-routes.js';
 import { type UploadRoutesDeps, uploadRoutes } from './upload-routes.js';
 
-export type ApiV1Deps = ClusterRoutesDeps & FileRoutesDeps & FolderRoutesDeps & UploadRoutesDeps & UploadLinkDeps;
+export type ApiV1Deps = ClusterRoutesDeps & FileRoutesDeps & ConversionDeps & UploadRoutesDeps & UploadLinkDeps;
 
 export function apiV1Routes(deps: ApiV1Deps): Route[] {
   const routes = [

@@ -18,7 +18,6 @@ import { type ApiRoute, apiRoute } from './api-route.js';
 import { dispositionOf } from './download-file.js';
 import type { FileRoutesDeps } from './file-routes.js';
 import { storedFile, storedFileData } from './file-shapes.js';
-import type { WriteGuard } from './file-upload-route.js';
 import { inlineManifest } from './inline-manifest.js';
 import { type FilePart, noSuchPart, readFileParts } from './multipart-body.js';
 import { count, errorBody, formFile, ifExistsQuery } from './schemas.js';
@@ -39,14 +38,14 @@ type Uploader = Pick<NamedFiles, 'upload'>;
 
 export interface BatchUploadDeps {
   readonly files: Uploader;
-  readonly cluster: WriteGuard;
 }
 
-export function batchUploadRoute({ files, cluster }: BatchUploadDeps): ApiRoute {
+export function batchUploadRoute({ files }: BatchUploadDeps): ApiRoute {
   return apiRoute({
     method: 'POST',
     path: '/api/v1/files/batch',
     need: 'write:name',
+    refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
     change: 'overwrite',
     summary: 'Upload several files; the response lists one result per file, in request order',
@@ -61,7 +60,6 @@ export function batchUploadRoute({ files, cluster }: BatchUploadDeps): ApiRoute 
     }),
     headers: uploadHeaders,
     async handle(call) {
-      await cluster.refuseWrites();
       const options = uploadOptions(call, { ifExists: call.query.if_exists, contentType: undefined });
       const results = await uploadAll(files, call.exchange, options);
       if (results.length === 0) throw noSuchPart('file');
@@ -71,9 +69,9 @@ export function batchUploadRoute({ files, cluster }: BatchUploadDeps): ApiRoute 
   });
 }
 
-export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
+export function batchRoutes({ files, random }: FileRoutesDeps): ApiRoute[] {
   return [
-    batchUploadRoute({ files, cluster }),
+    batchUploadRoute({ files }),
     apiRoute({
       method: 'POST',
       path: '/api/v1/files/batch/download',

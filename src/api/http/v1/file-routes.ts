@@ -38,7 +38,7 @@ import { whenFile } from './when-file.js';
 
 export interface FileRoutesDeps {
   readonly files: NamedFiles;
-  readonly cluster: Pick<Cluster, 'refuseWrites' | 'replicasMin'>;
+  readonly cluster: Pick<Cluster, 'replicasMin'>;
   /** Generates multipart boundaries. */
   readonly random: Random;
   /** Whether there is an audit log, which costs each deletion a lookup of the name. */
@@ -84,7 +84,7 @@ export function fileRoutes(deps: FileRoutesDeps): ApiRoute[] {
 
 function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
   return [
-    fileUploadRoute({ files, cluster }),
+    fileUploadRoute({ files }),
     apiRoute({
       method: 'GET',
       path: '/api/v1/files',
@@ -133,6 +133,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/files/stored',
       need: 'write:name',
+      refusedInMaintenance: true,
       isConditional: true,
       change: 'overwrite',
       summary: 'Create a file or a new version from a manifest whose chunks are already stored',
@@ -147,7 +148,6 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       async handle(call) {
         const { body, exchange } = call;
         authorizeName(exchange.principal, 'write', body.file_name);
-        cluster.refuseWrites();
         const options = uploadOptions(call, { ifExists: body.if_exists, contentType: body.content_type });
         const info = await files.addStored(body.file_name, parseHash(body.manifest), {
           signal: exchange.signal,
@@ -198,6 +198,7 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       method: 'POST',
       path: '/api/v1/files/{file_id}/rename',
       need: 'delete:name',
+      refusedInMaintenance: true,
       isConditional: true,
       change: 'any',
       summary: 'Rename a file, keeping its id and versions; never replaces another file',
@@ -212,7 +213,6 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
           : destination;
         exchange.newName = newName;
         authorizeName(exchange.principal, 'write', newName);
-        cluster.refuseWrites();
         const renamed = await files.mover.rename(fileId, newName, (current) => {
           when(current);
           exchange.subjectName = current!.name;
@@ -277,13 +277,13 @@ function versionRoutes({ files, cluster, isAudited }: FileRoutesDeps): ApiRoute[
       method: 'POST',
       path: '/api/v1/files/{file_id}/versions/{version}/restore',
       need: 'write:name',
+      refusedInMaintenance: true,
       isConditional: true,
       change: 'any',
       summary: 'Restore an earlier version by adding it as a new version',
       data: fileDetails,
       async handle({ exchange, path, preconditions }) {
         const { fileId, when } = await accessTo(files, { exchange, path, preconditions }, 'write');
-        cluster.refuseWrites();
         const number = /^\d{1,15}$/.test(path('version')) ? Number(path('version')) : 0;
         if (number === 0) throw invalidParameter('version', 'must be a positive integer');
         const writer = writerOf(exchange.principal);

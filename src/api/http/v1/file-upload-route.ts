@@ -1,7 +1,6 @@
 // The upload of one file in a form.
 
 import { Type } from '@sinclair/typebox';
-import type { Cluster } from '../../../cluster/cluster.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
 import { authorizeName } from '../../auth/principal.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
@@ -12,20 +11,14 @@ import { uploadHeaders, uploadOptions } from './upload-options.js';
 
 export interface FileUploadDeps {
   readonly files: Pick<NamedFiles, 'upload'>;
-  /** Rejects a write before the body is read. If absent, `files` rejects it later. */
-  readonly cluster?: Pick<Cluster, 'refuseWrites'>;
 }
 
-/** Throws during maintenance. A worker has to ask the main thread. */
-export interface WriteGuard {
-  refuseWrites(): void | Promise<void>;
-}
-
-export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
+export function fileUploadRoute({ files }: FileUploadDeps): ApiRoute {
   return apiRoute({
     method: 'POST',
     path: '/api/v1/files',
     need: 'write:name',
+    refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
     isConditional: true,
     change: 'overwrite',
@@ -37,7 +30,6 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
     data: storedFile,
     async handle(call) {
       const { exchange } = call;
-      cluster?.refuseWrites();
       const { fileName, contentType, whole, body, close } = await readOnlyFilePart(exchange, 'file');
       // Once the whole body has arrived, store the file even if the client disconnects.
       const signal = whole === undefined ? exchange.signal : undefined;

@@ -15,7 +15,6 @@ import { openTree } from '../../trees/open-tree.js';
 import { snapshotFolder } from '../../trees/snapshot-folder.js';
 import { selectedPaths } from '../archive-selection.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
-import type { FileRoutesDeps } from './file-routes.js';
 import { digest, expiring, expiringData } from './file-shapes.js';
 import { folderArchive } from './folder-archive.js';
 import { keepAliveQuery } from './keep-alive.js';
@@ -24,12 +23,10 @@ import { count, version } from './schemas.js';
 /** Concurrent conversions between a folder and a tree. */
 const folderConversionsCountMax = 8;
 
-export type FolderRoutesDeps = ConversionDeps & Pick<FileRoutesDeps, 'cluster'>;
-
 const folder = Type.String({ description: 'A prefix of file names that ends in "/", or empty for the top folder' });
 
-export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
-  const { files, cluster } = deps;
+export function folderRoutes(deps: ConversionDeps): ApiRoute[] {
+  const { files } = deps;
   return [
     apiRoute({
       method: 'GET',
@@ -45,6 +42,7 @@ export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/folders/move',
       need: 'delete:name',
+      refusedInMaintenance: true,
       change: 'moveFolder',
       summary: 'Move all files of a folder to another, with their ids and versions; never replaces a file',
       query: Type.Object(keepAliveQuery),
@@ -57,7 +55,6 @@ export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
         authorizeName(principal, 'read', from);
         authorizeName(principal, 'delete', from);
         authorizeName(principal, 'write', to);
-        cluster.refuseWrites();
         // A namespace below the folder may be write-once.
         const check = (name: string) => authorizeName(principal, 'delete', name);
         let moved = 0;
@@ -78,10 +75,9 @@ export function folderRoutes(deps: FolderRoutesDeps): ApiRoute[] {
   ];
 }
 
-function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
+function conversionRoutes(deps: ConversionDeps): ApiRoute[] {
   let runningCount = 0;
   async function convert<T>(work: () => Promise<T>): Promise<T> {
-    deps.cluster.refuseWrites();
     if (runningCount === folderConversionsCountMax) {
       throw new CairnError(
         'overloaded',
@@ -96,6 +92,7 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/folders/snapshot',
       need: 'write:name',
+      refusedInMaintenance: true,
       change: 'convertFolder',
       summary: 'Store a folder as the next version of a named tree',
       query: Type.Object(keepAliveQuery),
@@ -118,6 +115,7 @@ function conversionRoutes(deps: FolderRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/folders/open',
       need: 'write:name',
+      refusedInMaintenance: true,
       change: 'convertFolder',
       summary: 'Create the files of a tree, given by name or digest, in a folder',
       query: Type.Object(keepAliveQuery),

@@ -14,7 +14,6 @@ import type { Exchange } from '../exchange.js';
 import { readBody } from '../request-body.js';
 import { type HttpResponse, Refusal } from '../response.js';
 import type { Route } from '../router.js';
-import type { WriteGuard } from './file-upload-route.js';
 import { fileNameOf, type TusSessions, TusStore } from './tus-store.js';
 import { sessionOptions } from './upload-options.js';
 
@@ -27,10 +26,9 @@ const noLocks: Locker = { newLock: () => ({ lock: async () => {}, unlock: async 
 export interface TusRoutesDeps {
   readonly uploads: TusSessions;
   readonly files: Pick<NamedFiles, 'findByName'>;
-  readonly cluster: WriteGuard;
 }
 
-export function tusRoutes({ uploads, files, cluster }: TusRoutesDeps): Route[] {
+export function tusRoutes({ uploads, files }: TusRoutesDeps): Route[] {
   const store = new TusStore(uploads);
   const failures = new WeakMap<object, unknown>();
   const exchanges = new WeakMap<object, Exchange>();
@@ -64,7 +62,6 @@ export function tusRoutes({ uploads, files, cluster }: TusRoutesDeps): Route[] {
       const refusal = new CairnError('failed_precondition', `Tus-Resumable must be ${version}, got ${requested}`);
       throw new Refusal(refusal, { 'tus-resumable': version, 'tus-version': version });
     }
-    if (method === 'POST' || method === 'PATCH') await cluster.refuseWrites();
     if (method === 'POST' || method === 'DELETE') refuseRestrictions('overwrite', exchange.query);
     const request = webRequest(exchange, method);
     exchanges.set(request, exchange);
@@ -114,9 +111,13 @@ export function tusRoutes({ uploads, files, cluster }: TusRoutesDeps): Route[] {
       DELETE: 'write:name',
       POST: 'write:name',
     } as const;
+    const refusedInMaintenance = (exchange: Exchange) => ['POST', 'PATCH'].includes(methodOf(exchange));
     const served = Object.entries(permissions).filter(([method]) => method === 'POST' || supported.includes(method));
     return Object.fromEntries(
-      served.map(([method, need]) => [method, { need, handle: serve, inWorkers: 'unlessTracing' }]),
+      served.map(([method, need]) => [
+        method,
+        { need, handle: serve, refusedInMaintenance, inWorkers: 'unlessTracing' },
+      ]),
     );
   };
   const collection = methodsOf(['POST', 'OPTIONS']);

@@ -4,7 +4,6 @@
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
 import { crc32 } from '../../../base/node/crc32.js';
-import type { Cluster } from '../../../cluster/cluster.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
 import type { CreateUploadOptions, UploadSessions } from '../../../names/file/session/upload-sessions.js';
@@ -20,7 +19,6 @@ import { declaredBytes } from '../request-body.js';
 import { type ApiRoute, apiRoute, dataTag } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { expiringData, pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
-import type { WriteGuard } from './file-upload-route.js';
 import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
 import { timedPart } from './timed-part.js';
 import { sessionOptions, uploadHeaders, uploadOptions } from './upload-options.js';
@@ -31,12 +29,10 @@ const uploadSenderCharactersMax = 64;
 export interface UploadRoutesDeps {
   readonly uploads: UploadSessions;
   readonly files: Pick<NamedFiles, 'expiring'>;
-  readonly cluster: Pick<Cluster, 'refuseWrites'>;
 }
 
 export interface UploadPartDeps {
   readonly uploads: Pick<UploadSessions, 'originOf' | 'info' | 'append'>;
-  readonly cluster: WriteGuard;
 }
 
 const ifExists = oneOf(['version', 'fail']);
@@ -117,7 +113,7 @@ function authorized({ uploads }: Pick<UploadPartDeps, 'uploads'>, route: ApiRout
   };
 }
 
-function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
+function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
   return [
     apiRoute({
       method: 'POST',
@@ -136,6 +132,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/uploads',
       need: 'write:name',
+      refusedInMaintenance: true,
       change: 'overwrite',
       summary: 'Start a resumable upload',
       headers: uploadHeaders,
@@ -151,7 +148,6 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       data: uploadSession,
       async handle({ body, exchange }) {
         authorizeName(exchange.principal, 'write', body.file_name);
-        cluster.refuseWrites();
         const source = readCopyOf(body.copy_of);
         // The creator of a copy gets its digests.
         const mayCopy = source && (await seesUploadedContent(uploads, exchange.principal, source.uploadId));
@@ -203,7 +199,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
   ];
 }
 
-function partRoutes({ files, uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
+function partRoutes({ files, uploads }: UploadRoutesDeps): ApiRoute[] {
   return [
     apiRoute({
       method: 'GET',
@@ -222,6 +218,7 @@ function partRoutes({ files, uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/uploads/{upload_id}/complete',
       need: 'write:name',
+      refusedInMaintenance: true,
       isConditional: true,
       change: 'overwrite',
       summary: 'Complete an upload and create its file; retries within a day return the same result',
@@ -229,7 +226,6 @@ function partRoutes({ files, uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       headers: uploadHeaders,
       data: storedFile,
       async handle(call) {
-        cluster.refuseWrites();
         const options = uploadOptions(call, { ifExists: call.query.if_exists, contentType: undefined });
         const [{ sender }, isRestored] = [call.query, call.query.restored !== undefined];
         const file = await uploads.complete(call.path('upload_id'), { sender, isRestored, ...options });
@@ -242,11 +238,12 @@ function partRoutes({ files, uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
   ];
 }
 
-export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute {
+export function uploadPartRoute({ uploads }: UploadPartDeps): ApiRoute {
   const route = apiRoute({
     method: 'PUT',
     path: '/api/v1/uploads/{upload_id}',
     need: 'write:name',
+    refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
     isConditional: true,
     summary: 'Append the next part to an upload',
@@ -262,7 +259,6 @@ export function uploadPartRoute({ uploads, cluster }: UploadPartDeps): ApiRoute 
     takes: 'application/octet-stream',
     data: uploadSession,
     async handle({ exchange, path, query: { offset, ...senders }, preconditions }) {
-      await cluster.refuseWrites();
       return timedPart(exchange, async (part) => {
         const session = await uploads.info(path('upload_id'));
         refuseLongPart(exchange, session, offset);

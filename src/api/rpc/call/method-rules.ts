@@ -1,5 +1,6 @@
-// One row for each RPC: its permission, message limits, restrictions and audit, and whether a tier serves it. (HTTP
-// routes declare their own.) A missing method of a listed service is a compile error. A missing service admits no call.
+// One row for each RPC: its permission, message limits, restrictions and audit, and whether a tier or a server in maintenance
+// serves it. (HTTP routes declare their own.) A missing method of a listed service is a compile error. A missing service
+// admits no call.
 
 import type { DescMethod, DescService } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
@@ -43,9 +44,12 @@ import type { Permission } from '../../auth/principal.js';
 import type { WatchOptions } from '../../auth/revocation-watch.js';
 import type { AuditEvent } from '../../common/call-log.js';
 import type { MessageLimits } from './message-limits.js';
+import type { RpcDeps } from './rpc-deps.js';
 
 interface MethodRules extends WatchOptions {
   readonly need: Permission;
+  /** The server refuses the call in maintenance. Without this, it refuses only the new blobs and keys that the method stores. */
+  readonly refusedInMaintenance?: true;
   /** The limits of a request message, if the default ones are too low. */
   readonly message?: MessageLimits;
   /** Set if the method deletes, overwrites or grants. It selects the restrictions that a JSON request must not add. */
@@ -114,14 +118,19 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     listFolder: { need: 'read:name' },
     listFileVersions: { need: 'read:name' },
     readFile: { need: 'read:name' },
-    writeFile: { need: 'write:name', message: partMessage, change: 'putFile' },
-    copyFile: { need: 'write:name', change: 'overwrite' },
-    renameFile: { need: 'delete:name', change: 'any', audit: ['move', ['name', 'new_name']] },
+    writeFile: { need: 'write:name', refusedInMaintenance: true, message: partMessage, change: 'putFile' },
+    copyFile: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite' },
+    renameFile: {
+      need: 'delete:name',
+      refusedInMaintenance: true,
+      change: 'any',
+      audit: ['move', ['name', 'new_name']],
+    },
     deleteFile: { need: 'delete:name', change: 'deleteFile', audit: ['delete', ['name']] },
-    createFileUpload: { need: 'write:name', change: 'overwrite' },
-    uploadFilePart: { need: 'write:name', message: partMessage },
+    createFileUpload: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite' },
+    uploadFilePart: { need: 'write:name', refusedInMaintenance: true, message: partMessage },
     getFileUpload: { need: 'resume:name' },
-    completeFileUpload: { need: 'write:name', change: 'overwrite' },
+    completeFileUpload: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite' },
     abortFileUpload: { need: 'write:name', change: 'any', audit: ['delete', ['upload_id']] },
   }),
   ...service(TreeService, {
@@ -139,8 +148,8 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   ...service(CacheService, {
     findEntry: { need: 'read:name', tier: 'serves' },
-    checkEntry: { need: 'write:name', tier: 'serves' },
-    saveEntry: { need: 'write:name', change: 'overwrite', tier: 'serves' },
+    checkEntry: { need: 'write:name', refusedInMaintenance: true, tier: 'serves' },
+    saveEntry: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite', tier: 'serves' },
   }),
   ...service(RetentionService, {
     holdParts: { need: 'write:blob', isEndless: true },
@@ -155,7 +164,12 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     measureNames: { need: 'read:report' },
     measureNamespaces: { need: 'read:report' },
     listCacheKeys: { need: 'admin' },
-    clearNamespace: { need: 'admin', change: 'deleteKeys', audit: ['delete', ['namespace']] },
+    clearNamespace: {
+      need: 'admin',
+      refusedInMaintenance: true,
+      change: 'deleteKeys',
+      audit: ['delete', ['namespace']],
+    },
     deleteCacheKey: { need: 'delete:name', change: 'any', audit: ['delete', ['namespace', 'key']] },
     addPin: { need: 'write:name' },
     listPins: { need: 'read:name' },
@@ -355,6 +369,10 @@ export function permissionOfMethod(method: string): Permission {
   const rules = rulesOf(method);
   assert(rules !== undefined, `${method} has no row in api/rpc/call/method-rules.ts`);
   return rules.need;
+}
+
+export function refuseInMaintenance({ refuseWrites }: Pick<RpcDeps, 'refuseWrites'>, method: string): void {
+  if (rulesOf(method)?.refusedInMaintenance) refuseWrites?.();
 }
 
 export function messageLimitsOf(method: string): MessageLimits {

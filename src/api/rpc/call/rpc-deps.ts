@@ -26,6 +26,8 @@ export interface RpcDeps extends ProxyDeps {
   readonly admit: Admission;
   /** Ends calls whose credentials were revoked; undefined for calls from nodes. */
   readonly watchRevocation: Authorizer['watch'] | undefined;
+  /** Throws during maintenance. */
+  readonly refuseWrites?: (() => void) | undefined;
   /** When it aborts, calls in flight fail with `unavailable`. */
   readonly shutdown: AbortSignal;
   /** Memory that streams may use beyond their initial buffers. */

@@ -23,6 +23,7 @@ import {
   messageEncoding,
   responseCompression,
 } from '../call/message-compression.js';
+import { refuseInMaintenance } from '../call/method-rules.js';
 import { fastPathProtocol, type RpcProtocol } from '../call/protocols.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { FastPathCall } from './call.js';
@@ -140,6 +141,7 @@ export class FastPath {
       const admitted = this.deps.admit(method.name, headers, caller, exchange.session);
       const principal = admitted instanceof Promise ? await admitted : admitted;
       call.admitted(principal);
+      refuseInMaintenance(this.deps, method.name);
       exchange.invite();
       watch = watchCall(this.deps, method.name, call.principal, (reason) => call.revoke(reason));
       const encoding = requestEncoding(exchange, protocol);

@@ -33,12 +33,10 @@ import { admitName, findVersion, getFile, requestedRange, uploadFilePart, writeF
 export interface FileCallDeps {
   readonly files: NamedFiles;
   readonly sessions: UploadSessions;
-  /** Throws during maintenance. */
-  refuseWrites(): void;
 }
 
 export function fileService(deps: FileCallDeps): ServiceImpl<typeof FileService> {
-  const { files, sessions, refuseWrites } = deps;
+  const { files, sessions } = deps;
   return {
     getFile: (request, context) => getFile(deps, request, { principal: principalOf(context), signal: context.signal }),
     listFolder: (request, context) => listFolder(deps, request, principalOf(context)),
@@ -61,7 +59,6 @@ export function fileService(deps: FileCallDeps): ServiceImpl<typeof FileService>
     },
     async completeFileUpload(request, context) {
       await authorizeUpload(sessions, principalOf(context), 'write:name', request.uploadId);
-      refuseWrites();
       const file = await sessions.complete(request.uploadId, { when: ifMatch(request.ifMatch) });
       await sessions.repeats.end(request.uploadId);
       return { file: versionMessage(visibleUpload(principalOf(context), file)) };
@@ -128,14 +125,9 @@ async function* readFile(deps: FileCallDeps, request: ReadFileRequest, context: 
   }
 }
 
-async function createUpload(
-  { sessions, refuseWrites }: FileCallDeps,
-  request: CreateFileUploadRequest,
-  context: HandlerContext,
-) {
+async function createUpload({ sessions }: FileCallDeps, request: CreateFileUploadRequest, context: HandlerContext) {
   const [{ name }, size, principal] = [request, Number(request.size), principalOf(context)];
   admitName(principal, 'write', name);
-  refuseWrites();
   const { when: _, ...terms } = versionOptions(request, principal);
   const repeat = await sessions.repeats.begin(name, size, terms);
   if (repeat === undefined)
@@ -151,7 +143,6 @@ async function copyFile(deps: FileCallDeps, request: CopyFileRequest, context: H
   const principal = principalOf(context);
   const newName = destinationName(request.name, request.newName);
   admitName(principal, 'write', newName, 'new_name');
-  deps.refuseWrites();
   const { manifest, contentType = '' } = await findVersion(deps, request, principal);
   const isRestored = newName === request.name;
   const options = { signal: context.signal, isRestored, ...versionOptions({ contentType, ...request }, principal) };
@@ -165,7 +156,6 @@ async function renameFile(deps: FileCallDeps, request: RenameFileRequest, princi
   const newName = destinationName(name, request.newName);
   admitName(principal, 'delete', name);
   admitName(principal, 'write', newName, 'new_name');
-  deps.refuseWrites();
   // This also requires `read`, which the caller may have under the new name.
   const { fileId } = await findVersion(deps, request, principal);
   const renamed = await deps.files.mover.rename(fileId, newName, (current) => {

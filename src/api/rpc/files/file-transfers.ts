@@ -30,8 +30,6 @@ export interface FileTransferDeps {
   readonly sessions: Pick<UploadSessions, 'originOf' | 'append'> & {
     readonly repeats: Pick<UploadRepeats, 'find' | 'addPart'>;
   };
-  /** Throws during maintenance. A worker has to ask the main thread. */
-  refuseWrites(): void | Promise<void>;
 }
 
 /** Throws unless the name is valid, and the caller may do this to it. */
@@ -81,10 +79,9 @@ export async function writeFile({ files }: FileTransferDeps, request: WriteFileR
 }
 
 export async function uploadFilePart(deps: FileTransferDeps, request: UploadFilePartRequest, principal: Principal) {
-  const { sessions, refuseWrites } = deps;
+  const { sessions } = deps;
   const { uploadId, offset, data } = request;
   await authorizeUpload(sessions, principal, 'write:name', uploadId);
-  await refuseWrites();
   try {
     return { upload: uploadMessage(await sessions.append(uploadId, Number(offset), slicesOf(data))) };
   } catch (error) {

@@ -83,7 +83,6 @@ export function namespaceCalls({
     },
     async *clearNamespace({ namespace }, { signal }) {
       const { namespaces, meter, refuseWrites } = keysOf(namespace);
-      refuseWrites();
       let keyCount = 0;
       for await (keyCount of namespaces.clear(namespace, { signal })) yield { keyCount: BigInt(keyCount) };
       // A move that has begun meanwhile may have copied some of the keys.

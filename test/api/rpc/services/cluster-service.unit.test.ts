@@ -31,7 +31,6 @@ beforeEach(async () => {
     tasks: { find: noRecovery, close: async () => {} },
     rebalancing: new NothingToMove(clock),
     stats: async () => stats,
-    refuseWrites: () => {},
     chunkCount: async () => 0,
   });
   const health = {
