@@ -56,7 +56,7 @@ async function startWorker(disk: Disk, rows: MemoryRowDb, random: SeededRandom) 
   main.expose('disk', share.mainThread);
   main.expose('values', valueService({ keyWriter, usage: () => local.usage() }, new AbortController().signal));
   main.expose('lfsObjects', new LfsObjects({ ...keys, index: { reached: async () => {} } }));
-  main.expose('fileUploads', uploadService({ files, sessions, maintenance: noWriteHooks }));
+  main.expose('fileUploads', uploadService({ files, sessions }));
 
   const mainThread = { ...storeProxy(channel.proxy('store')), ...diskProxy(channel.proxy('disk')) };
   const store: SharedStore = new SharedStore({ shared: share.deps, mainThread, fs, clock, random });

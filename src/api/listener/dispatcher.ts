@@ -1,5 +1,5 @@
 // Dispatches each request: host and origin check, CORS, then RPC or HTTP. The RPC and HTTP handlers call the authorizer
-// before they read a body. Calls from other nodes go to separate handlers.
+// before they read a body. Calls from other nodes go to separate handlers. All threads use this dispatcher.
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
@@ -10,33 +10,30 @@ import type { GetListener } from '../common/get-fast-path-connections.js';
 import type { RequestListener, RequestListeners, StreamListener, WebSocketPolicy } from '../common/request-listener.js';
 import { diskIsStalled, type ServingState } from '../common/serving-state.js';
 import type { HttpHandler } from '../http/http-handler.js';
-import type { FastPath } from '../rpc/fast-path/fast-path.js';
+import type { RpcHandlers } from '../rpc/rpc-handler.js';
 import type { Cors } from './cors.js';
 import type { OriginCheck } from './origin-check.js';
 
 export interface DispatcherDeps {
   readonly originCheck: OriginCheck;
   readonly cors: Cors;
-  /** Undefined on a listener without RPC. */
-  readonly rpc: ((fallback: RequestListener) => RequestListener) | undefined;
-  /** Undefined if the fast path is disabled. */
-  readonly fastPath: FastPath | undefined;
-  /** Undefined on a listener without RPC. */
-  readonly nodeCalls: NodeCalls | undefined;
-  readonly http: HttpHandler;
+  readonly serving: Pick<ServingState, 'status' | 'disk'>;
+  readonly servesRpc: boolean;
   /** If false, everything but RPC is `not_found`. */
   readonly servesHttp: boolean;
-  readonly serving: Pick<ServingState, 'status' | 'disk'>;
+  /** Returns undefined while a worker must forward all requests of clients. */
+  clients(): ClientHandlers | undefined;
+  /** The handlers for calls from other nodes, which use only the local replica. */
+  readonly nodes: RpcHandlers | undefined;
+  readonly refuse: HttpHandler['refuse'];
+  /** Set in a worker, which forwards the requests that it has no handler for to the main thread. */
+  readonly worker?: { readonly forward: RequestListener; readonly isTracing: boolean } | undefined;
 }
 
-/** The handlers for calls from other nodes, which use only the local replica. */
-export interface NodeCalls {
-  readonly handler: RequestListener;
-  readonly fastPath: FastPath | undefined;
+export interface ClientHandlers {
+  readonly rpc: RpcHandlers | undefined;
+  readonly http: HttpHandler;
 }
-
-/** Selects the fast path for a call; undefined selects the general handler. */
-export type FastPathChoice = (headers: IncomingHttpHeaders, path: string | undefined) => FastPath | undefined;
 
 const agentPath = `/${AgentService.typeName}/`;
 
@@ -52,12 +49,43 @@ const statusPaths = [
   /^\/(grpc\.health\.v1\.Health|cairn\.v1\.ClusterService)\//,
 ];
 
-/** The checks that precede routing. Returns false if it has responded, with a refusal or to a preflight. */
-export type Precheck = (...[request, response]: Parameters<RequestListener>) => boolean;
+export function createDispatcher(deps: DispatcherDeps): RequestListeners {
+  const { servesRpc, servesHttp, worker } = deps;
+  const passesPrecheck = createPrecheck(deps);
+  const handlerFor: RpcHandlers['handlerFor'] = (request, response) => {
+    const { headers, url } = request;
+    const serve = rpcFor(deps, headers, url)?.handlerFor(request, response);
+    if (serve !== undefined || !servesHttp || (servesRpc && isForNodes(headers, url))) return serve;
+    const http = deps.clients()?.http;
+    return worker === undefined || http?.router.isForWorkers(request, worker.isTracing) ? http?.handler : undefined;
+  };
+  const notFound: RequestListener = (request, response) => {
+    const message = isForNodes(request.headers, request.url)
+      ? 'calls from nodes must use RPC'
+      : 'this port serves only RPC';
+    deps.refuse(request, response, new CairnError('not_found', message));
+  };
+  return {
+    handler(request, response) {
+      // The main thread prechecks what a worker forwards. But Node cannot forward two Host headers, which the precheck refuses.
+      const kept = worker && handlerFor(request, response);
+      if (worker !== undefined && kept === undefined && !hasTwoHosts(request)) worker.forward(request, response);
+      else if (passesPrecheck(request, response))
+        (kept ?? handlerFor(request, response) ?? notFound)(request, response);
+    },
+    streams: fastPathStreams(deps),
+    gets: servesHttp ? fastPathGets(deps) : undefined,
+  };
+}
 
-export function createPrecheck(deps: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'http' | 'serving'>): Precheck {
-  const { originCheck, cors, http, serving } = deps;
-  return (request, response) => {
+function rpcFor(deps: DispatcherDeps, headers: IncomingHttpHeaders, path: string | undefined): RpcHandlers | undefined {
+  if (!deps.servesRpc) return undefined;
+  return isForNodes(headers, path) ? deps.nodes : deps.clients()?.rpc;
+}
+
+/** The checks that precede routing. The function returns false if it has responded, with a refusal or to a preflight. */
+function createPrecheck({ originCheck, cors, refuse, serving }: DispatcherDeps) {
+  return (...[request, response]: Parameters<RequestListener>): boolean => {
     // Close the connection, so that the client sends its next request to another server.
     if (serving.status === 'draining' && request.httpVersion !== '2.0') response.setHeader('Connection', 'close');
     normalizeTarget(request);
@@ -69,24 +97,18 @@ export function createPrecheck(deps: Pick<DispatcherDeps, 'originCheck' | 'cors'
       if (cors(request, response)) return false;
       if (serving.disk !== 'stalled' || statusPaths.some((path) => path.test(request.url ?? ''))) return true;
     }
-    http.refuse(request, response, refusal ?? diskIsStalled());
+    refuse(request, response, refusal ?? diskIsStalled());
     return false;
   };
 }
 
 /** Applies the same checks before the RPC fast path. A stream that fails them goes to the general handler. */
-export function fastPathStreams({
-  originCheck,
-  cors,
-  serving,
-  fastPathFor,
-}: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'serving'> & {
-  readonly fastPathFor: FastPathChoice;
-}): StreamListener {
+function fastPathStreams(deps: DispatcherDeps): StreamListener {
+  const { originCheck, cors, serving } = deps;
   return (stream) => {
     if (serving.disk === 'stalled') return false;
     const { headers } = stream;
-    const serve = fastPathFor(headers, headers[':path'])?.matchStream(stream);
+    const serve = rpcFor(deps, headers, headers[':path'])?.fastPath?.matchStream(stream);
     if (serve === undefined) return false;
     normalizeAuthority({ headers });
     if (originCheck({ headers }) !== undefined) return false;
@@ -96,25 +118,18 @@ export function fastPathStreams({
 }
 
 /** Applies the same checks before the GET fast path. */
-export function fastPathGets({
-  originCheck,
-  cors,
-  serving,
-  httpNow,
-}: Pick<DispatcherDeps, 'originCheck' | 'cors' | 'serving'> & {
-  readonly httpNow: () => HttpHandler | undefined;
-}): GetListener {
+function fastPathGets({ originCheck, cors, serving, clients }: DispatcherDeps): GetListener {
   return {
     admits(headers) {
       normalizeAuthority({ headers });
       if (isForNodes(headers, undefined) || originCheck({ headers }) !== undefined) return false;
-      return httpNow()?.gets.admits(headers) === true;
+      return clients()?.http.gets.admits(headers) === true;
     },
     // While draining, the general handler responds and closes the connection.
     serve: (get, socket) =>
       serving.status !== 'draining' &&
       serving.disk !== 'stalled' &&
-      (httpNow()?.gets.serve({ corsHeaders: corsHeaders(cors, get.headers), ...get }, socket) ?? false),
+      (clients()?.http.gets.serve({ corsHeaders: corsHeaders(cors, get.headers), ...get }, socket) ?? false),
   };
 }
 
@@ -127,27 +142,6 @@ export function webSocketPolicy(
     admits: (handshake) => !hasTwoHosts(handshake) && originCheck(handshake) === undefined,
     messageBudget,
     spool,
-  };
-}
-
-export function createDispatcher(deps: DispatcherDeps): RequestListeners {
-  const { rpc, nodeCalls, http, servesHttp } = deps;
-  const fallback: RequestListener = servesHttp
-    ? http.handler
-    : (request, response) => http.refuse(request, response, new CairnError('not_found', 'this port serves only RPC'));
-  const handler = rpc?.(fallback) ?? fallback;
-  const passesPrecheck = createPrecheck(deps);
-  return {
-    handler(request, response) {
-      if (!passesPrecheck(request, response)) return;
-      if (nodeCalls !== undefined && isForNodes(request.headers, request.url)) nodeCalls.handler(request, response);
-      else handler(request, response);
-    },
-    streams: fastPathStreams({
-      ...deps,
-      fastPathFor: (headers, path) => (isForNodes(headers, path) ? nodeCalls?.fastPath : deps.fastPath),
-    }),
-    gets: servesHttp ? fastPathGets({ ...deps, httpNow: () => http }) : undefined,
   };
 }
 

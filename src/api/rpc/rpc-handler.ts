@@ -48,26 +48,15 @@ import type { FastPath } from './fast-path/fast-path.js';
 /** Disables compression by default. Services whose responses compress well set a lower threshold. */
 const compressNothing = 0xffff_ffff;
 
-/** Serves Connect, gRPC and gRPC-Web, on the fast path where possible. Other requests go to `fallback`. */
-export function rpcHandler(
-  deps: RpcDeps,
-  services: readonly RpcService[],
-  fallback: RequestListener,
-  fastPath?: FastPath,
-): RequestListener {
-  const match = rpcMatcher(deps, services);
-  return (request, response) => {
-    const general = match(request);
-    const handler = general === undefined ? fallback : (fastPath?.matchRequest(request, response) ?? general);
-    handler(request, response);
-  };
+export interface RpcHandlers {
+  /** Undefined if the fast path is disabled. */
+  readonly fastPath: FastPath | undefined;
+  /** Returns undefined if no handler has the request's method. */
+  handlerFor(request: NodeRequest, response: NodeResponse): RequestListener | undefined;
 }
 
-/** The returned function gives the general handler of a request's method, or undefined if no service has it. */
-export function rpcMatcher(
-  deps: RpcDeps,
-  services: readonly RpcService[],
-): (request: NodeRequest) => RequestListener | undefined {
+/** Serves Connect, gRPC and gRPC-Web, on the fast path where possible. */
+export function rpcHandlers(deps: RpcDeps, services: readonly RpcService[], fastPath?: FastPath): RpcHandlers {
   const router = createConnectRouter({
     acceptCompression: acceptedCompression,
     compressMinBytes: compressNothing,
@@ -82,7 +71,11 @@ export function rpcMatcher(
       serve(deps, handler, request, response).catch((error) => failResponse(deps.logger, response, error));
     };
   const listeners = new Map(router.handlers.map((handler) => [handler.requestPath, listenerOf(handler)]));
-  return ({ url = '' }) => listeners.get(url.split('?', 1)[0]!);
+  return {
+    fastPath,
+    handlerFor: (request, response) =>
+      fastPath?.matchRequest(request, response) ?? listeners.get((request.url ?? '').split('?', 1)[0]!),
+  };
 }
 
 async function serve(

@@ -10,9 +10,7 @@ import { enabledGateways } from '../../api/gateway/gateways.js';
 import { isHit } from '../../api/gateway/is-hit.js';
 import { packingStore } from '../../api/gateway/packing-store.js';
 import { isSameResult } from '../../api/gateway/remote-execution/action-cache.js';
-import type { Route } from '../../api/http/router.js';
 import type { RpcService } from '../../api/rpc/call/rpc-service.js';
-import type { FastPathMethod } from '../../api/rpc/fast-path/method.js';
 import type { TierServiceDeps } from '../../api/tier/tier-service.js';
 import { OpenUploads, type UploadFinder, type Uploads } from '../../api/uploads/open-uploads.js';
 import { UploadRouter } from '../../api/uploads/upload-router.js';
@@ -67,9 +65,7 @@ export interface Gateways {
   /** What workers need from the main thread. */
   readonly shared: SharedGateways;
   readonly uploads: GatewayDeps['uploads'];
-  readonly routes: readonly Route[];
   services(rpc: GatewayRpcDeps): RpcService[];
-  fastPathMethods(rpc: GatewayRpcDeps): FastPathMethod[];
 }
 
 /** The blobs as gateways use them, in any thread. */
@@ -167,12 +163,10 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     keys: gatewayDeps,
     uploads,
     shared: { ...gatewayDeps, entries, entryCounts: { countLookup, countUnusable }, uploads: uploadRouter },
-    routes: gateways.routes(gatewayDeps),
     services: (rpc) => [
       cacheService({ countUnusable, ...gatewayDeps }, entries),
       ...gateways.services(gatewayDeps, rpc),
     ],
-    fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),
   };
 }
 

@@ -5,28 +5,15 @@ import type { Accounts } from '../../api/auth/accounts.js';
 import type { Links } from '../../api/auth/links.js';
 import { SignIn } from '../../api/auth/sign-in.js';
 import { callIds } from '../../api/common/call-log.js';
-import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
-import { explainUnknownPath } from '../../api/gateway/gateways.js';
-import { gradleDiscards } from '../../api/gateway/http-cache/gradle-discards.js';
 import { historyRoute } from '../../api/http/history-route.js';
-import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
-import { linkRoutes } from '../../api/http/link-routes.js';
-import { createCors } from '../../api/listener/cors.js';
-import { createDispatcher, webSocketPolicy } from '../../api/listener/dispatcher.js';
-import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
+import type { HttpHandler } from '../../api/http/http-handler.js';
 import { lmofHandler } from '../../api/lmof/lmof-handler.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
-import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../api/rpc/call/token-holders.js';
 import type { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
-import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
-import { fileReadMethods, fileWriteMethods } from '../../api/rpc/fast-path/file-methods.js';
-import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
-import { rpcHandler } from '../../api/rpc/rpc-handler.js';
-import { rpcServices, type ServiceDeps } from '../../api/rpc/rpc-services.js';
+import { rpcServices } from '../../api/rpc/rpc-services.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
 import { admission } from '../../api/rpc/token-admission.js';
-import { fastReadValue } from '../../api/tier/read-value.js';
 import { type TierServiceDeps, tierService } from '../../api/tier/tier-service.js';
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
@@ -41,7 +28,6 @@ import type { Scrubbing } from '../backend/backend.js';
 import { openOutboards } from '../backend/outboards.js';
 import { admittingReplica } from '../backend/write-space.js';
 import type { ListenAddress } from '../config/config.js';
-import { originChecksFor } from '../config/origin-checks.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { callDeps } from './call-deps.js';
 import { readersElsewhere } from './cluster.js';
@@ -49,9 +35,10 @@ import { composeCopies } from './copies.js';
 import type { Foundation } from './foundation.js';
 import type { Gateways } from './gateways.js';
 import type { NamesComposition } from './names.js';
-import { agentDepsOf, composeNodeCalls } from './node-calls.js';
+import { agentDepsOf, withoutNames } from './node-calls.js';
 import type { RetentionComposition } from './retention.js';
 import { keptUntil } from './store-stack.js';
+import { type AddressListeners, addressListeners, clientHandlers, nodeHandlers } from './thread-handlers.js';
 
 /** Memory budget shared by all LMOF requests. */
 export const lmofHeldBytesMax = 256 * mib;
@@ -81,14 +68,14 @@ export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
   readonly http: HttpHandler;
   /** Aborts the calls that are still in flight when the drain ends. */
   readonly shutdown: AbortController;
-  listenersFor(address: ListenAddress): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
+  listenersFor(address: ListenAddress): AddressListeners;
 }
 
 export function composeHandlers(deps: HandlersDeps): Handlers {
-  const { config, logger, clock, random, serving, metrics, numbers, budget, backend, accounts, closers } = deps;
+  const { config, clock, serving, metrics, numbers, backend, accounts, closers } = deps;
   const { disk, replication } = backend;
   const { store } = deps.retention;
-  const { cluster, files, treeNames, apiRoutes } = deps.files;
+  const { cluster, files, sessions, treeNames, apiRoutes } = deps.files;
   const { authorizer } = accounts;
 
   const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
@@ -100,29 +87,6 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const { uploads } = deps.gateways;
   const blobs = { store, outboards, uploads, keptUntil: tier ? tier.keptUntil : keptUntil(clock, numbers.leases) };
 
-  // A tier fetches an evicted copy again.
-  const readHolds = tier ? undefined : deps.retentionCalls.readHolds;
-  const http = httpHandler({
-    ...blobs,
-    ...calls,
-    treeNames,
-    readHolds,
-    authorizer,
-    budget,
-    random,
-    metrics,
-    serving,
-    explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
-    respondToFailed: gradleDiscards({ clock, logger, onDiscarded: (code) => metrics.observeDiscard(code) }),
-    guardRoute: tier && ((route) => tier.guard.route(route)),
-    respondToRefused: tier && ((exchange, error) => tier.guard.respondToRefused(exchange, error)),
-    apiRoutes: [
-      ...apiRoutes,
-      historyRoute(deps.readHistory),
-      ...linkRoutes({ ...blobs, links, authorizer, files, treeNames, readHolds, random }),
-      ...deps.gateways.routes,
-    ],
-  });
   const lmof = lmofHandler({
     ...calls,
     files,
@@ -146,8 +110,9 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     treeNames,
   };
   const copies = composeCopies(deps, deps.retention.savings);
-  const namedFiles = { files, sessions: deps.files.sessions };
-  const rpcDeps: RpcDeps & ServiceDeps = {
+  const namedFiles = { files, sessions };
+  const rpcDeps = {
+    config,
     ...rpcDepsOf(deps),
     ...blobs,
     ...calls,
@@ -156,50 +121,47 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     copies: copies?.ofClients,
     shutdown: shutdown.signal,
   };
-  const services = rpcServices(rpcDeps, [tierService(deps.tiers, rpcDeps), ...deps.gateways.services(rpcDeps)]);
-  const methods = [
-    ...ownMethods(rpcDeps),
-    ...fileReadMethods(namedFiles),
-    ...fileWriteMethods(namedFiles),
-    fastReadValue(deps.tiers, rpcDeps),
-    ...deps.gateways.fastPathMethods(rpcDeps),
-  ];
-  const fastPath = config.fastPath ? new FastPath(rpcDeps, methods) : undefined;
-  const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, fastPath);
-
-  const beginHold = async () => deps.retention.holds.begin();
-  const nodeCalls = composeNodeCalls({
-    config,
-    clients: { ...rpcDeps, copies: copies?.ofNodes, nodeUploads: deps.gateways.shared.uploads.local },
-    store: admittingReplica(backend.nodeStore, config, deps.reclaimer),
-    http,
-    admit: admitNode,
-    agent: disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings }),
+  const clients = clientHandlers(rpcDeps, {
+    ...namedFiles,
+    authorizer,
+    metrics,
+    treeNames,
+    links,
+    // A tier fetches an evicted copy again.
+    readHolds: tier ? undefined : deps.retentionCalls.readHolds,
+    keys: deps.gateways.keys,
+    guardRoute: tier && ((route) => tier.guard.route(route)),
+    respondToRefused: tier && ((exchange, error) => tier.guard.respondToRefused(exchange, error)),
+    apiRoutes: [...apiRoutes, historyRoute(deps.readHistory)],
+    services: rpcServices(rpcDeps, [tierService(deps.tiers, rpcDeps), ...deps.gateways.services(rpcDeps)]),
   });
 
-  const cors = createCors(config.corsOrigins);
-  const originCheckFor = originChecksFor(config, () => !authorizer.isOpen());
+  const beginHold = async () => deps.retention.holds.begin();
+  const agent =
+    disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings });
+  const nodes = nodeHandlers(
+    { ...rpcDeps, ...withoutNames, agent, copies: copies?.ofNodes, nodeUploads: deps.gateways.shared.uploads.local },
+    {
+      store: admittingReplica(backend.nodeStore, config, deps.reclaimer),
+      admit: admitNode,
+      keyRecords: agent?.keyRecords,
+    },
+    rpcServices,
+  );
+
   return {
-    http,
+    http: clients.http,
     shutdown,
     admit: rpcDeps.admit,
     verifyNode,
-    listenersFor: ({ protocol, host }) => ({
-      ...createDispatcher({
-        originCheck: originCheckFor(host),
-        cors,
-        http,
-        serving,
-        servesHttp: protocol !== 'grpc',
-        ...(protocol === 'http'
-          ? { rpc: undefined, fastPath: undefined, nodeCalls: undefined }
-          : { rpc, fastPath, nodeCalls }),
+    listenersFor: (address) =>
+      addressListeners(rpcDeps, address, {
+        clients: () => clients,
+        nodes,
+        refuse: clients.http.refuse,
+        hasAccounts: () => !authorizer.isOpen(),
+        lmof: (socket) => lmof(serving.disk === 'stalled' ? socket.destroy() : socket),
       }),
-      webSockets: webSocketPolicy(originCheckFor(host), rpcDeps),
-      lmof: protocol === 'all' ? (socket) => lmof(serving.disk === 'stalled' ? socket.destroy() : socket) : undefined,
-      budget,
-      http2: config.http2,
-    }),
   };
 }
 

@@ -2,7 +2,6 @@
 // routes, and this node's cluster membership.
 
 import { join } from 'node:path';
-import { namedFileRoute } from '../../api/http/named-file-route.js';
 import type { Route } from '../../api/http/router.js';
 import { startPageRoutes } from '../../api/http/start-page.js';
 import { streamRoutes } from '../../api/http/stream-routes.js';
@@ -186,7 +185,6 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
       ...(document === undefined ? [] : webUiRoutes({ document, readFile: readUiFile })),
       ...startPageRoutes({ version, readDocument }),
       ...streamRoutes({ streams, store, random }),
-      namedFileRoute({ files, random }),
       ...apiV1Routes({
         store,
         treeNames,

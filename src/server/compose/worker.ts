@@ -9,16 +9,9 @@ import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.j
 import { TokenCache } from '../../api/auth/token-cache.js';
 import type { TrustedProxies } from '../../api/auth/trusted-proxies.js';
 import { cacheService } from '../../api/cache-entry/cache-service.js';
-import { hasTwoHosts } from '../../api/common/authority.js';
 import { callIds } from '../../api/common/call-log.js';
-import type { NodeRequest, RequestListener, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
 import type { GatewayRouteDeps } from '../../api/gateway/gateway-deps.js';
-import { enabledGateways } from '../../api/gateway/gateways.js';
-import { gradleDiscards } from '../../api/gateway/http-cache/gradle-discards.js';
-import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
-import { linkRoutes } from '../../api/http/link-routes.js';
-import { namedFileRoute } from '../../api/http/named-file-route.js';
 import type { RoutePath } from '../../api/http/router.js';
 import { uploadLinkPuts } from '../../api/http/upload-link-routes.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
@@ -27,28 +20,13 @@ import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute } from '../../api/http/v1/file-upload-route.js';
 import { tusRoutes } from '../../api/http/v1/tus-routes.js';
 import { uploadPartRoute } from '../../api/http/v1/upload-routes.js';
-import { createCors } from '../../api/listener/cors.js';
-import {
-  createPrecheck,
-  type FastPathChoice,
-  fastPathGets,
-  fastPathStreams,
-  isForNodes,
-  webSocketPolicy,
-} from '../../api/listener/dispatcher.js';
-import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
+import type { ClientHandlers } from '../../api/listener/dispatcher.js';
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
 import { permissionOfMethod } from '../../api/rpc/call/method-rules.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { deltaService } from '../../api/rpc/delta/delta-service.js';
-import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
-import { fileReadMethods, fileWriteMethods } from '../../api/rpc/fast-path/file-methods.js';
-import { nodeMethods } from '../../api/rpc/fast-path/node-methods.js';
-import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
-import { rpcMatcher } from '../../api/rpc/rpc-handler.js';
 import { agentWrites } from '../../api/rpc/services/agent-service.js';
 import { involvesTransportToken } from '../../api/rpc/token-admission.js';
-import { fastReadValue } from '../../api/tier/read-value.js';
 import { tierWrites } from '../../api/tier/write-values.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { CairnError } from '../../base/errors.js';
@@ -68,7 +46,6 @@ import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js'
 import type { WorkerReplication } from '../backend/worker-replication.js';
 import { admittingReplica, writeSpace } from '../backend/write-space.js';
 import { engineOf, type ListenAddress, type ServerConfig } from '../config/config.js';
-import { originChecksFor } from '../config/origin-checks.js';
 import type { Runtime } from '../config/runtime.js';
 import { cachedLookup, keyedBy } from '../threads/cached-lookup.js';
 import { filesProxy } from '../threads/file-proxy.js';
@@ -82,6 +59,7 @@ import type { WorkerChannel } from '../threads/worker-services.js';
 import { callDeps } from './call-deps.js';
 import { gatewayBlobs, openUploads } from './gateways.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
+import { type AddressListeners, addressListeners, clientHandlers, nodeHandlers } from './thread-handlers.js';
 
 /** The configuration without the settings that hold objects, which cannot be passed to a thread. */
 export type WorkerConfig = Omit<ServerConfig, 'bucket'> & { readonly hasBucket: boolean };
@@ -118,18 +96,7 @@ export interface WorkerComposition {
   settled(): Promise<void>;
   /** Call this at most once. On a replicated node, the worker forwards blob requests to the main thread until then. */
   useReplication(replication: WorkerReplication): void;
-  listenersFor(
-    address: ListenAddress,
-    forwarder: Forwarder,
-  ): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
-}
-
-/** The handlers for client requests, over one store stack. */
-interface ClientHandlers {
-  readonly fastPath: FastPath;
-  readonly http: HttpHandler;
-  /** Returns the general RPC handler if this thread has the request's method. */
-  rpcFor(request: NodeRequest): RequestListener | undefined;
+  listenersFor(address: ListenAddress, forwarder: Forwarder): AddressListeners;
 }
 
 export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
@@ -162,12 +129,15 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     involvesTransportToken(config.transportTokens, method, header)
       ? admitInMainThread(method, header, caller, session)
       : authorizer.admit(caller, permissionOfMethod(method));
-  const fastPathDeps = {
+  const thread = {
     ...calls,
+    config,
+    outboards,
     budget,
     serving,
     keptUntil: keptUntil(clock, numbers.leases),
     admit,
+    watchRevocation: authorizer.watch,
     shutdown: shutdown.signal,
   };
   const stackOver = (backend: BlobStore) =>
@@ -201,11 +171,9 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const links = { open: cachedLookup(credentials, openLink, ({ validUntil }) => validUntil) };
   // A restore may withdraw its hit through another worker.
   const { countLookup, countUnusable } = channel.notifier('entryCounts');
-  const gateways = enabledGateways(config.gateways);
-  const respondToFailed = gradleDiscards({ clock, logger: deps.logger, onDiscarded: metrics.observeDiscard });
   const handlersOver = (store: BlobStore, keyRecords: KeyRecordStore): ClientHandlers => {
     const keys = gatewayDeps(deps, { store, keyRecords, keyCommitter, uploads, budget, metrics });
-    const over = { ...fastPathDeps, store, outboards, uploads };
+    const over = { ...thread, store, uploads };
     const { upload, beginVersion } = fileUploads;
     const files = {
       ...filesProxy(channel, { store, budget, clock }, names),
@@ -213,40 +181,33 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       beginVersion,
       chunking: config.chunking,
     };
-    const httpDeps = { ...over, authorizer, random, treeNames, readHolds: channel.proxy('readHolds') };
-    const apiRoutes = [
-      ...routerRows([
-        batchUploadRoute({ files }),
-        fileContentRoute({ files, random }),
-        fileUploadRoute({ files }),
-        uploadPartRoute({ uploads: fileUploads }),
-      ]),
-      ...tusRoutes({ files, uploads: fileUploads }),
-      namedFileRoute({ files, random }),
-      ...routerRows(uploadLinkPuts({ links, authorizer, files, uploads: fileUploads })),
-      ...linkRoutes({ ...httpDeps, files, links }),
-      ...gateways.routes(keys),
-    ];
-    const namedFiles = { files, sessions: fileUploads };
-    const methods = [
-      ...ownMethods(over),
-      ...fileReadMethods(namedFiles),
-      // A trace does not cross the channel to the main thread, which commits.
-      ...(isTracing ? [] : fileWriteMethods(namedFiles)),
-      fastReadValue({ ...keys, authorizer }, over),
-      ...gateways.fastPathMethods(keys, fastPathDeps),
-    ];
-    const rpcDeps = { ...over, watchRevocation: authorizer.watch };
-    const services = [
-      deltaService({ ...over, files, edits: fileUploads }),
-      cacheService({ ...keys, countLookup, countUnusable }, channel.proxy('entries')),
-      tierWrites({ ...keys, authorizer, gateways: config.gateways }),
-    ];
-    return {
-      rpcFor: rpcMatcher(rpcDeps, isTracing ? [] : services),
-      fastPath: new FastPath(rpcDeps, methods),
-      http: httpHandler({ ...httpDeps, metrics, apiRoutes, respondToFailed, allPaths: deps.allPaths }),
-    };
+    return clientHandlers(over, {
+      authorizer,
+      metrics,
+      files,
+      sessions: fileUploads,
+      treeNames,
+      links,
+      readHolds: channel.proxy('readHolds'),
+      keys,
+      allPaths: deps.allPaths,
+      apiRoutes: [
+        ...routerRows([
+          batchUploadRoute({ files }),
+          fileContentRoute({ files, random }),
+          fileUploadRoute({ files }),
+          uploadPartRoute({ uploads: fileUploads }),
+          ...uploadLinkPuts({ links, authorizer, files, uploads: fileUploads }),
+        ]),
+        ...tusRoutes({ files, uploads: fileUploads }),
+      ],
+      services: [
+        deltaService({ ...over, files, edits: fileUploads }),
+        cacheService({ ...keys, countLookup, countUnusable }, channel.proxy('entries')),
+        tierWrites({ ...keys, authorizer, gateways: config.gateways }),
+      ],
+      forwardsWrites: isTracing,
+    });
   };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
   const store = stackOver(
@@ -268,26 +229,14 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     return current;
   });
   const unreplicated = handlersOver(store, keyRecords);
-  const { http } = unreplicated;
   let replicated: ClientHandlers | undefined;
   const { ownKeyRecords } = deps;
-  const nodeDeps = { ...fastPathDeps, admit: admitNode, watchRevocation: undefined, spool: undefined };
   const replica = admittingReplica(deps.own, config, deps.reclaimer);
-  const nodeRpcFor =
-    ownKeyRecords && rpcMatcher(nodeDeps, [agentWrites({ clock, take: (...blob) => replica.write(...blob) })]);
-  const nodeFastPath = new FastPath(nodeDeps, [
-    ...ownMethods({
-      ...fastPathDeps,
-      outboards,
-      store: replica,
-      keptUntil: undefined,
-      isReplicaDraining: () => serving.status === 'draining',
-    }),
-    ...(ownKeyRecords ? nodeMethods(replica, () => ownKeyRecords) : []),
-  ]);
-  const currentHandlers = () => (isReplicated() ? replicated : unreplicated);
-  const cors = createCors(config.corsOrigins);
-  const originCheckFor = originChecksFor(config, hasAccounts);
+  const nodes = nodeHandlers(
+    { ...thread, store },
+    { store: replica, admit: admitNode, keyRecords: ownKeyRecords && (() => ownKeyRecords) },
+    () => (ownKeyRecords ? [agentWrites({ clock, take: (...blob) => replica.write(...blob) })] : []),
+  );
 
   return {
     serving,
@@ -302,43 +251,15 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       replicatedKeyRecords = keyRecords;
       replicated = handlersOver(stackOver(blobs), keyRecords);
     },
-    listenersFor({ protocol, host }, forwarder) {
-      const hasFastPath = protocol !== 'http' && config.fastPath;
-      const fastPathFor: FastPathChoice = (headers, path) => {
-        if (!hasFastPath) return undefined;
-        if (isForNodes(headers, path)) return nodeFastPath;
-        return currentHandlers()?.fastPath;
-      };
-      const originCheck = originCheckFor(host);
-      const enters = createPrecheck({ originCheck, cors, http, serving });
-      const takesStream = fastPathStreams({ originCheck, cors, serving, fastPathFor });
-      const rpcFor = (request: NodeRequest) => {
-        if (protocol === 'http') return undefined;
-        return isForNodes(request.headers, request.url) ? nodeRpcFor?.(request) : currentHandlers()?.rpcFor(request);
-      };
-      const httpFor = (request: NodeRequest) => {
-        const current = protocol === 'grpc' ? undefined : currentHandlers()?.http;
-        return current?.router.isForWorkers(request, isTracing) ? current : undefined;
-      };
-      return {
-        lmof: protocol === 'all' ? (socket) => forwarder.connection(socket) : undefined,
-        handler(request, response) {
-          const serveOnFastPath = fastPathFor(request.headers, request.url)?.matchRequest(request, response);
-          const serve = serveOnFastPath ?? httpFor(request)?.handler ?? rpcFor(request);
-          // The precheck refuses two Host headers, which Node cannot forward.
-          if (serve === undefined && !hasTwoHosts(request)) forwarder.request(request, response);
-          else if (enters(request, response)) serve?.(request, response);
-        },
-        streams: takesStream,
-        webSockets: webSocketPolicy(originCheck, fastPathDeps),
-        gets:
-          protocol === 'grpc'
-            ? undefined
-            : fastPathGets({ originCheck, cors, serving, httpNow: () => currentHandlers()?.http }),
-        budget,
-        http2: config.http2,
-      };
-    },
+    listenersFor: (address, forwarder) =>
+      addressListeners(thread, address, {
+        clients: () => (isReplicated() ? replicated : unreplicated),
+        nodes,
+        refuse: unreplicated.http.refuse,
+        worker: { forward: (request, response) => forwarder.request(request, response), isTracing },
+        hasAccounts,
+        lmof: (socket) => forwarder.connection(socket),
+      }),
   };
 }
 

@@ -61,11 +61,11 @@ async function open(corsOrigins: readonly string[] = [], authorizer = openAuthor
   const dispatcher = createDispatcher({
     originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins }),
     cors: createCors(corsOrigins),
-    http,
     serving,
-    rpc: undefined,
-    fastPath: undefined,
-    nodeCalls: undefined,
+    clients: () => ({ http, rpc: undefined }),
+    nodes: undefined,
+    refuse: http.refuse,
+    servesRpc: false,
     servesHttp: true,
   });
   const gets: typeof dispatcher.gets = {

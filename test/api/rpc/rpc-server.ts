@@ -10,7 +10,7 @@ import { TokenHolders } from '../../../src/api/rpc/call/token-holders.js';
 import { TransportTokens } from '../../../src/api/rpc/call/transport-tokens.js';
 import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { ownMethods } from '../../../src/api/rpc/fast-path/own-methods.js';
-import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
+import { rpcHandlers } from '../../../src/api/rpc/rpc-handler.js';
 import { rpcServices, type ServiceDeps } from '../../../src/api/rpc/rpc-services.js';
 import { type AdmissionDeps, admission } from '../../../src/api/rpc/token-admission.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
@@ -82,12 +82,13 @@ export function testDeps({
 export async function startRpcServer({ withFastPath = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
   const { deps, calls, errors } = testDeps(given);
   const fastPath = withFastPath ? new FastPath(deps, ownMethods(deps)) : undefined;
+  const rpc = rpcHandlers(deps, rpcServices(deps), fastPath);
   const notFound: RequestListener = (_request, response) => {
     response.writeHead(404);
     response.end('no RPC');
   };
   const port = createProtocolListener({
-    handler: rpcHandler(deps, rpcServices(deps), notFound, fastPath),
+    handler: (request, response) => (rpc.handlerFor(request, response) ?? notFound)(request, response),
     streams(stream) {
       const serve = fastPath?.matchStream(stream);
       serve?.({});

@@ -15,7 +15,7 @@ import { createProtocolListener } from '../../../src/api/listener/protocol-liste
 import { createTlsServer } from '../../../src/api/listener/tls-server.js';
 import { ordinaryMessage } from '../../../src/api/rpc/call/method-rules.js';
 import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
-import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
+import { rpcHandlers } from '../../../src/api/rpc/rpc-handler.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { testDeps } from '../../api/rpc/rpc-server.js';
 import { conformanceService } from './conformance-service.js';
@@ -42,12 +42,8 @@ const fastPath = process.argv[3] === 'fast-path' ? new FastPath(deps, fastPathMe
 // A call that the fast path declines fails as unimplemented.
 const register = (router: ConnectRouter) =>
   router.service(descriptor, fastPath ? {} : service, { jsonOptions: { registry } });
-const front = createDispatcher({
-  originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins: [] }),
-  cors: createCors([]),
-  rpc: (fallback) => rpcHandler(deps, [{ descriptor, register }], fallback, fastPath),
-  fastPath,
-  nodeCalls: undefined,
+const clients = {
+  rpc: rpcHandlers(deps, [{ descriptor, register }], fastPath),
   http: {
     router: { isForWorkers: () => false, paths: [] },
     handler: refuse,
@@ -55,6 +51,14 @@ const front = createDispatcher({
     settled: async () => {},
     gets: { admits: () => false, serve: () => false },
   },
+};
+const front = createDispatcher({
+  originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins: [] }),
+  cors: createCors([]),
+  clients: () => clients,
+  nodes: undefined,
+  refuse,
+  servesRpc: true,
   servesHttp: true,
   serving: deps.serving,
 });

@@ -1,0 +1,134 @@
+// Builds the protocol handlers of one thread. The main thread and each worker pass their own means of reaching names and blobs,
+// and the routes and services that they add.
+
+import type { Authorizer } from '../../api/auth/authorizer.js';
+import type { CallObserver } from '../../api/common/call-log.js';
+import type { RequestListeners } from '../../api/common/request-listener.js';
+import type { GatewayRouteDeps } from '../../api/gateway/gateway-deps.js';
+import { enabledGateways, explainUnknownPath } from '../../api/gateway/gateways.js';
+import { gradleDiscards } from '../../api/gateway/http-cache/gradle-discards.js';
+import { type HttpDeps, httpHandler } from '../../api/http/http-handler.js';
+import { type LinkRoutesDeps, linkRoutes } from '../../api/http/link-routes.js';
+import { type NamedFileDeps, namedFileRoute } from '../../api/http/named-file-route.js';
+import { createCors } from '../../api/listener/cors.js';
+import {
+  type ClientHandlers,
+  createDispatcher,
+  type DispatcherDeps,
+  webSocketPolicy,
+} from '../../api/listener/dispatcher.js';
+import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
+import type { Metrics } from '../../api/metrics/metrics.js';
+import type { BlobDeps } from '../../api/rpc/blobs/blob-deps.js';
+import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
+import type { RpcService } from '../../api/rpc/call/rpc-service.js';
+import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
+import { fileReadMethods, fileWriteMethods } from '../../api/rpc/fast-path/file-methods.js';
+import { nodeMethods } from '../../api/rpc/fast-path/node-methods.js';
+import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
+import type { FileTransferDeps } from '../../api/rpc/files/file-transfers.js';
+import { type RpcHandlers, rpcHandlers } from '../../api/rpc/rpc-handler.js';
+import { fastReadValue } from '../../api/tier/read-value.js';
+import type { BlobStore } from '../../base/store/blob-store.js';
+import type { KeyRecordCalls } from '../../store/replicated/key-records/node-key-records.js';
+import type { ListenAddress, ServerConfig } from '../config/config.js';
+import { originChecksFor } from '../config/origin-checks.js';
+
+interface ThreadDeps extends RpcDeps, Pick<DispatcherDeps, 'serving'> {
+  readonly config: Omit<ServerConfig, 'bucket'>;
+  readonly onCall: CallObserver;
+}
+
+interface ClientDeps
+  extends Pick<HttpDeps, 'apiRoutes' | 'allPaths' | 'guardRoute' | 'respondToRefused' | 'readHolds'> {
+  readonly authorizer: Authorizer;
+  readonly metrics: Metrics;
+  readonly files: LinkRoutesDeps['files'] & NamedFileDeps['files'] & FileTransferDeps['files'];
+  readonly sessions: FileTransferDeps['sessions'];
+  readonly treeNames: LinkRoutesDeps['treeNames'];
+  readonly links: LinkRoutesDeps['links'];
+  readonly keys: GatewayRouteDeps;
+  readonly services: readonly RpcService[];
+  /** Set in a worker that traces. A trace does not cross the channel to the main thread, which commits. */
+  readonly forwardsWrites?: boolean;
+}
+
+/** The handlers for clients, over the store stack `thread.store`. */
+export function clientHandlers(thread: ThreadDeps & BlobDeps, deps: ClientDeps): ClientHandlers {
+  const { config, clock, logger } = thread;
+  const { authorizer, metrics, keys, services, forwardsWrites, apiRoutes = [] } = deps;
+  const gateways = enabledGateways(config.gateways);
+  const httpDeps = { ...thread, ...deps, random: keys.random };
+  const methods = [
+    ...ownMethods(thread),
+    ...fileReadMethods(deps),
+    ...(forwardsWrites ? [] : fileWriteMethods(deps)),
+    fastReadValue({ ...keys, authorizer }, thread),
+    ...gateways.fastPathMethods(keys, thread),
+  ];
+  return {
+    rpc: rpcHandlers(
+      thread,
+      forwardsWrites ? [] : services,
+      config.fastPath ? new FastPath(thread, methods) : undefined,
+    ),
+    http: httpHandler({
+      ...httpDeps,
+      explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
+      respondToFailed: gradleDiscards({ clock, logger, onDiscarded: metrics.observeDiscard }),
+      apiRoutes: [...apiRoutes, namedFileRoute(httpDeps), ...linkRoutes(httpDeps), ...gateways.routes(keys)],
+    }),
+  };
+}
+
+interface ReplicaDeps {
+  /** The local replica. It does not check references before a delete; the calling node has done that. */
+  readonly store: BlobStore;
+  readonly admit: RpcDeps['admit'];
+  /** Undefined unless the node can hold replicas. */
+  readonly keyRecords: (() => KeyRecordCalls) | undefined;
+}
+
+/** The handlers for calls from other nodes. `servicesOver` receives the dependencies for such calls. */
+export function nodeHandlers<Deps extends ThreadDeps & BlobDeps>(
+  thread: Deps,
+  { store, admit, keyRecords }: ReplicaDeps,
+  servicesOver: (deps: Deps) => RpcService[],
+): RpcHandlers {
+  const deps = {
+    ...thread,
+    store,
+    admit,
+    keptUntil: undefined,
+    uploads: undefined,
+    spool: undefined,
+    watchRevocation: undefined,
+    isReplicaDraining: () => thread.serving.status === 'draining',
+  };
+  const methods = [...ownMethods(deps), ...(keyRecords ? nodeMethods(store, keyRecords) : [])];
+  return rpcHandlers(deps, servicesOver(deps), thread.config.fastPath ? new FastPath(deps, methods) : undefined);
+}
+
+export type AddressListeners = RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
+
+interface ListenersDeps extends Pick<DispatcherDeps, 'clients' | 'nodes' | 'refuse' | 'worker'> {
+  hasAccounts(): boolean;
+  readonly lmof: ProtocolListenerDeps['lmof'];
+}
+
+export function addressListeners(
+  thread: ThreadDeps,
+  { protocol, host }: ListenAddress,
+  deps: ListenersDeps,
+): AddressListeners {
+  const { config, serving, budget } = thread;
+  const originCheck = originChecksFor(config, deps.hasAccounts)(host);
+  const [servesRpc, servesHttp] = [protocol !== 'http', protocol !== 'grpc'];
+  return {
+    ...createDispatcher({ ...deps, originCheck, cors: createCors(config.corsOrigins), serving, servesRpc, servesHttp }),
+    webSockets: webSocketPolicy(originCheck, thread),
+    lmof: protocol === 'all' ? deps.lmof : undefined,
+    budget,
+    http2: config.http2,
+  };
+}
