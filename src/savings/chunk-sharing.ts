@@ -3,41 +3,41 @@
 // A crash before the last step leaves the blob as it was, and chunks that the collector deletes.
 
 import { createHash } from 'node:crypto';
-import { allDone } from '../base/async/all-done.js';
 import { TaskGroup } from '../base/async/task-group.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
 import { assert, CairnError, errorCode } from '../base/errors.js';
 import { savingsLimits } from '../base/limits/savings.js';
 import { storeLimits } from '../base/limits/store.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
-import type { BlobStore, Collectable, NamedBlob, WriteOptions } from '../base/store/blob-store.js';
+import type { BlobStore, Collectable, WriteOptions } from '../base/store/blob-store.js';
 import { mib } from '../base/units.js';
+import type { Chunk } from '../format/chunk/chunk.js';
 import { blobAverageBytes, type Chunking, createCutter } from '../format/chunk/chunking.js';
 import { type Cutter, wholeChunks } from '../format/chunk/cutter.js';
 import { fastCdcSizes } from '../format/chunk/fastcdc.js';
-import { type Manifest, ManifestBuilder } from '../format/chunk/manifest-builder.js';
+import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
 import { digestBlob } from '../lib/blake3/hasher.js';
 import { verified } from '../lib/blake3/verified.js';
-import { builderReferrer, manifestsReferrer } from '../names/file/file-roots.js';
+import type { ChunkBatch, ChunkSink } from '../names/file/chunk-sink.js';
 import { refuseMissingChunks } from '../names/file/missing-chunks.js';
 import type { ChunkedWrite, Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
 import type { Retention } from '../store/gc/retaining-store.js';
 import { verifyChunks } from './check-chunked.js';
 import type { ChunkClaims } from './chunk-claims.js';
+import { PendingBlob } from './pending-blob.js';
 import type { SavingsBackend } from './savings-backend.js';
 
-/** The chunks that a conversion looks up and stores together, and how many such batches are in flight. */
-const sharedChunkBatchBytesMax = 4 * mib;
-const sharedChunkBatchesConcurrencyMax = 2;
+/** The chunks that a conversion looks up and stores together. */
+const sharedChunkBatchBytesMax = 8 * mib;
 /** The chunks of a similar blob that a conversion keeps in memory: those of about 64 GiB. */
 const knownChunksCountMax = 2 ** 17;
 
 export interface ChunkSharingDeps {
   readonly backend: SavingsBackend;
   /** The delete guard of the store stack. */
-  readonly store: Pick<BlobStore, 'stat' | 'open' | 'write'> & Pick<Retention, 'hold' | 'release'>;
+  readonly store: BlobStore & Pick<Retention, 'hold' | 'release'>;
   readonly claims: ChunkClaims;
   /** How the server cuts files. */
   readonly chunking: Chunking;
@@ -144,62 +144,47 @@ export class ChunkSharing {
     // Each chunk goes to all its replicas, so a conversion never lowers the redundancy of a blob.
     const copiesMin = replicas?.required;
     if (replicas !== undefined && copiesMin === undefined) throw new CairnError('unavailable', 'a replica is missing');
-    const write: BlobStore['write'] = (bytes, options) =>
-      store.write(bytes, { ...options, collectable: 'chunk', copiesMin });
-    const builder = new ManifestBuilder({ write });
-    const written = builderReferrer(backend.chunks, builder);
-    const holds = [store.hold(written)];
+    const sink = new PendingBlob(
+      { store, manifests: backend.chunks, retention: store, copiesMin, copies: 'trust' },
+      use,
+    );
     const { writer } = backend.store;
     try {
-      await this.#storeChunks(source, builder, pause, async (batch) => {
-        const hashes = batch.map(({ digest }) => digest.hash);
-        const held = await store.stat(hashes, { intent: 'hold', copiesMin });
-        const missing = batch.filter((_, index) => held[index] === undefined);
-        await allDone(missing.map(({ digest, bytes }) => write(bytes, { expect: digest })));
-      });
-      const manifest = await builder.finish();
-      holds.push(store.hold(manifestsReferrer(backend.chunks, [manifest.root])));
-      return await use(manifest);
+      return await sink.commit(await this.#writeChunks(source, sink, pause));
     } catch (error) {
-      store.release(written);
       if (errorCode(error) !== 'corrupt' || backend.store.writer === writer) throw error;
       // Other nodes ignore the holds of an expired session, and may have collected the chunks. That is no damage.
       throw new CairnError('unavailable', "this node's session has ended; try again", { cause: error });
     } finally {
-      for (const end of holds) end();
+      await sink.close();
     }
   }
 
-  /** Stores chunks in batches, which share a commit. */
-  async #storeChunks(
-    { pieces, lengths, known }: Source,
-    builder: ManifestBuilder,
-    pause: Pause,
-    storeBatch: (batch: readonly NamedBlob[]) => Promise<void>,
-  ): Promise<void> {
+  /** Cuts the next batch while the sink stores one. Returns the last batch, which it does not write. */
+  async #writeChunks({ pieces, lengths, known }: Source, sink: ChunkSink, pause: Pause): Promise<ChunkBatch> {
     const cutter = lengths
       ? new ListedCutter(lengths)
       : createCutter({ kind: 'fastcdc', averageBytes: this.averageBytes });
-    const writes = new TaskGroup(sharedChunkBatchesConcurrencyMax);
-    let batch: NamedBlob[] = [];
-    const flush = () => {
-      const full = batch;
-      batch = [];
-      return writes.start(() => storeBatch(full));
-    };
+    const writes = new TaskGroup(1);
+    const [chunks, parts]: [Chunk[], Uint8Array[]] = [[], []];
+    const takeBatch = () => ({ chunks: chunks.splice(0), bytes: Buffer.concat(parts.splice(0)) });
     try {
       for await (const bytes of wholeChunks(pieces, cutter)) {
+        if (
+          parts.reduce((sum, part) => sum + part.length, bytes.length) > sharedChunkBatchBytesMax &&
+          parts.length > 0
+        ) {
+          const batch = takeBatch();
+          await writes.start(() => sink.write(batch));
+        }
         const digest = digestBlob(bytes);
         const sha256 = known?.get(hashKey(digest.hash)) ?? new Uint8Array(createHash('sha256').update(bytes).digest());
-        // The builder holds the chunk from here on, before the store is asked for it.
-        await builder.add({ digest, sha256 });
-        const batchBytes = batch.reduce((sum, chunk) => sum + chunk.digest.size, digest.size);
-        if (batch.length > 0 && batchBytes > sharedChunkBatchBytesMax) await flush();
-        batch.push({ digest, bytes });
+        chunks.push({ digest, sha256 });
+        parts.push(bytes);
         await pause();
       }
-      await flush();
       await writes.drain();
+      return takeBatch();
     } catch (error) {
       await writes.drain().catch(() => {});
       throw error;

@@ -21,7 +21,7 @@ import { confirmClaim } from './check-chunked.js';
 import { ChunkClaims } from './chunk-claims.js';
 import { ChunkSharing } from './chunk-sharing.js';
 import { ClaimTracker } from './claim-tracker.js';
-import { EditedBlobs, type EditedBlobsDeps } from './edited-blobs.js';
+import { EditedBlobs } from './edited-blobs.js';
 import type {
   NodeSavings,
   SavingStep,
@@ -50,9 +50,7 @@ export interface SavingsSettings {
   readonly cache?: unknown;
 }
 
-export interface SavingsDeps
-  extends Pick<SpaceSaverDeps, 'space' | 'onSaved'>,
-    Pick<EditedBlobsDeps, 'admits' | 'refuseWrites'> {
+export interface SavingsDeps extends Pick<SpaceSaverDeps, 'space' | 'onSaved'> {
   readonly config: SavingsSettings;
   readonly backend: SavingsBackend;
   /** The bottom of the store stack, its delete guard, and its top. */
@@ -224,14 +222,12 @@ export class Savings implements NodeSavings {
     const { expect, signal, collectable } = options;
     const isShared = this.#sharing.accepts(lengths) && (await this.#mayShare());
     if (isShared && backend.replicas() === undefined) {
-      const created = await this.#sharing.create(
-        { pieces, lengths, expect },
-        this.#saver.task.pacer('now', signal),
-        collectable,
-      );
-      // Makes the lease final and durable, as the store stack does for other writes.
-      if (config.cache && !collectable) await this.deps.retaining.stat([created.digest.hash], { intent: 'keep' });
-      return { ...created, durability: config.durability };
+      const write = async (pieces: AsyncIterable<Uint8Array>) => {
+        const pause = this.#saver.task.pacer('now', signal);
+        const created = await this.#sharing.create({ pieces, lengths, expect }, pause, collectable);
+        return { ...created, durability: config.durability };
+      };
+      return store.write(pieces, { ...options, asChunks: { newBytes: undefined, write } });
     }
     const written = await store.write(pieces, options);
     if (isShared) await this.#shareEverywhere(written.digest.hash, { lengths, signal });

@@ -10,9 +10,9 @@ import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { verified } from '../lib/blake3/verified.js';
 import type { ChunkBatch, ChunkSink, StoringSink } from '../names/file/chunk-sink.js';
 import { ChunkWriter, type ChunkWriterDeps } from '../names/file/chunk-writer.js';
-import type { UploadOutboard } from '../store/cas/outboards/upload-outboard.js';
+import type { Outboards } from '../store/cas/outboards/outboards.js';
 
-export interface BlobEdit extends Pick<WriteOptions, 'collectable' | 'copiesMin' | 'quota'> {
+export interface BlobEdit extends Pick<WriteOptions, 'collectable' | 'copiesMin'> {
   readonly digest: Digest;
   /** The base, unless it is stored as chunks already. */
   readonly wholeBase: BlobHash | undefined;
@@ -36,13 +36,14 @@ export interface BlobSink extends ChunkSink, Pick<StoringSink, 'reuse'> {
 /** The next bytes of a blob. `chunk` is set if the server has read exactly these bytes from that stored chunk. */
 export type BlobPiece = Uint8Array & { readonly chunk?: Chunk };
 
-/** Like `BlobStore.write`. Closes the sink and the outboard. The pieces must not exceed the expected size. */
+/** Like `BlobStore.write`. The caller closes the sink. The pieces must not exceed the expected size. */
 export async function writeEdited(
-  deps: ChunkWriterDeps & { readonly sink: BlobSink; readonly outboard?: UploadOutboard | undefined },
+  deps: ChunkWriterDeps & { readonly sink: BlobSink; readonly outboards?: Pick<Outboards, 'beginUpload'> },
   pieces: AsyncIterable<BlobPiece>,
   { expect, signal }: { readonly expect: Digest; readonly signal: AbortSignal | undefined },
 ): Promise<WriteResult> {
-  const { sink, outboard } = deps;
+  const { sink } = deps;
+  const outboard = await deps.outboards?.beginUpload(expect.size);
   let writer: ChunkWriter | undefined;
   const reused: Chunk[] = [];
   const listReused = () => (reused.length > 0 ? sink.reuse(reused.splice(0)) : undefined);
@@ -71,6 +72,5 @@ export async function writeEdited(
   } finally {
     if (outboard) await outboard.discard();
     await writer?.close();
-    await sink.close();
   }
 }

@@ -2,6 +2,7 @@
 
 import { expect, it, vi } from 'vitest';
 import { ChunkSharing } from '../../src/savings/chunk-sharing.js';
+import { ChunkWritingStore } from '../../src/savings/chunk-writing-store.js';
 import { noEdits, savingsSettings } from '../support/saving-server.js';
 import { blobOfParts, runServer } from './running-server.js';
 
@@ -17,13 +18,12 @@ it('requires all replicas for the chunks that it finds or writes, and for the ma
       ...backend,
       replicas: () => ({ required: 3, others: [], ...noEdits, holdersOf: () => [], drop: async () => {} }),
     },
-    store: {
+    store: Object.assign(new ChunkWritingStore(store), {
       stat,
       write,
-      open: store.open.bind(store),
       hold: store.hold.bind(store),
       release: store.release.bind(store),
-    },
+    }),
     claims: savings.claims,
     chunking: savingsSettings.chunking,
     onUnused: () => {},

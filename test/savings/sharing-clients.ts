@@ -2,6 +2,7 @@
 // while those blobs are converted and expanded. Invariants: an acknowledged blob reads back until it is deleted, a
 // deleted one stays deleted, and a handle that is open stays readable.
 
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { hash } from 'node:crypto';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { type Clock, sleep } from '../../src/base/clock.js';
@@ -26,6 +27,8 @@ export const parts = Array.from({ length: 9 }, (_, seed) => {
 const heads = [1, 2, 3].map((seed) => compressibleBytes(seededRandom(100 + seed), 33_000));
 
 export interface SharingNode {
+  /** Takes edited blobs, if `store` does not. */
+  readonly stack?: BlobStore;
   readonly store: RetainingStore;
   readonly local: LocalStore;
   readonly savings: Savings;
@@ -97,7 +100,7 @@ export class SharingClients {
   }
 
   /** As a delta does, it holds and reuses the chunks that are stored. */
-  async #edit({ store, savings }: SharingNode, { digest, bytes, parts }: TrackedBlob): Promise<unknown> {
+  async #edit({ store, stack = store, savings }: SharingNode, { digest, bytes, parts }: TrackedBlob): Promise<unknown> {
     const chunks = parts.map((part) => ({ digest: digestBlob(part), sha256: hash('sha256', part, 'buffer') }));
     const hashes = chunks.map((chunk) => chunk.digest.hash);
     const held = [...hashes];
@@ -109,7 +112,11 @@ export class SharingClients {
       const sink = await savings.edits.beginBlob({ digest, wholeBase: undefined, sharedBytes: digest.size });
       if (sink === undefined) return await store.write(bytes, { expect: digest });
       const deps = { sink, chunking: { kind: 'fixed', chunkBytes: 33_000 }, budget: new ByteBudget(2 ** 24) } as const;
-      return await writeEdited(deps, streamOf(pieces), { expect: digest, signal: undefined });
+      const write = (source: AsyncIterable<Uint8Array>) =>
+        writeEdited(deps, source, { expect: digest, signal: undefined });
+      return await stack
+        .write(streamOf(pieces), { expect: digest, asChunks: { newBytes: 0, write } })
+        .finally(() => sink.close());
     } finally {
       endHold();
     }

@@ -6,6 +6,7 @@ import type { Clock } from '../../src/base/clock.js';
 import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import type { RowDb } from '../../src/meta/row-db.js';
+import { ChunkWritingStore } from '../../src/savings/chunk-writing-store.js';
 import { allClaims, type StoredClaim } from '../../src/savings/claim-rows.js';
 import { ChunkEviction } from '../../src/savings/evict-chunked.js';
 import { Savings, type SavingsDeps, type SavingsSettings } from '../../src/savings/savings.js';
@@ -49,8 +50,6 @@ export function spliced(parts: readonly Uint8Array[]): SplicedBlob {
 export const unhindered = {
   obstacle: async () => undefined,
   trust: trusted,
-  admits: async () => true,
-  refuseWrites: () => {},
   space: async () => ({ isShort: false, workingBytes: Number.POSITIVE_INFINITY }),
   onSaved: () => {},
 } satisfies Partial<SavingsDeps>;
@@ -106,7 +105,7 @@ export async function openSavingServer(options: SavingServerOptions) {
     storage,
     chunking: config.chunking,
     onFailed,
-    adapt: (store, holds) => new LeasingStore({ store, leases, holds }),
+    adapt: (store, holds) => new LeasingStore({ store: new ChunkWritingStore(store), leases, holds }),
   });
   const { store: retaining, kv, collector } = retained;
   const backend = adaptBackend(localSavings(local));

@@ -111,8 +111,17 @@ export interface WriteOptions {
   readonly keyRecordOf?: ((digest: Digest) => Promise<KeyRecord | undefined>) | undefined;
   /** A hint. A store that computes the digest itself calls this just before its commit, so that the caller can hold the blob. */
   readonly onVerified?: ((digest: Digest) => void) | undefined;
+  /** Only a server's store stack takes this, and only with a stream. */
+  readonly asChunks?: ChunksWriter | undefined;
   /** Aborts the write with `canceled`; nothing is stored. */
   readonly signal?: AbortSignal | undefined;
+}
+
+/** Stores a blob as chunks that it shares with others, in place of the backend's write. */
+export interface ChunksWriter {
+  /** About how many bytes its new chunks have. Undefined for a splice, which has none, and to which no limit applies. */
+  readonly newBytes: number | undefined;
+  write(source: AsyncIterable<Uint8Array>): Promise<WriteResult>;
 }
 
 /** An in-memory blob with its expected digest. The bytes must not change until the write completes. */

@@ -22,6 +22,7 @@ export function writeSpace(
   return {
     capacityBytes: cache === undefined || hasSoftLimit ? undefined : capacityOf(cache.bytesMax),
     diskSpace: () => diskSpaceOf(data),
+    onlySpools: hasSoftLimit,
     reclaimer,
     compacts: cache === undefined,
   };

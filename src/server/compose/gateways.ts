@@ -180,13 +180,10 @@ function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']):
         stat: (...blobs) => store.stat(...blobs),
         open: (hash) => store.open(hash),
         writeMany: (...blobs) => store.writeMany(...blobs),
-        async write(source, options = {}) {
-          if (savings === undefined || source instanceof Uint8Array) return store.write(source, options);
-          const written = await savings.splice(source, lengths, options);
-          // A splice bypasses the store stack, which makes leases durable.
-          await store.stat([written.digest.hash], { intent: 'keep' });
-          return written;
-        },
+        write: (source, options = {}) =>
+          savings === undefined || source instanceof Uint8Array
+            ? store.write(source, options)
+            : savings.splice(source, lengths, options),
       };
       return {
         lfsAccess,

@@ -4,10 +4,8 @@ import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { Savings } from '../../savings/savings.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
-import { boundsRefusal, freeBytesOf } from '../../store/cas/admitting-store.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
-import { writeSpace } from '../backend/write-space.js';
 import { engineOf } from '../config/config.js';
 import type { Foundation } from './foundation.js';
 
@@ -27,16 +25,11 @@ export interface SavingsComposeDeps extends Foundation {
 }
 
 export function composeSavings(deps: SavingsComposeDeps, backend: SavingsBackend): Savings {
-  const { logger, config } = deps;
-  const limits = writeSpace(config, config.bucket !== undefined, undefined);
+  const { logger } = deps;
   return new Savings({
     ...deps,
     backend,
     blobs: deps.backend.blobs,
-    async admits({ digest: { size }, wholeBase, sharedBytes, collectable, quota }) {
-      if (boundsRefusal(size, limits, quota, collectable ? undefined : config.cache?.blobBytesMax)) return false;
-      return config.bucket !== undefined || size - (wholeBase ? 0 : sharedBytes) <= (await freeBytesOf(limits));
-    },
     obstacle: obstacleFinder(deps),
     space: () => spaceOf(deps, backend.store.space.storedBytes),
     onSaved: (savedBytes) => logger.info({ savedBytes }, 'compressed and chunked cold blobs'),

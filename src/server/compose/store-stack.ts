@@ -10,6 +10,7 @@
 //                      tier: DelegatedDeletes, which sends it to the upstream
 //   LeasingStore       grants leases (in a cache) and records holds, both in memory that all threads share
 //   DurableLeaseStore  in a cache, inside LeasingStore: delays a result until its lease would survive a crash
+//   ChunkWritingStore  stores an edited blob or a splice as chunks
 //   backend            see below
 //
 //   backend      main thread                                   worker
@@ -30,6 +31,7 @@ import type { BlobHash } from '../../base/digest.js';
 import type { BlobStore, DeleteOptions } from '../../base/store/blob-store.js';
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import { MaintenanceStore } from '../../cluster/maintenance-store.js';
+import { ChunkWritingStore } from '../../savings/chunk-writing-store.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';
 import type { Leases, SharedLeases } from '../../store/gc/leases.js';
@@ -54,7 +56,12 @@ export interface StoreStackDeps<Guard extends BlobStore> {
 
 export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>): { store: BlobStore; guard: Guard } {
   const { backend, numbers, leases, clock, metrics } = deps;
-  const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds, isRemote: deps.isRemote });
+  const leasing = new LeasingStore({
+    store: new ChunkWritingStore(backend),
+    leases,
+    holds: numbers.holds,
+    isRemote: deps.isRemote,
+  });
   const guard = deps.guardDeletes(leasing);
   const guarded = deps.isRemote ? new DelegatedDeletes(guard, backend) : guard;
   const admitting = new AdmittingStore(

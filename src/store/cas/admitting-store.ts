@@ -2,6 +2,7 @@
 // disk before the first byte is read, and stops a stream of unknown size at those bounds. It reserves nothing, because a
 // client could declare a size and then stall. For the same reason, a server whose disk is too full frees it only as the bytes
 // arrive. Bytes that are already in memory pass, up to the operator's limit for one blob: their commit takes the space.
+// A blob that is written as chunks needs the space of its new chunks only.
 
 import { CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
@@ -31,6 +32,8 @@ export interface WriteSpace {
   readonly capacityBytes: number | undefined;
   /** Measures the disk on which the server spools uploads. */
   diskSpace(): Promise<DiskSpace>;
+  /** Whether the blobs leave that disk, which chunks then never touch. */
+  readonly onlySpools?: boolean;
   /** Whether `reclaimer` compacts a store, and does not evict from a cache. */
   readonly compacts?: boolean;
   readonly reclaimer?: DiskReclaimer | undefined;
@@ -50,7 +53,8 @@ export class AdmittingStore extends ForwardingStore {
   }
 
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    const { expect, quota } = options;
+    const { expect, quota, asChunks } = options;
+    if (asChunks !== undefined && asChunks.newBytes === undefined) return super.write(source, options);
     const bytesMax = options.collectable ? undefined : this.blobBytesMax;
     if (source instanceof Uint8Array) {
       const refusal = limitRefusal(source.length, bytesMax);
@@ -71,13 +75,15 @@ export class AdmittingStore extends ForwardingStore {
     { space, bytesMax }: { readonly space: WriteSpace | undefined; readonly bytesMax: number | undefined },
     options: WriteOptions,
   ): Promise<WriteResult> {
-    const { expect, quota } = options;
+    const { expect, quota, asChunks } = options;
     const refuse = (bytes: number) => boundsRefusal(bytes, space, quota, bytesMax);
     if (size === undefined) return super.write(bounded(source, refuse, space), options);
-    const freeBytes = known ? 0 : await freeBytesOf(space);
-    const refusal = known ?? (size <= freeBytes || (await canReclaim(size, space)) ? undefined : diskIsTooFull());
+    if (known === undefined && asChunks !== undefined && space?.onlySpools) return super.write(source, options);
+    const [newBytes, freeBytes] = [asChunks?.newBytes ?? size, known ? 0 : await freeBytesOf(space)];
+    const refusal =
+      known ?? (newBytes <= freeBytes || (await canReclaim(newBytes, space)) ? undefined : diskIsTooFull());
     if (refusal === undefined) {
-      const isTight = space?.reclaimer !== undefined && freeBytes < ampleDiskFactor * size + roomOf(space);
+      const isTight = !asChunks && space?.reclaimer !== undefined && freeBytes < ampleDiskFactor * size + roomOf(space);
       return super.write(isTight ? bounded(source, refuse, space, size) : source, options);
     }
     // A blob that is already stored needs no space.
@@ -96,7 +102,7 @@ export class AdmittingStore extends ForwardingStore {
   }
 }
 
-export function boundsRefusal(
+function boundsRefusal(
   bytes: number,
   space: WriteSpace | undefined,
   quota: NamespaceQuota | undefined,
@@ -127,7 +133,7 @@ export function sizeRefusal(
 }
 
 /** Leaves one step out, so that small writes continue. A disk that cannot be measured refuses nothing. */
-export async function freeBytesOf(space: WriteSpace | undefined): Promise<number> {
+async function freeBytesOf(space: WriteSpace | undefined): Promise<number> {
   const disk = await space?.diskSpace().catch(() => undefined);
   return disk?.totalBytes ? disk.freeBytes - storeLimits.admissionStepBytes : Number.POSITIVE_INFINITY;
 }

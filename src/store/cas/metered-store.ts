@@ -129,7 +129,8 @@ export class MeteredStore extends ForwardingStore {
     return this.#metered(
       'write',
       () => super.write(source, options),
-      (result) => moved(result.digest.size),
+      // Chunks are counted as they are written.
+      (result) => moved(options?.asChunks ? 0 : result.digest.size),
     );
   }
 

@@ -9,6 +9,7 @@ import { clusterLimits } from '../../../src/base/limits/cluster.js';
 import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import type { FollowedRows } from '../../../src/meta/followed-rows.js';
 import type { KvStore } from '../../../src/meta/kv.js';
+import { ChunkWritingStore } from '../../../src/savings/chunk-writing-store.js';
 import { claimRetryMilliseconds } from '../../../src/savings/claim-tracker.js';
 import { Savings } from '../../../src/savings/savings.js';
 import type { NodeView } from '../../../src/server/backend/follow-nodes.js';
@@ -94,7 +95,7 @@ class SavingDisks implements SimulatedDisks {
       tasks: tasksOn(clock, (error) => error instanceof CairnError || errors.push(error)),
     });
     savings.start();
-    this.running.set(map.self, { store: retaining, local: disk, savings, kv });
+    this.running.set(map.self, { store: retaining, stack: new ChunkWritingStore(retaining), local: disk, savings, kv });
     return async () => {
       this.running.delete(map.self);
       const restarted = this.open(store);

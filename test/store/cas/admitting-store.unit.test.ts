@@ -1,6 +1,7 @@
 // The admission step: what it refuses, and how much of the source it has read by then.
 
 import { describe, expect, it, vi } from 'vitest';
+import { errorCode } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { AdmittingStore } from '../../../src/store/cas/admitting-store.js';
 import { MemoryStore } from '../../support/memory-store.js';
@@ -45,6 +46,17 @@ describe.each([
     const { digest } = await store.write(new Uint8Array(8 * mib));
     expect(await store.write(source, { expect: digest, quota })).toMatchObject({ existed: true });
   });
+});
+
+it.each([
+  { name: 'an edit whose new chunks fit the disk', bounds: { freeBytes: 6 * mib }, newBytes: mib, code: 'ok' },
+  { name: 'an edit whose new chunks do not', bounds: { freeBytes: 6 * mib }, newBytes: 7 * mib, code: 'no_space' },
+  { name: 'an edit above the quota', bounds: { quotaBytes: 6 * mib }, newBytes: mib, code: 'no_space' },
+  { name: 'a splice above the quota', bounds: { quotaBytes: 6 * mib }, newBytes: undefined, code: 'ok' },
+])('the result for $name is $code', async ({ bounds, newBytes, code }) => {
+  const { store, source, quota } = setUp(bounds, 8);
+  const written = store.write(source, { size: 8 * mib, quota, asChunks: { newBytes, write: vi.fn() } });
+  expect(await written.then(() => 'ok', errorCode)).toBe(code);
 });
 
 it.each([mib, undefined])(

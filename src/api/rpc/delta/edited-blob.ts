@@ -4,7 +4,7 @@ import type { Digest } from '../../../base/digest.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { savingsLimits } from '../../../base/limits/savings.js';
 import type { ByteRange } from '../../../base/range.js';
-import type { BlobSource, BlobStore, WriteOptions, WriteResult } from '../../../base/store/blob-store.js';
+import type { BlobSource, BlobStore, ChunksWriter, WriteOptions, WriteResult } from '../../../base/store/blob-store.js';
 import { ForwardingStore } from '../../../base/store/forwarding-store.js';
 import { blobAverageBytes, type Chunking } from '../../../format/chunk/chunking.js';
 import { PieceReader } from '../../../format/delta/piece-reader.js';
@@ -38,12 +38,17 @@ class EditStore extends ForwardingStore {
   override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     if (source instanceof Uint8Array) return super.write(source, options);
     const { edits, budget, files, outboards } = this.deps;
-    const { collectable, copiesMin, quota, signal } = options;
-    const sink = await edits?.beginBlob({ ...this.edit, collectable, copiesMin, quota });
+    const { collectable, copiesMin, signal } = options;
+    const { digest, wholeBase, sharedBytes } = this.edit;
+    const sink = await edits?.beginBlob({ ...this.edit, collectable, copiesMin });
     if (sink === undefined) return super.write(source, options);
     const chunking: Chunking = { kind: 'fastcdc', averageBytes: blobAverageBytes(files.chunking) };
-    const outboard = await outboards.beginUpload(this.edit.digest.size);
-    return writeEdited({ sink, chunking, budget, outboard }, source, { expect: this.edit.digest, signal });
+    const asChunks: ChunksWriter = {
+      // The chunks of a whole base do not exist yet.
+      newBytes: digest.size - (wholeBase ? 0 : sharedBytes),
+      write: (pieces) => writeEdited({ sink, chunking, budget, outboards }, pieces, { expect: digest, signal }),
+    };
+    return super.write(source, { ...options, asChunks }).finally(() => sink.close());
   }
 }
 
