@@ -67,6 +67,11 @@ export class PendingBlob<Result> extends StoringSink {
     if (!this.#isCommitted) this.#retention.release(this.#referrer);
   }
 
+  /** Most chunks of a blob exist already, and a write would go to all their replicas. */
+  protected override skipsLookup(): boolean {
+    return false;
+  }
+
   protected override async openSpill(): Promise<ChunkSpill> {
     return new StoreSpill(this.store);
   }
@@ -88,7 +93,7 @@ class BlobChunks extends ForwardingStore {
   }
 
   override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
-    // A sink writes small chunks without a lookup.
+    // The nodes of the manifest are written without a lookup.
     const isSmall = source instanceof Uint8Array && source.length <= storeLimits.packedBlobBytesMax;
     if (this.copies === 'read' && isSmall && options?.expect) await this.#findDamage(options.expect.hash);
     return super.write(source, { ...options, collectable: 'chunk' });

@@ -94,6 +94,11 @@ export abstract class StoringSink implements ChunkSink {
     await this.#spill?.discard();
   }
 
+  /** The store deduplicates writes anyway, and a small one costs no more than its lookup. */
+  protected skipsLookup(chunks: readonly Chunk[]): boolean {
+    return chunks.every(({ digest }) => digest.size <= storeLimits.packedBlobBytesMax);
+  }
+
   async #listAndFindMissing({ chunks, bytes }: ChunkBatch): Promise<NamedBlob[]> {
     const blobs: NamedBlob[] = [];
     let at = 0;
@@ -102,8 +107,7 @@ export abstract class StoringSink implements ChunkSink {
       blobs.push({ digest: chunk.digest, bytes: bytes.subarray(at, at + chunk.digest.size) });
       at += chunk.digest.size;
     }
-    // The store deduplicates writes anyway, and a small one costs no more than its lookup.
-    if (chunks.every(({ digest }) => digest.size <= storeLimits.packedBlobBytesMax)) return blobs;
+    if (this.skipsLookup(chunks)) return blobs;
     const hashes = chunks.map(({ digest }) => digest.hash);
     const found = await this.store.stat(hashes, { intent: 'hold', precedesWrite: true, verifies: true });
     return blobs.filter((_, index) => found[index] === undefined);
