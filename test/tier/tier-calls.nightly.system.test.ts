@@ -300,7 +300,7 @@ it('shows an unknown caller an empty cache in an outage, and a known one the res
   expect(await statuses('GET', [...keys, '/v8/artifacts/status', downloaded.path, '/metrics'])).toEqual([
     404, 404, 404, 200, 503, 503,
   ]);
-  expect(await statuses('PUT', keys)).toEqual([503, 503, 403]);
+  expect(await statuses('PUT', keys)).toEqual([200, 503, 403]);
   const { cacheCapabilities } = await unknown.caller.rpc(Capabilities).getCapabilities({});
   expect(cacheCapabilities?.actionCacheUpdateCapabilities?.updateEnabled).toBe(false);
   await expect(unknown.result(downloaded)).rejects.toMatchObject({ code: Code.NotFound });

@@ -1,10 +1,10 @@
 // The server's side of `cairn gocacheprog`: keys of the `http` gateway (docs/reference/formats.md, "Entries of Go's
-// build cache"). No method fails. An entry that stalls is one miss. After several in a row, or any other failure of the
-// server, downloads or uploads stop for the rest of the run.
+// build cache"). No method fails. A download that stalls is one miss, and a refused upload skips one result. After several in a
+// row, or any other failure of the server, downloads or uploads stop for the rest of the run.
 
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
-import { type CairnError, errorCode } from '../../base/errors.js';
+import { type CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
@@ -26,6 +26,16 @@ const goUploadSilenceMilliseconds = 15_000;
 const goDrainMillisecondsMax = 120_000;
 /** After this many stalled downloads, one after the other, the server counts as failed. */
 export const goStallsCountMax = 3;
+/** After this many failed uploads, one after the other, uploads stop. */
+export const goRefusalsCountMax = 3;
+
+/** No later upload would succeed, or each would make the build wait as long. */
+const finalUploadErrors: ReadonlySet<ErrorCode> = new Set([
+  'permission_denied',
+  'unauthenticated',
+  'not_found',
+  'timeout',
+]);
 
 export interface GoRemoteDeps {
   readonly connection: Connection;
@@ -34,7 +44,7 @@ export interface GoRemoteDeps {
   readonly directory: GoDirectory;
   readonly clock: Clock;
   readonly random: Random;
-  /** Called at most once. */
+  /** Called at most once about uploads, and once about downloads. */
   warn(message: string): void;
 }
 
@@ -48,6 +58,9 @@ export class GoRemote {
   #isQuiet = false;
   /** Stalled downloads since the last complete response. Concurrent ones count once, since the build waited once. */
   #stallsCount = 0;
+  /** Failed uploads since the last success. Concurrent ones count once, since one brief obstacle refuses them all. */
+  #refusalsCount = 0;
+  #hasWarnedOfUploads = false;
 
   constructor(private readonly deps: GoRemoteDeps) {
     const caller = (maxConnections: number, timeoutMilliseconds: number) =>
@@ -124,18 +137,22 @@ export class GoRemote {
   upload(actionId: string, entry: LocalGoEntry): void {
     if (!this.#isUploading) return;
     if (this.#uploads.waitingCount >= goQueuedUploadsCountMax) {
-      this.#warn('some results were not uploaded: the server is too slow');
+      this.#warnOfUploads('the server is too slow');
       return;
     }
     void this.#uploads.run(async () => {
       if (!this.#isUploading) return;
+      const refusalsBefore = this.#refusalsCount;
       try {
         for (const value of encodeValues(actionId, entry)) await this.#put(value);
+        this.#refusalsCount = 0;
       } catch (error) {
+        const code = errorCode(error);
+        // A value that is too large says nothing about the next one.
+        if (code !== 'too_large' && this.#refusalsCount === refusalsBefore) this.#refusalsCount++;
         // Developers have read-only tokens on purpose.
-        const isExpected = !this.#isUploading || errorCode(error) === 'permission_denied';
-        this.#isUploading = false;
-        if (!isExpected) this.#warn(`no longer uploading results: ${this.#reason(error)}`);
+        if (this.#isUploading && code !== 'permission_denied') this.#warnOfUploads(this.#reason(error));
+        if (finalUploadErrors.has(code) || this.#refusalsCount >= goRefusalsCountMax) this.#isUploading = false;
       }
     });
   }
@@ -143,7 +160,7 @@ export class GoRemote {
   /** Waits for the uploads, for a limited time. */
   async drain(): Promise<void> {
     const cancel = this.deps.clock.after(goDrainMillisecondsMax, () => {
-      this.#warn('some results were not uploaded: the server is too slow');
+      this.#warnOfUploads('the server is too slow');
       this.close();
     });
     await this.#uploads.settled();
@@ -186,6 +203,11 @@ export class GoRemote {
       return 'the server must run with --gateway http, and its URL must have no path but the prefix of a proxy';
     const advice = code === 'unauthenticated' ? this.deps.connection.credentialsAdvice : undefined;
     return `${(error as Error).message}${advice === undefined ? '' : `; ${advice}`}`;
+  }
+
+  #warnOfUploads(reason: string): void {
+    if (!this.#isQuiet && !this.#hasWarnedOfUploads) this.deps.warn(`some results were not uploaded: ${reason}`);
+    this.#hasWarnedOfUploads = true;
   }
 
   #warn(message: string): void {

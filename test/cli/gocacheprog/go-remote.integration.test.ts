@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { commandLimits } from '../../../src/base/limits/command.js';
 import { systemRandom as random } from '../../../src/base/random.js';
 import { GoDirectory } from '../../../src/cli/gocacheprog/go-directory.js';
-import { GoRemote, goStallsCountMax } from '../../../src/cli/gocacheprog/go-remote.js';
+import { GoRemote, goRefusalsCountMax, goStallsCountMax } from '../../../src/cli/gocacheprog/go-remote.js';
 import { type ConnectOptions, connect } from '../../../src/client/client.js';
 import { lowerLimits } from '../../support/lower-limits.js';
 import { startSlowProxy } from '../../support/slow-proxy.js';
@@ -59,6 +59,24 @@ it.each(['auto', 'never'] as const)('applies the compression %s to both directio
   await upload(quick, Buffer.alloc(size, 'compiled code'));
   expect(await remote.download(quick)).toMatchObject({ size });
   for (const bytes of [proxy.sentBytes, proxy.receivedBytes]) expect(bytes < size / 10).toBe(compression === 'auto');
+});
+
+it('skips every output that is too large, with one warning', async () => {
+  const url = await startServer({ cache: { bytesMax: 2 ** 26, keepSeconds: 600, blobBytesMax: 100_000 } });
+  const { remote, warnings, upload } = open(url);
+  for (let count = 0; count <= goRefusalsCountMax; count++) await upload(slow, randomBytes(200_000));
+  await upload(quick, Buffer.from('small'));
+  expect(await remote.download(quick)).toMatchObject({ size: 5 });
+  expect(warnings).toEqual([expect.stringContaining('--max-blob-size')]);
+});
+
+it('stops uploading only after several refusals in a row', async () => {
+  const statuses = [507, 507, 200, 507, 507, 507, 200];
+  const { upload, warnings } = await openFake((request, response) => {
+    request.resume().on('end', () => response.writeHead(statuses.shift()!).end());
+  });
+  for (let count = 0; count < 7; count++) await upload(quick, Buffer.from('small'));
+  expect([statuses, warnings.length]).toEqual([[200], 1]);
 });
 
 it('stores equal outputs once, and takes an entry without its output for a miss', async () => {

@@ -72,7 +72,7 @@ it.each<[string, () => Promise<string>, string]>([
       expect((await fetch(`${url}/blobs`, { method: 'POST', body: randomBytes(800_000) })).status).toBe(201);
       return url;
     },
-    'no longer uploading',
+    'some results were not uploaded',
   ],
 ])('warns once, and serves the directory, if the server %s', async (_, start, warning) => {
   const program = startProgram(await start());

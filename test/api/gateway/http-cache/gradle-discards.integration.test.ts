@@ -34,6 +34,18 @@ it('discards and counts what is too large, does not fit, or would replace a writ
   expect(await put('/cache/gradle/key', 10, gradle, 'wrong')).toBe(401);
 });
 
+it("acknowledges a writer's probe from sccache in maintenance, but no other write", async () => {
+  const { data, root, writer, reader } = await directoryWithAccounts();
+  const server = await startTestServer({ data, gateways: ['http'], nodeId: 'only' });
+  expect(await server.status('/api/v1/nodes/only/maintenance', { method: 'POST', token: root })).toBe(200);
+  const put = (key: string, token: string) => server.status(`/cache/web/${key}`, { method: 'PUT', body: 'x', token });
+  expect([
+    await put('.sccache_check', writer),
+    await put('.sccache_check', reader),
+    await put('a/key', writer),
+  ]).toEqual([200, 403, 503]);
+});
+
 it('logs each cause once in a while, and does not hide a lockout', () => {
   const [clock, logged] = [new HeldClock(), [] as object[]];
   const respond = gradleDiscards({ clock, logger: { warn: (fields) => logged.push(fields) }, onDiscarded() {} });
