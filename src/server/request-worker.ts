@@ -32,6 +32,7 @@ import { LocalReplicaProxy, replicaKeyRecordsProxy } from './threads/local-repli
 import type { BudgetShares, SharedNumbers } from './threads/shared-numbers.js';
 import { receiveSockets } from './threads/socket-pipe.js';
 import type { WorkerChannel } from './threads/worker-services.js';
+import { ownThreadPath } from './threads/worker-watch.js';
 
 export interface WorkerStart {
   readonly index: number;
@@ -104,6 +105,7 @@ async function run(start: WorkerStart): Promise<void> {
   composition.serving.disk = start.disk;
   channel.expose('worker', {
     changed: (change) => disk?.changed(change),
+    ping() {},
     snapshot: () => composition.metrics.snapshot(),
     reloadCertificates: async () => tls?.files.reload(),
     async setDisk(state) {
@@ -150,7 +152,7 @@ async function run(start: WorkerStart): Promise<void> {
     channel.notifier('startup').failed(toPlainError(error));
     return;
   }
-  channel.notifier('startup').ready();
+  channel.notifier('startup').ready(ownThreadPath());
   if (ownKeyRecords === undefined) return;
   // Loaded only in a cluster. Until replication is open, the main thread serves blob requests.
   const { openWorkerReplication } = await import('./backend/worker-replication.js');

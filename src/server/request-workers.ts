@@ -2,7 +2,8 @@
 // has the fewest, round-robin among ties.
 //
 // If a worker dies, only its own connections are lost. The main thread releases what the worker held and starts a
-// replacement. Meanwhile new connections go to the other workers, or wait if there is none.
+// replacement. Meanwhile new connections go to the other workers, or wait if there is none. The main thread ends a worker that is
+// stuck, and never waits for one that is silent.
 
 import type { Socket } from 'node:net';
 import type { Worker } from 'node:worker_threads';
@@ -10,6 +11,8 @@ import type { DiskState, ServingState } from '../api/common/serving-state.js';
 import { type Snapshot, sumOfCounters } from '../api/metrics/metrics.js';
 import { backoff } from '../base/async/backoff.js';
 import { deferred } from '../base/async/deferred.js';
+import { unlessCanceled } from '../base/async/interruptible.js';
+import { resultWithin } from '../base/async/result-within.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { connectionLimits } from '../base/limits/connection.js';
@@ -26,10 +29,13 @@ import {
   shareWithWorker,
   type WorkerServices,
 } from './threads/worker-services.js';
+import { stuckWorkerSeconds, threadActivity, WorkerWatch } from './threads/worker-watch.js';
 
 /** Consecutive failed worker starts after which a server without workers gives up, and their backoff. */
 export const workerStartsCountMax = 5;
 const workerStartPauseMilliseconds = { first: 100, most: 30_000 } as const;
+/** How long a replacement waits for a stuck worker to end. A thread cannot end inside a system call. */
+const workerEndMillisecondsMax = 5000;
 
 export interface RequestWorkersDeps {
   readonly config: ServerConfig;
@@ -52,14 +58,17 @@ const requestWorkerScript = new URL(
 interface WorkerThread {
   readonly thread: Worker;
   readonly remote: Remote<WorkerServices['worker']>;
-  /** Resolves when the thread can accept connections, and rejects if it fails before that. */
-  readonly ready: Promise<void>;
+  /** Resolves with its `ownThreadPath` when the thread can accept connections, and rejects if it fails before that. */
+  readonly ready: Promise<string | undefined>;
   /** Resolves with the cause when the thread has ended and all that it held is released. */
   readonly ended: Promise<Error>;
 }
 
 interface RunningWorker extends WorkerThread {
   readonly sender: SocketSender;
+  readonly watch: WorkerWatch;
+  /** Aborts when the pool has given the worker up. */
+  readonly removed: AbortController;
   /** The metrics that the worker reported last. */
   snapshot: Snapshot;
 }
@@ -79,6 +88,8 @@ export class RequestWorkers {
   #retired: Promise<Snapshot> = Promise.resolve([]);
   #last = 0;
   #isStopping = false;
+  /** The end of the drain's grace period, in monotonic time. */
+  #drainDeadline = Number.POSITIVE_INFINITY;
 
   private constructor(private readonly deps: RequestWorkersDeps) {
     this.#workers = Array.from({ length: deps.config.workers }, () => undefined);
@@ -102,10 +113,10 @@ export class RequestWorkers {
     try {
       const { disk } = serving;
       started = this.#spawn(index, pipe.path, disk);
-      await started.ready;
+      const threadPath = await started.ready;
       const sender = await pipe.sender;
       if (started.thread.threadId === -1) throw await started.ended;
-      this.#add(index, { ...started, sender, snapshot: [] });
+      this.#add(index, started, sender, threadPath);
       // `setDisk` skips a worker that is starting. This call fails only if the worker has died.
       if (serving.disk !== disk) started.remote.setDisk(serving.disk).catch(() => {});
     } catch (error) {
@@ -141,7 +152,7 @@ export class RequestWorkers {
       options,
     );
     shared.serve(channel);
-    const start = deferred();
+    const start = deferred<string | undefined>();
     channel.expose('startup', { ready: start.resolve, failed: (error) => start.reject(fromPlainError(error)) });
     let thrown: unknown;
     thread.on('error', (error) => {
@@ -158,31 +169,60 @@ export class RequestWorkers {
     return { thread, remote: channel.proxy('worker'), ready: start.promise, ended };
   }
 
-  #add(index: number, worker: RunningWorker): void {
+  #add(index: number, started: WorkerThread, sender: SocketSender, threadPath: string | undefined): void {
+    const { clock, serving } = this.deps;
+    const { thread, remote, ended } = started;
     if (this.#isStopping) {
-      void worker.thread.terminate().then(() => worker.sender.close());
+      void thread.terminate().then(() => sender.close());
       return;
     }
+    const watch = new WorkerWatch({
+      clock,
+      ping: remote.ping,
+      activity: () => threadActivity(threadPath),
+      isDiskSlow: () => serving.disk !== 'ok',
+      onSilent: (isStuck) => {
+        if (!isStuck && clock.monotonic() < this.#drainDeadline) return;
+        void thread.terminate();
+        const cause = new Error(`the worker did not respond for ${stuckWorkerSeconds} seconds, so the server ended it`);
+        this.#remove(
+          index,
+          worker,
+          resultWithin(clock, workerEndMillisecondsMax, ended).then(() => cause),
+        );
+      },
+    });
+    const worker: RunningWorker = { ...started, sender, watch, removed: new AbortController(), snapshot: [] };
     this.#workers[index] = worker;
-    worker.thread.once('exit', () => this.#remove(index, worker));
+    thread.once('exit', () =>
+      this.#remove(
+        index,
+        worker,
+        ended.then(({ cause }) => cause),
+      ),
+    );
     for (const { socket, address } of this.#waiting.splice(0)) if (!socket.destroyed) this.dispatch(socket, address);
   }
 
-  #remove(index: number, { sender, snapshot, ended }: RunningWorker): void {
+  /** `ended` resolves with the cause when the replacement may start. */
+  #remove(index: number, { sender, watch, removed, snapshot }: RunningWorker, ended: Promise<unknown>): void {
+    if (removed.signal.aborted) return;
+    removed.abort();
+    watch.stop();
     this.#workers[index] = undefined;
     sender.close();
-    Atomics.store(this.#connectionCounts, index, 0);
     this.#retired = this.#retired.then((retired) => sumOfCounters([retired, snapshot]));
+    Atomics.store(this.#connectionCounts, index, 0);
     if (this.#isStopping) return;
     this.deathsCount++;
     this.lastDeathAt = this.deps.clock.monotonic();
-    void ended.then((error) => this.#replace(index, error));
+    void ended.then((cause) => this.#replace(index, cause));
   }
 
   /** Never rejects. */
-  async #replace(index: number, death: Error): Promise<void> {
+  async #replace(index: number, cause: unknown): Promise<void> {
     const { logger, clock, onFailure } = this.deps;
-    logger.error({ err: death.cause, worker: index + 1 }, 'a worker has died; starting another');
+    logger.error({ err: cause, worker: index + 1 }, 'a worker has died; starting another');
     for (let failures = 0; !this.#isStopping; failures++) {
       try {
         await this.#start(index);
@@ -211,10 +251,11 @@ export class RequestWorkers {
     let all = 0;
     for (let step = 1; step <= connectionCounts.length; step++) {
       const index = (this.#last + step) % connectionCounts.length;
-      const count = Atomics.load(connectionCounts, index);
+      const [count, worker] = [Atomics.load(connectionCounts, index), this.#workers[index]];
       all += count;
-      if (count >= fewest || this.#workers[index] === undefined) continue;
-      fewest = count;
+      const load = count + (worker?.watch.isLagging ? connectionLimits.connectionsCountMax : 0);
+      if (load >= fewest || worker === undefined) continue;
+      fewest = load;
       chosen = index;
     }
     if (all >= connectionLimits.connectionsCountMax) socket.destroy();
@@ -229,31 +270,47 @@ export class RequestWorkers {
     return this.#connectionCounts.reduce((sum, count) => sum + count, 0);
   }
 
-  /** The metrics of each worker, and the counters of dead ones. */
+  /** The workers that have not responded for some seconds, counted from 1. A stalled disk explains that, and has its own report. */
+  get silentWorkers(): number[] {
+    if (this.deps.serving.disk !== 'ok') return [];
+    return this.#workers.flatMap((worker, index) => (worker?.watch.silence.aborted ? index + 1 : []));
+  }
+
+  /** Resolves when each worker has responded, died or become silent. */
+  async #callAll(call: (worker: RunningWorker) => Promise<void>): Promise<void> {
+    await Promise.allSettled(this.#running().map((worker) => unlessCanceled(call(worker), worker.watch.silence)));
+  }
+
+  /** The metrics of each worker, and the counters of dead ones. A silent worker has those that it reported last. */
   async snapshots(): Promise<Snapshot[]> {
-    await Promise.allSettled(
-      this.#running().map(async (worker) => {
-        worker.snapshot = await worker.remote.snapshot();
-      }),
-    );
+    await this.#callAll(async (worker) => {
+      if (!worker.watch.silence.aborted) worker.snapshot = await worker.remote.snapshot();
+    });
     return [...this.#running().map(({ snapshot }) => snapshot), await this.#retired];
   }
 
   /** A worker that starts later reads the files itself. */
-  async reloadCertificates(): Promise<void> {
-    await Promise.allSettled(this.#running().map(({ remote }) => remote.reloadCertificates()));
+  reloadCertificates(): Promise<void> {
+    return this.#callAll(({ remote }) => remote.reloadCertificates());
   }
 
-  async setDisk(state: DiskState): Promise<void> {
-    await Promise.allSettled(this.#running().map(({ remote }) => remote.setDisk(state)));
+  setDisk(state: DiskState): Promise<void> {
+    return this.#callAll(({ remote }) => remote.setDisk(state));
   }
 
-  /** Resolves when no worker has a connection left. Do not call `dispatch` afterwards. The threads end with the process. */
+  /**
+   * Resolves when no worker has a connection left. Ends a worker that is silent after the grace period; the other threads end with
+   * the process. Do not call `dispatch` afterwards.
+   */
   async drain(milliseconds: number): Promise<void> {
     this.#isStopping = true;
     for (const { socket } of this.#waiting.splice(0)) socket.destroy();
-    await Promise.allSettled(this.#running().map(({ remote }) => remote.drain(milliseconds)));
-    for (const { thread, sender } of this.#running()) {
+    this.#drainDeadline = this.deps.clock.monotonic() + milliseconds;
+    await Promise.allSettled(
+      this.#running().map(({ remote, removed }) => unlessCanceled(remote.drain(milliseconds), removed.signal)),
+    );
+    for (const { thread, sender, watch } of this.#running()) {
+      watch.stop();
       thread.unref();
       sender.unref();
     }

@@ -89,6 +89,7 @@ export async function startServer(
     workerSnapshots,
     workerConnections: () => started.workers?.connectionsCount ?? 0,
     workerDeaths: () => started.workers?.deathsCount ?? 0,
+    silentWorkers: () => started.workers?.silentWorkers ?? [],
     lastWorkerDeathAt: () => started.workers?.lastDeathAt,
     onWaiting(peers) {
       starting.awaited = peers;

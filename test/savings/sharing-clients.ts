@@ -2,11 +2,11 @@
 // while those blobs are converted and expanded. Invariants: an acknowledged blob reads back until it is deleted, a
 // deleted one stays deleted, and a handle that is open stays readable.
 
-import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { hash } from 'node:crypto';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { hashHex } from '../../src/base/digest.js';
+import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { Savings } from '../../src/savings/savings.js';
 import { writeEdited } from '../../src/savings/write-edited.js';

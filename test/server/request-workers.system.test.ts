@@ -24,6 +24,7 @@ import { RequestWorkers, type RequestWorkersDeps, workerStartsCountMax } from '.
 import { startServer } from '../../src/server/server.js';
 import { newSharedNumbers } from '../../src/server/threads/shared-numbers.js';
 import type { SharedGateways, Sharing } from '../../src/server/threads/worker-services.js';
+import { workerTickMilliseconds } from '../../src/server/threads/worker-watch.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { flipInLog } from '../support/damage-blobs.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
@@ -448,7 +449,12 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
         serving: { disk: 'ok' },
         forwardingSockets: ['nowhere'],
         logger: { error: () => {}, warn: () => {} },
-        clock: { ...systemClock, after: (_milliseconds, callback) => systemClock.after(0, callback) },
+        // Skips the pauses between starts.
+        clock: {
+          ...systemClock,
+          after: (milliseconds, callback) =>
+            systemClock.after(milliseconds === workerTickMilliseconds ? milliseconds : 0, callback),
+        },
       });
     } finally {
       await store.close();

@@ -42,6 +42,7 @@ export interface HealthDeps extends Foundation {
   readonly cache: Cache | undefined;
   readonly scrub: Scrubbing;
   lastWorkerDeathAt(): number | undefined;
+  silentWorkers(): readonly number[];
   onDiskChange(state: DiskState): void;
 }
 

@@ -67,6 +67,8 @@ export interface ComposeDeps extends Runtime {
   workerDeaths(): number;
   /** In monotonic time. Undefined if no worker has died. */
   lastWorkerDeathAt(): number | undefined;
+  /** The numbers of the workers that do not respond. */
+  silentWorkers(): readonly number[];
   onWaiting(peers: readonly string[]): void;
   onDiskChange(state: DiskState): void;
 }
@@ -93,7 +95,7 @@ export function compose(deps: ComposeDeps): Promise<Composition> {
 }
 
 async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composition> {
-  const { logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = deps;
+  const { logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt, silentWorkers } = deps;
   const tier = deps.config.upstream && (await openTier(deps.config, deps.config.upstream, deps));
   closers.add(() => tier?.upstream.close());
   deps.shutdownDeadline?.addEventListener('abort', () => tier?.upstream.close());
@@ -192,7 +194,14 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   monitor.add(credentialsCheck(ownAccounts));
   monitor.add(lockoutCheck(ownAccounts.failures));
   if (config.tls?.clientAccount !== undefined) monitor.add(clientAccountCheck(ownAccounts, config.tls.clientAccount));
-  const health = await composeHealth({ ...base, cache, scrub, lastWorkerDeathAt, onDiskChange: deps.onDiskChange });
+  const health = await composeHealth({
+    ...base,
+    cache,
+    scrub,
+    lastWorkerDeathAt,
+    silentWorkers,
+    onDiskChange: deps.onDiskChange,
+  });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({
     connections,

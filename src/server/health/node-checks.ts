@@ -66,6 +66,7 @@ export function serverCheck(deps: {
   readonly clock: Pick<Clock, 'monotonic'>;
   /** In monotonic time. Undefined if no worker has died. */
   lastWorkerDeathAt(): number | undefined;
+  silentWorkers(): readonly number[];
 }): HealthCheck {
   return {
     part: 'server',
@@ -73,6 +74,15 @@ export function serverCheck(deps: {
       const found: Finding[] = [];
       if (deps.serving.status === 'draining') {
         found.push({ code: 'draining', state: 'failing', message: 'the server is stopping', advice: 'start it again' });
+      }
+      const silent = deps.silentWorkers();
+      if (silent.length > 0) {
+        found.push({
+          code: 'worker_silent',
+          state: 'degraded',
+          message: `no response from worker thread ${silent.join(', ')}; new connections go to the others`,
+          advice: 'check the load of the machine; the server replaces a worker that is stuck',
+        });
       }
       const age = deps.clock.monotonic() - (deps.lastWorkerDeathAt() ?? Number.NEGATIVE_INFINITY);
       if (age < workerDeathReportedMilliseconds) {

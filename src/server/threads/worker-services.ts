@@ -45,7 +45,7 @@ export type MainThreadChannel = Channel<MainThreadServices, WorkerServices>;
 export type WorkerChannel = Channel<WorkerServices, MainThreadServices>;
 
 interface MainThreadServices {
-  readonly startup: { ready(): void; failed(error: PlainError): void };
+  readonly startup: { ready(threadPath: string | undefined): void; failed(error: PlainError): void };
   readonly store: StoreService;
   /** Only one of these two exists. */
   readonly disk: DiskService;
@@ -89,6 +89,7 @@ export interface WorkerServices {
   readonly uploads: SentUploads<UploadHolder>;
   readonly worker: {
     changed(change: SharedChange): void;
+    ping(): void;
     snapshot(): Promise<Snapshot>;
     reloadCertificates(): Promise<void>;
     setDisk(state: DiskState): Promise<void>;

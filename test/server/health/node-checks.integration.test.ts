@@ -19,7 +19,12 @@ import { readProjectFile } from '../../support/source-tree.js';
 it('reports the death of a worker for a limited time', () => {
   const clock = new ManualClock();
   const diedAt = clock.monotonic();
-  const check = serverCheck({ serving: { status: 'serving' }, clock, lastWorkerDeathAt: () => diedAt });
+  const check = serverCheck({
+    serving: { status: 'serving' },
+    clock,
+    lastWorkerDeathAt: () => diedAt,
+    silentWorkers: () => [],
+  });
   expect(check.read(true)).toMatchObject([{ code: 'worker_died', state: 'degraded' }]);
   clock.advance(workerDeathReportedMilliseconds);
   expect(check.read(true)).toEqual([]);
