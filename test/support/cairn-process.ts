@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { type RunningCommand, startInCommandProcess } from './command-processes.js';
 import { projectRoot } from './project-root.js';
+import { serverDefaults } from './server-defaults.js';
 import { silentUrl } from './silent-address.js';
 import { quickNode } from './v8-flags.js';
 
@@ -106,7 +107,7 @@ export interface CairnServerProcess {
 
 /**
  * Runs `cairn serve` and resolves once it is listening, on a free loopback port unless `args` has `--listen`. By
- * default it has no worker threads, which halves startup time; other suites compare responses with and without workers.
+ * default it has the workers of `serverDefaults`.
  * Unless `ownProcess` is set, the process is reused for other commands.
  */
 export async function startCairnServer(
@@ -114,15 +115,19 @@ export async function startCairnServer(
   options: Pick<RunOptions, 'ownProcess' | 'entry' | 'program' | 'node' | 'env'> = {},
 ): Promise<CairnServerProcess> {
   const anywhere = args.includes('--listen') ? [] : ['--listen', '127.0.0.1:0'];
-  const given = ['serve', ...anywhere, '--log-level', 'warn', '--workers', '0', ...args];
-  const server = options.ownProcess
-    ? startInOwnProcess(given, options)
-    : await startInCommandProcess({
-        args: given,
-        env: environment({ env: options.env }),
-        cwd: process.cwd(),
-        input: '',
-      });
+  // A tier has no workers.
+  const workers = args.includes('--upstream') ? 0 : serverDefaults.workers;
+  const given = ['serve', ...anywhere, '--log-level', 'warn', '--workers', `${workers}`, ...args];
+  // Worker threads end only with their process.
+  const server =
+    options.ownProcess || workers > 0
+      ? startInOwnProcess(given, options)
+      : await startInCommandProcess({
+          args: given,
+          env: environment({ env: options.env }),
+          cwd: process.cwd(),
+          input: '',
+        });
   let hasEnded = false;
   const ended = server.ended.then(
     ({ code }) => code,

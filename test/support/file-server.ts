@@ -9,7 +9,7 @@ import { type ServerConfig, serverConfig } from '../../src/server/config/config.
 import { type RunningServer, startServer } from '../../src/server/server.js';
 import { ask, type HttpVersion, type TestRequest, type TestResponse } from './http-client.js';
 import { type CheckResponse, responseChecker } from './openapi.js';
-import { serverDefaults } from './served.js';
+import { serverDefaults } from './server-defaults.js';
 
 export interface JsonBody {
   readonly code: number;

@@ -7,6 +7,7 @@ import { FileClient } from '../../src/client/files/file-client.js';
 import { serverConfig } from '../../src/server/config/config.js';
 import { startServer } from '../../src/server/server.js';
 import { seededRandom } from './random.js';
+import { serverDefaults } from './server-defaults.js';
 import { uploadTree } from './upload-tree.js';
 
 const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
@@ -16,7 +17,9 @@ export const letter: Uint8Array = seededRandom(9).bytes(1500);
 
 /** Runs a silent server over a data directory while `work` runs, and stops it cleanly. */
 export async function serveDirectory<T>(data: string, work: (url: string) => Promise<T>): Promise<T> {
-  const server = await startServer(serverConfig({ listen, data, logLevel: 'silent', drainMilliseconds: 0 }));
+  const server = await startServer(
+    serverConfig({ ...serverDefaults, listen, data, logLevel: 'silent', drainMilliseconds: 0 }),
+  );
   try {
     return await work(server.listeners[0]!.url);
   } finally {

@@ -10,6 +10,7 @@ import { type ServerConfig, serverConfig } from '../../src/server/config/config.
 import { type RunningServer, startServer } from '../../src/server/server.js';
 import { memoryStorage } from './memory-storage.js';
 import { MemoryStore } from './memory-store.js';
+import { serverDefaults } from './server-defaults.js';
 
 /** Counts open handles. Tests can delay reads, or make them fail. */
 export class WatchedStore extends MemoryStore {
@@ -55,9 +56,6 @@ export interface Served {
   readonly url: string;
   readonly port: number;
 }
-
-/** For the servers that can have workers, unless their test sets a number. */
-export const serverDefaults = { workers: 0 };
 
 /** Starts a silent server over the store, or over its data directory, on a free port of 127.0.0.1. */
 export async function serve(store: BlobStore | undefined, settings: Partial<ServerConfig> = {}): Promise<Served> {

@@ -1,0 +1,14 @@
+// The settings of a test's servers, unless the test sets them. Servers without workers start in half the time, so the gate has none.
+// Users get workers, so `.ci/run --all` sets CAIRN_WORKERS.
+
+export const serverDefaults = { workers: 0 };
+
+/** The files whose servers have no workers in any run, by reason. */
+const withoutWorkers: Readonly<Record<string, readonly string[]>> = {};
+
+export function setServerDefaults(testPath: string): void {
+  const isListed = Object.values(withoutWorkers).some((files) =>
+    files.some((file) => testPath.endsWith(`/test/${file}.test.ts`)),
+  );
+  serverDefaults.workers = isListed ? 0 : Number(process.env.CAIRN_WORKERS ?? 0);
+}
