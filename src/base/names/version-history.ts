@@ -57,18 +57,19 @@ export async function* surplusVersions<Version extends DatedVersion>(
   const keeps = retentionFilter(rule);
   if (next !== undefined) keeps(next);
   let replacedAt = next ?? now;
-  let lacksComplete = isComplete !== undefined && next === undefined;
+  // The newest complete version stays. One that a restore has displaced from that role gets the restore's grace period.
+  let completeSparedUntil = next === undefined ? Number.POSITIVE_INFINITY : 0;
   // Below a recent restore, a second filter starts to count, and so selects what the rule kept before that restore.
   let restore: { readonly until: number; readonly kept: typeof keeps } | undefined;
   for await (const version of newestFirst) {
     const { storedAt, isRestored } = version;
     let sparedUntil = restore?.kept(storedAt) ? restore.until : 0;
-    if (isRestored && storedAt + graceMilliseconds > now) {
-      restore = { until: storedAt + graceMilliseconds, kept: retentionFilter(rule) };
-      sparedUntil = Math.max(sparedUntil, restore.until);
-    }
+    const graceEnd = isRestored && storedAt + graceMilliseconds > now ? storedAt + graceMilliseconds : 0;
+    if (graceEnd > 0) restore = { until: graceEnd, kept: retentionFilter(rule) };
+    sparedUntil = Math.max(sparedUntil, graceEnd);
     if (moved && version.version <= moved.version) sparedUntil = Math.max(sparedUntil, moved.at + graceMilliseconds);
-    if (lacksComplete && isComplete!(version)) [lacksComplete, sparedUntil] = [false, Number.POSITIVE_INFINITY];
+    if (isComplete?.(version))
+      [sparedUntil, completeSparedUntil] = [Math.max(sparedUntil, completeSparedUntil), graceEnd];
     const keptUntil = rule.withinSeconds ? replacedAt + rule.withinSeconds * 1000 : 0;
     replacedAt = storedAt;
     if (!keeps(storedAt)) yield { version, keptUntil, sparedUntil };

@@ -138,7 +138,8 @@ itRandom(
       const now = clock.now();
       const action =
         step === 0 ? 'write' : random.pick(['write', 'write', 'write', 'wait', 'wait', 'restore', 'other']);
-      const keptBefore = keptByCounts(model, keepRuleIn(all, name));
+      const completeBefore = model.filter(({ isComplete }) => isComplete).slice(0, 1);
+      const keptBefore = [...keptByCounts(model, keepRuleIn(all, name)), ...completeBefore];
       const isMove = action === 'other' && !isTree;
       if (action === 'wait') clock.advance(random.pick([hour, hour, day - hour, day, 5 * day]));
       else if (isMove) ({ name } = await files.mover.rename(fileId, `top/${random.pick(['a', 'b', 'free'])}/x`));
