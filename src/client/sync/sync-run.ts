@@ -171,7 +171,7 @@ class SyncRun {
       if (!(await client.isCache({ signal })) || (await client.checkTree(tree, { signal, asParts: true })).complete)
         return;
     } catch (error) {
-      if (errorCode(error) === 'unimplemented') return;
+      if (['unimplemented', 'permission_denied'].includes(errorCode(error))) return;
       if (errorCode(error) !== 'not_found') throw error;
     }
     throw new CairnError(
@@ -189,8 +189,9 @@ class SyncRun {
     try {
       return (await client.checkTree(tree, { signal, asParts })).complete;
     } catch (error) {
-      // The root is missing or not a tree, or the server does not support trees.
-      if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error))) return false;
+      // The root is missing or not a tree, the server does not support trees, or the caller may only write.
+      if (['not_found', 'invalid_argument', 'unimplemented', 'permission_denied'].includes(errorCode(error)))
+        return false;
       throw error;
     }
   }
