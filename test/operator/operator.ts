@@ -239,9 +239,19 @@ export class Operator<S extends Setup = Setup> {
     return item;
   }
 
-  async close(): Promise<void> {
-    await Promise.all([...this.setup.servers, ...this.#sideServers].map((server) => server.stop('SIGKILL')));
-    await this.setup.close();
+  /** A failure of the round gets the last steps and the servers' logs. */
+  async runAndClose(round: () => Promise<void>): Promise<void> {
+    const { journal, setup } = this;
+    try {
+      await round();
+    } catch (cause) {
+      const steps = journal.filter((line, at) => line.includes(' == ') || at >= journal.length - 60);
+      const logs = setup.servers.map(({ name, log }) => `log of ${name}:\n${log.slice(-3000)}`);
+      throw new Error([...steps, ...logs].join('\n'), { cause });
+    } finally {
+      await Promise.all([...setup.servers, ...this.#sideServers].map((server) => server.stop('SIGKILL')));
+      await setup.close();
+    }
   }
 
   #isOpen({ gateway }: PublicInterface): boolean {

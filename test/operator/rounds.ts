@@ -61,7 +61,7 @@ async function runRound<S extends Setup>({ setup, actions, random, directory, re
   const waiting = Object.entries(actions).filter(([name], index) =>
     chosen === undefined ? isInRound(name, index, setup, random.seed) : name.match(chosen),
   );
-  try {
+  await operator.runAndClose(async () => {
     const isUpgraded = random.seed % 2 === 1 && setup.isUnknownToRelease !== true;
     if (isUpgraded) for (const server of setup.servers) server.program = release;
     await operator.start(...setup.servers);
@@ -85,12 +85,5 @@ async function runRound<S extends Setup>({ setup, actions, random, directory, re
       // `untilHealthy` ends with the same check.
       if (!operator.journal.at(-1)!.endsWith(' healthy')) await operator.verify();
     }
-  } catch (cause) {
-    const { journal } = operator;
-    const steps = journal.filter((line, at) => line.includes(' == ') || at >= journal.length - 60);
-    const logs = setup.servers.map(({ name, log }) => `log of ${name}:\n${log.slice(-3000)}`);
-    throw new Error([...steps, ...logs].join('\n'), { cause });
-  } finally {
-    await operator.close();
-  }
+  });
 }

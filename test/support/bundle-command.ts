@@ -4,6 +4,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bundleCommand } from '../../tools/build/command.js';
+import { adjustableLimits } from './adjustable-limits.js';
 import { cheapPasswords } from './cheap-passwords.js';
 import { projectRoot } from './project-root.js';
 import { compileCache, quickNode, v8Flags } from './v8-flags.js';
@@ -23,7 +24,7 @@ export async function setup(): Promise<void> {
   const home = join(projectRoot, 'dist-test');
   await bundleCommand(join(home, 'dist/bundle'), {
     more: [join(projectRoot, 'test/support/resident-command.ts')],
-    plugins: [cheapPasswords],
+    plugins: [cheapPasswords, adjustableLimits],
   });
   mkdirSync(join(home, 'bin'), { recursive: true });
   const original = (file: string) => readFileSync(join(projectRoot, file), 'utf8');

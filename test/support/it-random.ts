@@ -1,6 +1,6 @@
 // Random tests. A round depends only on its seed. By default the seeds are 1, 2, 3, …, followed by those that
-// `test/failed-seeds.txt` lists for the test. CAIRN_SEED sets another first seed. With CAIRN_SECONDS, which the soak sets, each
-// test continues for that long.
+// `test/failed-seeds.txt` lists for the test. CAIRN_SEED sets another first seed, and CAIRN_ROUNDS their number. With
+// CAIRN_SECONDS, which the soak sets, each test continues for that long.
 
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -20,6 +20,7 @@ declare module 'vitest' {
 const defaultSeed = 1;
 const firstSeed = parseSeed(process.env.CAIRN_SEED ?? String(defaultSeed));
 const soakSeconds = Number(process.env.CAIRN_SECONDS ?? 0);
+const givenRounds = process.env.CAIRN_ROUNDS === undefined ? undefined : Number(process.env.CAIRN_ROUNDS);
 const failedSeeds = parseTestList(readFileSync(join(projectRoot, 'test/failed-seeds.txt'), 'utf8'));
 
 /** The rounds of a test whose seeds are too slow for every run. `.ci/run --all` sets CAIRN_ALL_SEEDS. */
@@ -39,13 +40,13 @@ export function itRandom(
   const runRound = (seed: number) => round(seededRandom(seed));
   it(name, { tags: ['random'], timeout }, async (context) => {
     const end = performance.now() + 1000 * soakSeconds;
-    const roundsMin = soakSeconds > 0 ? 1 : rounds;
+    const roundsMin = soakSeconds > 0 ? 1 : (givenRounds ?? rounds);
     for (let i = 0; i < roundsMin || performance.now() < end; i++) {
       await withSeed(context, (firstSeed + i) >>> 0, runRound);
       // Rounds that never wait would block the event loop until the last one is over.
       await new Promise(setImmediate);
     }
-    if (firstSeed === defaultSeed && soakSeconds === 0) await afterwards?.();
+    if (firstSeed === defaultSeed && soakSeconds === 0 && givenRounds === undefined) await afterwards?.();
   });
   replayFailedSeeds(name, timeout, runRound);
 }

@@ -1,0 +1,183 @@
+// The routes of files.
+
+import { hash } from 'node:crypto';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { CairnError } from '../../../src/base/errors.js';
+import { FileService } from '../../../src/gen/cairn/v1/file_service_pb.js';
+import { formHeaders, formOf } from '../../support/multipart.js';
+import { type Connection, collect } from './connection.js';
+import { bytesOf, contentOf, readDirectory, writeDirectory } from './contents.js';
+import type { Kind, Listed, ReadRoute, Write, WriteRoute } from './kind.js';
+
+export const tus = { 'tus-resumable': '1.0.0' };
+
+const ifExists = ({ ifNew }: Write) => (ifNew ? ('fail' as const) : ('version' as const));
+const ifMatchHeader = ({ ifLatest }: Write) => ({ ...(ifLatest && { 'if-match': `"${ifLatest.digest}"` }) });
+const ifMatchField = ({ ifLatest }: Write) => ({ ...(ifLatest && { ifMatch: ifLatest.digest }) });
+const versionQuery = (version?: Listed) => (version ? `?version=${version.number}` : '');
+
+/** The session of a failed upload, which stays open for its sender by design. */
+export class OpenSession extends Error {
+  constructor(
+    readonly uploadId: string,
+    cause: unknown,
+  ) {
+    super(`the session ${uploadId} has failed`, { cause });
+  }
+}
+
+async function inSession(
+  via: Connection,
+  uploadId: string,
+  { content }: Write,
+  sendPart: (data: Buffer, offset: number) => Promise<unknown>,
+  complete?: () => Promise<unknown>,
+): Promise<void> {
+  const bytes = bytesOf(content);
+  const partBytes = Math.max(2000, Math.ceil(bytes.length / 2));
+  try {
+    for (let at = 0; at < bytes.length; at += partBytes) await sendPart(bytes.subarray(at, at + partBytes), at);
+    if (complete === undefined) return;
+    await via.beforeBody?.();
+    await complete();
+  } catch (cause) {
+    throw new OpenSession(uploadId, cause);
+  }
+}
+
+const writes: Record<string, WriteRoute> = {
+  PUT: {
+    conditions: ['ifNew', 'ifLatest'],
+    send: (via, write) =>
+      via.send(`PUT /files/${write.name}?if_exists=${ifExists(write)}`, bytesOf(write.content), ifMatchHeader(write)),
+  },
+  form: {
+    conditions: ['ifNew', 'ifLatest'],
+    send: (via, write) =>
+      via.send(
+        `POST /api/v1/files?if_exists=${ifExists(write)}`,
+        formOf({ name: write.name, content: bytesOf(write.content) }),
+        { ...formHeaders, ...ifMatchHeader(write) },
+      ),
+  },
+  session: {
+    conditions: ['ifNew', 'ifLatest'],
+    async send(via, write) {
+      const terms = { file_name: write.name, file_size: write.content.size, if_exists: ifExists(write) };
+      const { upload_id } = await via.data<{ upload_id: string }>('POST /api/v1/uploads', terms);
+      const path = `/api/v1/uploads/${upload_id}`;
+      await inSession(
+        via,
+        upload_id,
+        write,
+        (data, offset) => via.send(`PUT ${path}?offset=${offset}`, data),
+        () => via.send(`POST ${path}/complete`, undefined, ifMatchHeader(write)),
+      );
+    },
+  },
+  tus: {
+    async send(via, write) {
+      const checksum = hash('sha256', bytesOf(write.content), 'base64');
+      const { headers } = await via.send('POST /api/v1/tus', '', {
+        ...tus,
+        'upload-length': `${write.content.size}`,
+        'upload-metadata': `filename ${btoa(write.name)},checksum ${checksum}`,
+      });
+      const uploadId = `${headers.location}`.split('/').at(-1)!;
+      await inSession(via, uploadId, write, (data, offset) =>
+        via.send(`PATCH /api/v1/tus/${uploadId}`, data, {
+          ...tus,
+          'upload-offset': `${offset}`,
+          'content-type': 'application/offset+octet-stream',
+        }),
+      );
+    },
+  },
+  WriteFile: {
+    conditions: ['ifNew', 'ifLatest'],
+    send: (via, write) =>
+      via.rpc(FileService).writeFile({
+        name: write.name,
+        data: bytesOf(write.content),
+        failIfExists: write.ifNew,
+        ...ifMatchField(write),
+      }),
+  },
+  CreateFileUpload: {
+    conditions: ['ifNew', 'ifLatest'],
+    async send(via, write) {
+      const files = via.rpc(FileService);
+      const terms = { name: write.name, size: BigInt(write.content.size), failIfExists: write.ifNew };
+      const { uploadId } = (await files.createFileUpload(terms)).upload!;
+      await inSession(
+        via,
+        uploadId,
+        write,
+        (data, offset) => files.uploadFilePart({ uploadId, data, offset: BigInt(offset) }),
+        () => files.completeFileUpload({ uploadId, ...ifMatchField(write) }),
+      );
+    },
+  },
+  link: {
+    conditions: ['ifNew'],
+    async send(via, { name, content, ifNew }) {
+      const path = await via.link({ uploadFile: name, bytesMax: content.size + 1, overwrite: !ifNew });
+      await via.send(`PUT ${path}`, bytesOf(content));
+    },
+  },
+  upload: {
+    conditions: ['ifNew', 'ifLatest'],
+    reusesBytes: true,
+    send: async (via, write) =>
+      (await via.files()).upload(write.name, bytesOf(write.content), {
+        ...(write.ifNew && { ifExists: 'fail' }),
+        ...ifMatchField(write),
+      }),
+  },
+  uploadFile: {
+    reusesBytes: true,
+    send: async (via, { name, content }) =>
+      (await via.files()).uploadFile(name, join(await writeDirectory(via.newPath(), content.files), 'content')),
+  },
+};
+
+const reads: Record<string, ReadRoute> = {
+  GET: async (via, name, version) => ({ content: await via.download(`/files/${name}${versionQuery(version)}`) }),
+  link: async (via, file, version) => ({
+    content: await via.download(await via.link({ file, version: version?.number })),
+  }),
+  async ReadFile(via, name, version) {
+    const responses = await collect(via.rpc(FileService).readFile({ name, version: BigInt(version?.number ?? 0) }));
+    return { content: Buffer.concat(responses.map(({ data }) => data)) };
+  },
+  download: async (via, name, version) => ({
+    content: Buffer.from(await (await via.files()).download(name, { version: version?.number })),
+  }),
+  /** The latest version is the base of a delta. */
+  async 'download to a file'(via, name, version) {
+    const directory = await writeDirectory(via.newPath(), { content: Buffer.alloc(0) });
+    const to = pathToFileURL(join(directory, 'content'));
+    if (version !== undefined) await (await via.files()).download(name, { to }).catch(() => {});
+    await (await via.files()).download(name, { to, version: version?.number });
+    return readDirectory(directory);
+  },
+};
+
+export const file: Kind = {
+  name: 'file',
+  family: 'versions',
+  newContent: (contents, base) => contentOf({ content: contents.bytes(base && bytesOf(base)) }),
+  writes,
+  reads,
+  removals: {
+    DELETE: (via, name) => via.send(`DELETE /files/${name}`),
+    DeleteFile: (via, name) => via.rpc(FileService).deleteFile({ name }),
+  },
+  async list(via, name) {
+    const { versions, nextPageToken } = await via.rpc(FileService).listFileVersions({ name, pageSize: 100 });
+    if (nextPageToken !== '') throw new CairnError('too_large', 'the model lists only one page of versions');
+    return versions.reverse().map(({ version, etag, fileId }) => ({ number: Number(version), digest: etag, fileId }));
+  },
+  prune: (via, _, { fileId }, last) => via.send(`POST /api/v1/files/${fileId}/versions/prune`, { keep_last: last }),
+};

@@ -1,0 +1,55 @@
+// The rounds of the model. Each starts an empty deployment with workers, runs the workload, and deletes everything.
+
+import { vi } from 'vitest';
+import { itRandom } from '../../support/it-random.js';
+import { withDirectory } from '../../support/local-store.js';
+import { describeWith } from '../../support/shared.js';
+import { smallDisks } from '../../support/small-disk.js';
+import { Operator, type Setup } from '../operator.js';
+import { addAccount, changeSettings } from './administration.js';
+import { expectEmptyAfterDeletion, rowsOf } from './empty-deployment.js';
+import { lowerClientLimits, serverFlags, serverVariables } from './lowered-limits.js';
+import { Workload } from './workload.js';
+import { namespaces, World } from './world.js';
+
+const stepsCount = 200;
+
+export function describeModel(
+  name: string,
+  roundsCount: number,
+  makeSetup: (directory: string, seed: number) => Promise<Setup>,
+): void {
+  describeWith(name, 'small disks', smallDisks, () => {
+    itRandom('keeps the invariants of the model', roundsCount, (random) =>
+      withDirectory(async (directory) => {
+        const operator = new Operator(await makeSetup(directory, random.seed), random, directory);
+        await operator.runAndClose(() => runRound(operator));
+      }),
+    );
+  });
+}
+
+async function runRound(operator: Operator): Promise<void> {
+  const { servers } = operator.setup;
+  const world = new World(operator);
+  const restoreLimits = lowerClientLimits();
+  vi.stubEnv('XDG_CACHE_HOME', operator.newPath('cache'));
+  try {
+    operator.flags = serverFlags;
+    operator.gateways = ['all'];
+    for (const server of servers) server.env = { ...server.env, ...serverVariables };
+    await operator.start(...servers);
+    await operator.createAdmin();
+    await operator.untilHealthy();
+    world.root.useToken({ token: servers[0]!.token! });
+    for (const caller of world.accounts) await addAccount(world, caller);
+    const rowsBefore = await rowsOf(world);
+    for (const namespace of namespaces) await changeSettings(world, namespace);
+    await new Workload(world).run(stepsCount);
+    await expectEmptyAfterDeletion(world, rowsBefore);
+  } finally {
+    world.close();
+    restoreLimits();
+    vi.unstubAllEnvs();
+  }
+}
