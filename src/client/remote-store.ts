@@ -2,6 +2,7 @@
 //   - an open handle does not keep a deleted blob readable: further reads throw `not_found`;
 //   - responses do not report durability, so the caller supplies the server's guarantee in `durability`.
 
+import { InFlight } from '../base/async/in-flight.js';
 import { targetFor } from '../base/bytes.js';
 import { type BlobHash, type Digest, toDigest } from '../base/digest.js';
 import { assert, CairnError } from '../base/errors.js';
@@ -57,7 +58,7 @@ export function statFlagsOf({
 export class RemoteStore implements BlobStore {
   readonly #client: CairnClient;
   readonly #durability: Durability;
-  readonly #writes = new Set<Promise<unknown>>();
+  readonly #writes = new InFlight();
   #closed = false;
 
   constructor({ client, durability }: RemoteStoreDeps) {
@@ -108,7 +109,9 @@ export class RemoteStore implements BlobStore {
 
   async write(source: BlobSource, { collectable, ...options }: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    const written = await this.#tracked(this.#client.put(source, { ...options, asPart: collectable !== undefined }));
+    const written = await this.#writes.track(
+      this.#client.put(source, { ...options, asPart: collectable !== undefined }),
+    );
     return { ...written, durability: this.#durability };
   }
 
@@ -122,7 +125,7 @@ export class RemoteStore implements BlobStore {
         blobs.filter((blob) => !isSmall(blob)),
         options,
       ),
-      this.#tracked(this.#client.putSmall(small, { ...options, asParts: options?.collectable !== undefined })),
+      this.#writes.track(this.#client.putSmall(small, { ...options, asParts: options?.collectable !== undefined })),
     ]);
     const results = small.map(({ digest }, index) => {
       const existed = outcomes[index]!;
@@ -158,17 +161,8 @@ export class RemoteStore implements BlobStore {
 
   async close(): Promise<void> {
     this.#closed = true;
-    await Promise.allSettled(this.#writes);
+    await this.#writes.settled();
     this.#client.close();
-  }
-
-  async #tracked<T>(write: Promise<T>): Promise<T> {
-    this.#writes.add(write);
-    try {
-      return await write;
-    } finally {
-      this.#writes.delete(write);
-    }
   }
 
   #refuseWhenClosed(): void {

@@ -1,5 +1,6 @@
 // The `BlobStore` of a tier: the upstream's blobs, with local copies.
 
+import { InFlight } from '../base/async/in-flight.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
@@ -32,7 +33,7 @@ export interface TierStoreDeps {
 export type TierBlobs = Pick<TierStore, 'stat' | 'open' | 'write' | 'writeMany'>;
 
 export class TierStore implements BlobStore {
-  readonly #writes = new Set<Promise<unknown>>();
+  readonly #writes = new InFlight();
   #isClosed = false;
 
   constructor(private readonly deps: TierStoreDeps) {}
@@ -52,12 +53,17 @@ export class TierStore implements BlobStore {
     return this.deps.reads.readNow(hash, target);
   }
 
-  write(source: BlobSource, options: TierWriteOptions = {}): Promise<WriteResult> {
-    return this.#tracked(() => this.deps.writes.write(source, options));
+  async write(source: BlobSource, options: TierWriteOptions = {}): Promise<WriteResult> {
+    this.#refuseWhenClosed();
+    return this.#writes.track(this.deps.writes.write(source, options));
   }
 
-  writeMany(blobs: readonly NamedBlob[], options: TierWriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
-    return this.#tracked(() => this.deps.writes.writeMany(blobs, options));
+  async writeMany(
+    blobs: readonly NamedBlob[],
+    options: TierWriteManyOptions = {},
+  ): Promise<(WriteResult | CairnError)[]> {
+    this.#refuseWhenClosed();
+    return this.#writes.track(this.deps.writes.writeMany(blobs, options));
   }
 
   async delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {
@@ -84,7 +90,7 @@ export class TierStore implements BlobStore {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.allSettled([...this.#writes, this.deps.reads.close()]);
+    await Promise.allSettled([this.#writes.settled(), this.deps.reads.close()]);
     await this.deps.local.close();
   }
 
@@ -92,13 +98,6 @@ export class TierStore implements BlobStore {
     const { upstream } = this.deps;
     const { durability } = upstream.contact.info;
     return upstream.call(({ blobs }) => work(new RemoteStore({ client: blobs, durability })));
-  }
-
-  async #tracked<T>(write: () => Promise<T>): Promise<T> {
-    this.#refuseWhenClosed();
-    const writing = write();
-    this.#writes.add(writing);
-    return writing.finally(() => this.#writes.delete(writing));
   }
 
   #refuseWhenClosed(): void {

@@ -3,6 +3,7 @@
 // flight fail with `unavailable`, and new calls wait while the node opens another session.
 
 import { backoff } from '../../base/async/backoff.js';
+import { InFlight } from '../../base/async/in-flight.js';
 import { Listeners } from '../../base/async/listeners.js';
 import { sleep } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
@@ -54,7 +55,7 @@ export class BucketStore implements BlobStore {
   readonly keyRecords: BucketKeyRecords;
   readonly encodings: BucketEncodings;
   readonly #keyRecordListeners = new Listeners<[Digest]>();
-  readonly #calls = new Set<Promise<unknown>>();
+  readonly #calls = new InFlight();
   /** Resolves when the session is ready to serve requests. */
   #session: Promise<LiveSession>;
   #current: LiveSession | undefined;
@@ -147,12 +148,7 @@ export class BucketStore implements BlobStore {
     if (this.#closing !== undefined) throw closed();
     if (this.mismatch !== undefined) throw this.mismatch;
     const call = this.#current === undefined ? this.#joined().then(work) : work(this.#current);
-    this.#calls.add(call);
-    try {
-      return await call;
-    } finally {
-      this.#calls.delete(call);
-    }
+    return this.#calls.track(call);
   }
 
   #change<T>(work: (session: LiveSession) => Promise<T>): Promise<T> {
@@ -405,7 +401,7 @@ export class BucketStore implements BlobStore {
   }
 
   async #close(): Promise<void> {
-    await Promise.allSettled([...this.#calls]);
+    await this.#calls.settled();
     const session = await this.#session.catch(() => undefined);
     await session?.close();
     await this.deps.shutDown();

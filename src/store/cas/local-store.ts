@@ -2,6 +2,7 @@
 // then committed. After a failed sync the disk's contents are unknown, so the store refuses writes but keeps serving
 // reads. Key records share the catalog with blobs, but are invisible to blob operations.
 
+import { InFlight } from '../../base/async/in-flight.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
@@ -89,7 +90,7 @@ export class LocalStore implements BlobStore {
   readonly #commits: BlobCommits;
   readonly #copies: CopyChecks;
   readonly #deletions: BlobDeletions;
-  readonly #writes = new Set<Promise<unknown>>();
+  readonly #writes = new InFlight();
   readonly #locator: BlobLocator;
   readonly #committer: Committer;
   readonly #batchDeps: WriteBlobsDeps;
@@ -129,7 +130,7 @@ export class LocalStore implements BlobStore {
       locator: this.#locator,
       run: <T>(change: () => Promise<T>) => {
         this.#refuseWhenClosed();
-        return this.#tracked(change());
+        return this.#writes.track(change());
       },
     };
     this.encodings = new LocalEncodings(rewriting);
@@ -164,7 +165,7 @@ export class LocalStore implements BlobStore {
       },
       run: (write) => {
         this.#refuseWhenClosed();
-        return this.#tracked(write());
+        return this.#writes.track(write());
       },
       deleteRows: (keys, exemptions) => this.#delete(keys, exemptions),
     });
@@ -236,23 +237,14 @@ export class LocalStore implements BlobStore {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, options);
     this.deps.syncFailure.refuseWrites();
-    return this.#tracked(this.#write(source, options));
+    return this.#writes.track(this.#write(source, options));
   }
 
   /** Makes `close` wait for the write. */
-  async #tracked<T>(writing: Promise<T>): Promise<T> {
-    this.#writes.add(writing);
-    try {
-      return await writing;
-    } finally {
-      this.#writes.delete(writing);
-    }
-  }
-
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<BlobResult[]> {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, options);
-    return this.#tracked(this.#checkFreeSpace(() => writeBlobs(this.#batchDeps, blobs, options)));
+    return this.#writes.track(this.#checkFreeSpace(() => writeBlobs(this.#batchDeps, blobs, options)));
   }
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
@@ -329,13 +321,13 @@ export class LocalStore implements BlobStore {
 
   #confirmFiles(hashes: readonly BlobHash[]): Promise<unknown> | undefined {
     const confirming = confirmFiles(this.deps, hashes, this.#chunks, this.#confirmChunks);
-    return confirming && this.#tracked(confirming);
+    return confirming && this.#writes.track(confirming);
   }
 
   async #quarantine(hash: BlobHash, copy: LogPosition, err: unknown): Promise<void> {
     if (this.#closing !== undefined) return;
     const reporting = this.deps.isOnlyCopy ? recordLoss(this.deps, hash, copy) : undefined;
-    await this.#tracked(Promise.all([reporting, quarantine(this.deps, hash, copy, err)]));
+    await this.#writes.track(Promise.all([reporting, quarantine(this.deps, hash, copy, err)]));
     if (this.deps.quota === undefined) return;
     // No scan lists a damaged key record, so in a cache it would pin its segment. The caller may be a commit of the key,
     // for which the delete waits.
@@ -354,10 +346,10 @@ export class LocalStore implements BlobStore {
     if (this.loss === undefined) return;
     this.#refuseWhenClosed();
     const { loss, log, keepUp, report } = this.deps;
-    await this.#tracked(loss.accept());
+    await this.#writes.track(loss.accept());
     await keepUp('thorough');
     if (this.#closing !== undefined) return;
-    const recording = this.#tracked(loss.recordLeft(log.segments().map(({ id }) => id)));
+    const recording = this.#writes.track(loss.recordLeft(log.segments().map(({ id }) => id)));
     await recording.catch((err: unknown) => report('warn', 'recording the remaining log segments failed', { err }));
   }
 
@@ -381,13 +373,13 @@ export class LocalStore implements BlobStore {
   /** Checks a few large blobs, and all of them if one lacks its file. Quarantines those. */
   async findMissingFiles(): Promise<void> {
     this.#refuseWhenClosed();
-    await this.#tracked(sampleFiles(this.deps));
+    await this.#writes.track(sampleFiles(this.deps));
   }
 
   async #delete(hashes: readonly BlobHash[], exemptions: Exemptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
     this.deps.syncFailure.refuseWrites();
-    return this.#tracked(this.#deletions.delete(hashes, exemptions));
+    return this.#writes.track(this.#deletions.delete(hashes, exemptions));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
@@ -429,7 +421,8 @@ export class LocalStore implements BlobStore {
     };
     const row = this.damagedCount > 0 ? this.#findBlob(hash) : undefined;
     const condition = await verifyBlob({ ...this.#locator, openFiles: apart }, hash, onRead);
-    if (condition === 'whole' && row?.damaged) await this.#tracked(liftQuarantine(this.deps, this.#commits, hash, row));
+    if (condition === 'whole' && row?.damaged)
+      await this.#writes.track(liftQuarantine(this.deps, this.#commits, hash, row));
     return condition;
   }
 
@@ -505,7 +498,7 @@ export class LocalStore implements BlobStore {
       keyRecords: this.keyRecords,
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (blobs, options) =>
-        counted(this.#tracked(this.#checkFreeSpace(async () => this.#commit(await blobs(), options)))),
+        counted(this.#writes.track(this.#checkFreeSpace(async () => this.#commit(await blobs(), options)))),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       confirmCopies: (hashes, options) => this.#confirmCopies(hashes, options),
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),
@@ -540,7 +533,7 @@ export class LocalStore implements BlobStore {
 
   async #close(): Promise<void> {
     this.deps.gate?.close();
-    await Promise.allSettled([this.#copies.close(), ...this.#writes]);
+    await Promise.allSettled([this.#copies.close(), this.#writes.settled()]);
     await this.deps.openFiles.close();
     await this.deps.shutDown();
   }

@@ -1,6 +1,7 @@
 // The part of a worker thread's store that does not depend on the backend. The worker hashes, compresses and spools writes.
 // The main thread commits, deletes and lists. A subclass adds lookups and reads.
 
+import { InFlight } from '../../base/async/in-flight.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -52,7 +53,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   readonly #batchDeps: WriteBlobsDeps;
   /** By the options that the blobs of a batch share. */
   readonly #batches = new Map<string, BatchedWrites>();
-  readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #inFlight = new InFlight();
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -117,7 +118,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.refuseWhenClosed();
     refuseMoreReplicas(1, options);
-    return this.#tracked(this.spoolAndCommit(source, options));
+    return this.#inFlight.track(this.spoolAndCommit(source, options));
   }
 
   protected spoolAndCommit(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
@@ -127,7 +128,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<BlobResult[]> {
     this.refuseWhenClosed();
     refuseMoreReplicas(1, options);
-    return this.#tracked(writeBlobs(this.#batchDeps, blobs, options));
+    return this.#inFlight.track(writeBlobs(this.#batchDeps, blobs, options));
   }
 
   /** See `Committer.commit`. */
@@ -167,7 +168,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     this.refuseWhenClosed();
-    return this.#tracked(this.deps.mainThread.delete(hashes, options));
+    return this.#inFlight.track(this.deps.mainThread.delete(hashes, options));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
@@ -180,15 +181,6 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
     return this.deps.mainThread.usage();
   }
 
-  async #tracked<T>(writing: Promise<T>): Promise<T> {
-    this.#inFlight.add(writing);
-    try {
-      return await writing;
-    } finally {
-      this.#inFlight.delete(writing);
-    }
-  }
-
   /** Waits for writes in flight. The main thread's store stays open. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -196,7 +188,7 @@ export abstract class WorkerStore<Deps extends WorkerStoreDeps = WorkerStoreDeps
   }
 
   async #close(): Promise<void> {
-    await Promise.allSettled([...this.#inFlight]);
+    await this.#inFlight.settled();
     await this.closeFiles();
   }
 }

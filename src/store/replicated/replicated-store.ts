@@ -7,6 +7,7 @@
 //   - A read reports a blob as absent only if the unresponsive nodes cannot form a quorum. Otherwise it fails.
 // Other nodes may use every node's store concurrently, including the local one.
 
+import { InFlight } from '../../base/async/in-flight.js';
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { untilTrue } from '../../base/async/until-true.js';
 import type { Clock } from '../../base/clock.js';
@@ -65,7 +66,7 @@ export class ReplicatedStore implements BlobStore {
     readonly writes: NodeWrites;
   };
   /** What `close` waits for. */
-  readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #inFlight = new InFlight();
   #isClosed = false;
 
   constructor(deps: ReplicatedStoreDeps) {
@@ -104,7 +105,7 @@ export class ReplicatedStore implements BlobStore {
   /** Writes copy the bytes that are in memory, because a slow replica still reads them after the quorum has responded. */
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    return this.#tracked(
+    return this.#inFlight.track(
       writeBlob(this.#deps, source instanceof Uint8Array ? new Uint8Array(source) : source, options),
     );
   }
@@ -113,7 +114,7 @@ export class ReplicatedStore implements BlobStore {
     this.#refuseWhenClosed();
     const memory = takeBuffer(blobs.reduce((sum, { bytes }) => sum + bytes.length, 0));
     try {
-      return await this.#tracked(writeManyQuorum(this.#deps, copyBlobs(blobs, memory), options));
+      return await this.#inFlight.track(writeManyQuorum(this.#deps, copyBlobs(blobs, memory), options));
     } finally {
       (this.#deps.writes.isReading(memory) ? abandonBuffer : returnBuffer)(memory);
     }
@@ -127,18 +128,18 @@ export class ReplicatedStore implements BlobStore {
   ): Promise<WriteResult> {
     this.#refuseWhenClosed();
     const writer: ReplicaWriter = (_store, stopped, nodeId) => write(nodeId, stopped);
-    return this.#tracked(writeQuorum(this.#deps, hash, { ...options, lateBytes: 0 }, () => writer));
+    return this.#inFlight.track(writeQuorum(this.#deps, hash, { ...options, lateBytes: 0 }, () => writer));
   }
 
   /** Replicates a blob that was written only to the local store. */
   async spread(written: WriteResult, options: Pick<WriteOptions, 'collectable' | 'signal'> = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    return resultAfter([written], await this.#tracked(spreadBlob(this.#deps, written, options)));
+    return resultAfter([written], await this.#inFlight.track(spreadBlob(this.#deps, written, options)));
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(deleteReplicas(this.#deps, hashes, options));
+    return this.#inFlight.track(deleteReplicas(this.#deps, hashes, options));
   }
 
   async list(options: ClusterListOptions): Promise<Digest[]> {
@@ -193,20 +194,11 @@ export class ReplicatedStore implements BlobStore {
   /** Waits for the writes in flight. Does not close the nodes' stores. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.allSettled([...this.#inFlight]);
+    await this.#inFlight.settled();
   }
 
   #refuseWhenClosed(): void {
     if (this.#isClosed) throw new CairnError('unavailable', 'the store is closed');
-  }
-
-  async #tracked<T>(work: Promise<T>): Promise<T> {
-    this.#inFlight.add(work);
-    try {
-      return await work;
-    } finally {
-      this.#inFlight.delete(work);
-    }
   }
 }
 
