@@ -15,6 +15,7 @@ import type { UploadFileOptions } from '../files/basic-file-client.js';
 import { discardOnCancel } from '../files/discard-on-cancel.js';
 import type { FileEntry, SessionState } from '../files/file-shapes.js';
 import { getCall, jsonBody } from '../files/http-call.js';
+import { matchedBytes } from '../files/matched-bytes.js';
 import { type SessionCopy, UploadSession } from '../files/upload-session.js';
 import { type BrowserOptions, FetchCaller } from './fetch-caller.js';
 
@@ -118,11 +119,7 @@ async function isBeginningOf(
 ): Promise<boolean> {
   // Only secure contexts have it.
   if (crypto.subtle === undefined) return false;
-  let at = 0;
-  for await (const { size, checksum } of session.receivedChunks(signal)) {
-    const sha256 = new Uint8Array(await crypto.subtle.digest('SHA-256', await reader.read(at, size)));
-    if (checksum !== `sha256:${hashHex(toHash(sha256))}`) return false;
-    at += size;
-  }
-  return at === session.uploadedSize;
+  const sha256Of = async (start: number, size: number) =>
+    hashHex(toHash(new Uint8Array(await crypto.subtle.digest('SHA-256', await reader.read(start, size)))));
+  return (await matchedBytes(session, sha256Of, signal)) === session.uploadedSize;
 }

@@ -12,6 +12,7 @@ import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { UploadFileOptions } from './basic-file-client.js';
 import type { SessionState, UploadedFile } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
+import { matchedBytes } from './matched-bytes.js';
 import { type CompleteOptions, octets, type PutCall, UploadSession, type UploadSessionDeps } from './upload-session.js';
 
 /** For rereadable content, parts double up to this size (proxies limit it too) while each is faster than this. */
@@ -136,27 +137,24 @@ export class ResumableSession extends UploadSession {
 
   /** Returns the size of the uploaded chunks, or undefined unless the content begins with them. */
   async #compare(content: ContentInput, signal?: AbortSignal): Promise<number | undefined> {
-    const chunks = this.receivedChunks();
-    let chunk = await chunks.next();
-    let sha256 = createHash('sha256');
-    let [at, left] = [0, chunk.value?.size ?? 0];
-    for await (const piece of piecesArgument(content, 'content')) {
-      throwIfCanceled(signal);
-      for (let rest = piece; rest.length > 0 && !chunk.done; ) {
+    const pieces = (async function* (): AsyncGenerator<Uint8Array, undefined> {
+      yield* piecesArgument(content, 'content');
+    })();
+    let rest = (await pieces.next()).value;
+    const sha256Of = async (_start: number, size: number) => {
+      const sha256 = createHash('sha256');
+      for (let left = size; left > 0; ) {
+        throwIfCanceled(signal);
+        if (rest?.length === 0) rest = (await pieces.next()).value;
+        if (rest === undefined) return undefined;
         const taken = rest.subarray(0, left);
         sha256.update(taken);
-        at += taken.length;
         left -= taken.length;
         rest = rest.subarray(taken.length);
-        if (left > 0) continue;
-        if (`sha256:${sha256.digest('hex')}` !== chunk.value.checksum) return undefined;
-        chunk = await chunks.next();
-        left = chunk.value?.size ?? 0;
-        sha256 = createHash('sha256');
       }
-      if (chunk.done) break;
-    }
-    return chunk.done ? at : undefined;
+      return sha256.digest('hex');
+    };
+    return matchedBytes(this, sha256Of, signal).finally(() => pieces.return(undefined));
   }
 }
 
