@@ -68,6 +68,11 @@ export function rowCost(bytes: number, rowsCount = 1): number {
   return Math.max(bytes, rowsCount * quotaRowBytesMin);
 }
 
+/** What a row's count in a quota gains when its content grows by `addedBytes`. */
+export function growthCost(bytes: number, addedBytes: number): number {
+  return rowCost(bytes + addedBytes) - rowCost(bytes);
+}
+
 /** What the settings demand of a write to a name, whichever protocol it comes from. */
 export interface WriteRules {
   isWriteOnce(name: string): boolean;

@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { CairnError } from '../../base/errors.js';
 import { streamLimits } from '../../base/limits/stream.js';
-import type { Within } from '../../base/names/namespace.js';
+import { growthCost, rowCost, type Within } from '../../base/names/namespace.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -127,15 +127,22 @@ export class LiveStreams {
       const most = `${streamLimits.pieceRecordsCountMax} records, and ${streamLimits.pieceBytesMax} bytes`;
       throw new CairnError('too_large', `one call can append at most ${most}`);
     }
+    const { rules } = this.deps;
+    const requireEnd = (end: number) => {
+      if (at !== undefined && end !== at) throw new CairnError('conflict', `the stream ends at ${end}, not at ${at}`);
+    };
     const { tail } = await untilCommitted(this.deps, async (): Promise<KnownTail | undefined> => {
-      const known = await this.#catalog.open(key, options);
-      if (at !== undefined && known.tail.end !== at) {
-        throw new CairnError('conflict', `the stream ends at ${known.tail.end}, not at ${at}`);
-      }
+      const known = await this.#catalog.open(key, options, async () => {
+        requireEnd(0);
+        await rules.checkQuota(key, rowCost(bytes));
+      });
+      requireEnd(known.tail.end);
       if (records.length === 0) return known;
       // Clear the publisher's name, so that it gets `conflict` if it tries to resume.
       const unclaimed = { ...known, tail: { ...known.tail, publisher: undefined } };
-      return this.deps.rules.charge(key, bytes, () => appendRecords(this.#appending, unclaimed, records));
+      return rules.charge(key, growthCost(known.tail.end, bytes), () =>
+        appendRecords(this.#appending, unclaimed, records),
+      );
     });
     return tail;
   }

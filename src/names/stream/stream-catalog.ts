@@ -67,10 +67,10 @@ export class StreamCatalog {
   /**
    * Returns the tail of the live stream under `key`, creating the stream if there is none. Throws `already_exists` if
    * the stream has ended. With `id`, throws `not_found` for a missing stream and `failed_precondition` for an ended
-   * one.
+   * one. `checkNew` runs before a creation, so that a write that would fail leaves no empty stream.
    */
-  open(key: string, options: OpenStreamOptions): Promise<KnownTail> {
-    return this.#open(key, options, async (known) => known);
+  open(key: string, options: OpenStreamOptions, checkNew: () => Promise<void>): Promise<KnownTail> {
+    return this.#open(key, options, async (known) => known, checkNew);
   }
 
   /** Like `open`, but also fences off the previous publisher. */
@@ -91,13 +91,17 @@ export class StreamCatalog {
     key: string,
     options: PublishOptions,
     claim: (known: KnownTail) => Promise<KnownTail | undefined>,
+    checkNew?: () => Promise<void>,
   ): Promise<KnownTail> {
     checkStreamKey(key);
     return untilCommitted(this.deps, async () => {
       const item = await this.deps.kv.get(streamKeys.stream(key));
       const row = item && decodeStream(item.value);
       if (options.id !== undefined && row?.id !== options.id) throw noStream(key);
-      if (row === undefined) return this.deps.rules.charge(key, rowCost(0), () => this.#begin(key, options));
+      if (row === undefined) {
+        await checkNew?.();
+        return this.deps.rules.charge(key, rowCost(0), () => this.#begin(key, options));
+      }
       if (row.over === undefined) {
         const isSecondWriter = row.soleWriter !== undefined && !isSameWriter(row.soleWriter, options.writer);
         if (isSecondWriter && !(await this.#clearSoleWriter(item!))) return undefined;

@@ -3,7 +3,7 @@
 // it, the writer fails and appends nothing more.
 
 import { streamLimits } from '../../base/limits/stream.js';
-import type { WriteRules } from '../../base/names/namespace.js';
+import { growthCost, type WriteRules } from '../../base/names/namespace.js';
 import { mib } from '../../base/units.js';
 import { type AppendDeps, type StoredRecords, storeRecords } from './append-records.js';
 import { takenOver } from './stream-catalog.js';
@@ -104,7 +104,9 @@ export class StreamWriter {
 
   #commit(stored: StoredRecords): Promise<KnownTail | undefined> {
     const { tail, revision } = this.known;
-    return this.deps.rules.charge(tail.key, stored.tail.end - tail.end, () => stored.commit(revision));
+    return this.deps.rules.charge(tail.key, growthCost(tail.end, stored.tail.end - tail.end), () =>
+      stored.commit(revision),
+    );
   }
 
   /** Stops storing, and wakes everything that waits for queue space or records. */
