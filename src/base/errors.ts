@@ -81,6 +81,9 @@ export type ErrorReason = (typeof errorReasons)[number];
 /** The header or trailer that carries the reason. */
 export const errorReasonHeader = 'cairn-error-reason';
 
+/** The header or trailer that carries the `uploadIds` of the subject, separated by commas. */
+export const unfinishedUploadsHeader = 'cairn-unfinished-uploads';
+
 /** The resource that an error refers to: the one that is missing, already exists, is invalid or is refused. */
 export interface ErrorSubject {
   readonly kind: 'file' | 'upload' | 'chunk' | 'node' | 'parameter' | 'argument' | 'leader' | 'account' | 'namespace';
@@ -88,6 +91,8 @@ export interface ErrorSubject {
   readonly id: string;
   /** Set if only this version of the file is missing. */
   readonly version?: number | undefined;
+  /** For a namespace whose quota has refused an upload: the unfinished uploads in it that the caller may abort. */
+  readonly uploadIds?: readonly string[] | undefined;
   /** What a refused account presented, and its CI run. Only the server's audit log gets these. */
   readonly credential?: string | undefined;
   readonly run?: string | undefined;

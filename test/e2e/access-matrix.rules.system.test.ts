@@ -2,15 +2,17 @@
 
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { errorCode } from '../../src/base/errors.js';
+import { errorCode, unfinishedUploadsHeader } from '../../src/base/errors.js';
+import { mib } from '../../src/base/units.js';
 import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { collect } from '../conformance/wire-blobs.js';
 import { runCairn } from '../support/cairn-process.js';
-import { content, created, namedOperations, treeNode } from '../support/named-operations.js';
+import { content, created, namedOperations, treeNode, tus } from '../support/named-operations.js';
 import { seededRandom } from '../support/random.js';
 import { suiteDirectory } from '../support/suite-directory.js';
-import { startTeams, type Teams } from '../support/teams.js';
+import { startTeams, type TeamCaller, type Teams } from '../support/teams.js';
 
 const directory = suiteDirectory('rules');
 const random = seededRandom(1);
@@ -75,6 +77,39 @@ describe.each([0, 3])('with %i workers', (workers) => {
     expect(await restore(name, fileId)).toMatchObject({ count: expect.toSatisfy((count) => Number(count) === 1) });
     const files = await teams.root.client.files();
     expect(`${Buffer.concat(await collect(files.downloadAll(name, { version: 1 })))}`).toBe('a');
+  });
+
+  it('tells a caller above its quota which unfinished uploads it may abort', async () => {
+    await (await teams.root.client.access()).setNamespace({ namespace: 'users/*', quotaBytes: 200 * mib });
+    const grants = { 'users/ann': ['read', 'write'] };
+    const [closedTab, newTab] = [await teams.scoped({ 'users/ann': ['write'] }), await teams.scoped(grants)];
+    const begin = (caller: TeamCaller, name: string, size: number) =>
+      caller.rpc(FileService).createFileUpload({ name, size: BigInt(size) });
+    await begin(teams.root, 'users/bob/video', mib);
+    await created(teams.root.http('PUT /files/users/ann/photo', random.bytes(mib)));
+    const { uploadId } = (await begin(closedTab, 'users/ann/video', 150 * mib)).upload!;
+    const [name, size] = ['users/ann/other/video', 100 * mib];
+    const refusal = (caller: TeamCaller) =>
+      begin(caller, name, size).then(() => expect.unreachable(), ConnectError.from);
+    await expect
+      .poll(async () => (await refusal(newTab)).message)
+      .toContain('uses 151.0 MiB of its quota of 200.0 MiB, including 150.0 MiB for unfinished uploads');
+
+    const terms = { ...tus, 'upload-length': `${size}`, 'upload-metadata': `filename ${btoa(name)}` };
+    const idsFor = async (caller: TeamCaller) => [
+      (await refusal(caller)).metadata.get(unfinishedUploadsHeader) ?? undefined,
+      (await caller.http('POST /api/v1/tus', '', terms)).headers[unfinishedUploadsHeader],
+      (await caller.http('POST /api/v1/uploads', { file_name: name, file_size: size })).headers[
+        unfinishedUploadsHeader
+      ],
+    ];
+    for (const caller of [closedTab, newTab, teams.root]) expect(await idsFor(caller)).toEqual(Array(3).fill(uploadId));
+    // The first may belong to another user, and the second may not abort the upload.
+    for (const others of [{ 'users/ann': ['write'] }, { 'users/ann': ['read'], 'users/ann/other': ['write'] }])
+      expect(await idsFor(await teams.scoped(others))).toEqual(Array(3).fill(undefined));
+
+    await newTab.rpc(FileService).abortFileUpload({ uploadId });
+    await begin(newTab, name, size);
   });
 
   it('leaves no session of an upload that loses its name to another', async () => {

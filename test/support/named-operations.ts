@@ -32,8 +32,8 @@ const blob = digestBlob(Buffer.from(content));
 const tree = digestBlob(treeNode).hash;
 const oid = createHash('sha256').update(content).digest('hex');
 export const actionDigest = { hash: oid, sizeBytes: 1n };
-const tus = { 'tus-resumable': '1.0.0' };
-const lfs = { 'content-type': 'application/vnd.git-lfs+json' };
+export const tus = { 'tus-resumable': '1.0.0' };
+export const lfs = { 'content-type': 'application/vnd.git-lfs+json' };
 const encoded = encodeURIComponent;
 
 type Create = (root: TeamCaller, name: string) => Promise<string>;
@@ -100,43 +100,44 @@ export async function created(response: Promise<RawResponse>, field?: string): P
 }
 
 const form = (name: string) => formOf({ name, content: Buffer.from(content) });
-const nothing: Create = async () => '';
-const aFile: Create = (root, name) => created(root.http('POST /api/v1/files', form(name), formHeaders), 'file_id');
-const aFolder: Create = (root, name) => aFile(root, `${name}/a.txt`);
+export const nothing: Create = async () => '';
+export const aFile: Create = (root, name) =>
+  created(root.http('POST /api/v1/files', form(name), formHeaders), 'file_id');
+export const aFolder: Create = (root, name) => aFile(root, `${name}/a.txt`);
 const aManifest: Create = async (root) =>
   created(root.http(`GET /api/v1/files/${await aFile(root, 'other')}/info`), 'manifest');
 const session = (name: string, size: number) => ({ file_name: name, file_size: size });
-const anUpload: Create = (root, name) =>
+export const anUpload: Create = (root, name) =>
   created(root.http('POST /api/v1/uploads', session(name, content.length)), 'upload_id');
 const anEmptyUpload: Create = (root, name) => created(root.http('POST /api/v1/uploads', session(name, 0)), 'upload_id');
-const aTree: Create = (root, name) =>
+export const aTree: Create = (root, name) =>
   root
     .rpc(TreeService)
     .setNamedTree({ name, tree })
     .then(() => '');
-const anEntry: Create = (root, name) =>
+export const anEntry: Create = (root, name) =>
   root
     .rpc(CacheService)
     .saveEntry({ key: `${name}/key`, tree, treeSizeBytes: treeNode.length })
     .then(() => '');
-const aPin: Create = (root, name) =>
+export const aPin: Create = (root, name) =>
   root
     .rpc(RetentionService)
     .addPin({ name, hash: blob.hash })
     .then(() => '');
-const aStream: Create = (root, name) => created(root.http(`PUT /streams/${encoded(name)}`, content));
+export const aStream: Create = (root, name) => created(root.http(`PUT /streams/${encoded(name)}`, content));
 const aResult: Create = (root, name) =>
   root
     .rpc(ActionCache)
     .updateActionResult({ instanceName: name, actionDigest, actionResult: { stdoutRaw: Uint8Array.of(1) } })
     .then(() => '');
-const aValue =
+export const aValue =
   (path: (name: string) => string): Create =>
   (root, name) =>
     created(root.http(`PUT ${path(name)}`, content));
 const aLock: Create = (root, name) => created(root.http(`POST /lfs/${name}/locks`, { path: 'a' }, lfs), 'id');
 /** Resolves to the position before the event of a new file. */
-const anEvent: Create = async (root, name) => {
+export const anEvent: Create = async (root, name) => {
   const stopping = new AbortController();
   const watch = root.rpc(EventService).watchEvents({}, stopping)[Symbol.asyncIterator]();
   const { afterEventId } = (await watch.next()).value;
@@ -149,7 +150,10 @@ const anEvent: Create = async (root, name) => {
 };
 
 /** Whether the events of both the creation and the deletion arrive. Throws if only one does. */
-async function seesEvents(id: string, open: (afterEventId: string, signal: AbortSignal) => AsyncIterable<unknown>) {
+export async function seesEvents(
+  id: string,
+  open: (afterEventId: string, signal: AbortSignal) => AsyncIterable<unknown>,
+) {
   const [afterEventId, fileId] = id.split(' ') as [string, string];
   const stopping = new AbortController();
   let count = 0;
@@ -170,9 +174,9 @@ export const cachePath = (name: string) => `/cache/${name}/key`;
 export const turboPath = (name: string) => `/v8/artifacts/key?slug=${encoded(name)}`;
 export const nxPath = (name: string) => `/nx/${name}/v1/cache/key`;
 const lfsPath = (name: string) => `/lfs/${name}/objects/${oid}`;
-const turboKey = (name: string) => ({ namespace: `turbo/${name}`, key: 'key' });
+export const turboKey = (name: string) => ({ namespace: `turbo/${name}`, key: 'key' });
 
-type Row = readonly [rule: string, operation: DataOperation, create: Create, attempt: Attempt];
+export type Row = readonly [rule: string, operation: DataOperation, create: Create, attempt: Attempt];
 
 /** A request to the route, with its placeholders filled in. `{name}` in a body stands for the name. */
 function route(

@@ -3,10 +3,11 @@
 
 import { withheldHash } from '../../base/digest.js';
 import type { StoredFile } from '../../names/file/file-info.js';
-import type { UploadSessions } from '../../names/file/session/upload-sessions.js';
+import type { SessionRights, UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
+import type { VersionOptions } from '../../names/file/version-options.js';
 import { authorizeFound } from './file-access.js';
-import { allows, type DataOperation, type Grant, ownRights } from './grants.js';
+import { allows, type DataOperation, type Grant, namespacesOf, ownRights } from './grants.js';
 import { authorizeName, isLink, needsName, operationOf, type Permission, type Principal } from './principal.js';
 import { seesDigests } from './visible-hash.js';
 import { isWriter } from './writers.js';
@@ -19,6 +20,12 @@ export function forSessions(principal: Principal): Principal {
     .filter(({ namespace }) => allows(principal, 'read', namespace) && allows(principal, 'write', namespace))
     .map(({ namespace }): Grant => ({ namespace, operations: ['read'] }));
   return { ...principal, grants: [...ownRights(principal).grants, ...written] };
+}
+
+/** The rights are only reported, so a running call does not depend on them. */
+export function sessionRights(principal: Principal): SessionRights {
+  const { call: _, ...rights } = forSessions(principal);
+  return { lists: namespacesOf(rights, 'read'), aborts: namespacesOf(rights, 'write') };
 }
 
 export async function authorizeUpload(
@@ -59,7 +66,15 @@ export async function seesUploadMetadata(uploads: Origins, principal: Principal,
   );
 }
 
-/** What the caller may see of a completed session. The version's writer is the session's creator. */
-export function visibleUpload(principal: Principal, file: StoredFile): StoredFile {
-  return seesDigests(principal, file.name, file.writer) ? file : { ...file, manifest: withheldHash, chunks: [] };
+/**
+ * What the caller may see of a completed session. The version's writer is the session's creator. A completion that has
+ * passed with a checksum proves that its caller has the content.
+ */
+export function visibleUpload(
+  principal: Principal,
+  file: StoredFile,
+  { expectedSha256 }: Pick<VersionOptions, 'expectedSha256'>,
+): StoredFile {
+  if (expectedSha256 !== undefined || seesDigests(principal, file.name, file.writer)) return file;
+  return { ...file, manifest: withheldHash, chunks: [] };
 }

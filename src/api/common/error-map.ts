@@ -10,9 +10,9 @@ import {
   type ErrorSubject,
   errorCode,
   errorCodeHeader,
-  errorReason,
   errorReasonHeader,
   isError,
+  unfinishedUploadsHeader,
 } from '../../base/errors.js';
 import type { Logger } from '../../base/monitoring/logger.js';
 
@@ -129,10 +129,11 @@ export function asConnectError(error: unknown, outOfRange: ErrorContext['outOfRa
   return new ConnectError(publicMessage(error), connect, isExact ? headers : { [errorCodeHeader]: code, ...headers });
 }
 
-/** Undefined for an error without a reason. */
-export function reasonHeaders(error: unknown): Record<string, string> | undefined {
-  const reason = errorReason(error);
-  return reason && { [errorReasonHeader]: reason };
+/** The headers or trailers that tell a client more than the code does. */
+export function reasonHeaders(error: unknown): Record<string, string> {
+  if (!(error instanceof CairnError)) return {};
+  const [{ reason }, uploadIds] = [error, error.subject?.uploadIds?.join(',')];
+  return { ...(reason && { [errorReasonHeader]: reason }), ...(uploadIds && { [unfinishedUploadsHeader]: uploadIds }) };
 }
 
 /** The messages of these codes usually name a file or an object. Such names appear only in the log. */

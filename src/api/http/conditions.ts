@@ -9,6 +9,7 @@ import isFresh from 'fresh';
 import { dateAt, parseTime } from '../../base/clock.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { refuseWithheldTag } from '../../names/file/if-match.js';
 import type { Exchange } from './exchange.js';
 
 export function blobTag(hash: BlobHash): string {
@@ -61,6 +62,7 @@ export function requireConditions(exchange: RequestHead, tag: string | undefined
     throw new CairnError('failed_precondition', 'this resource has no date for if-unmodified-since: use if-match');
   }
   if (checkConditions(exchange, tag, modifiedAt) === 'met') return;
+  refuseWithheldTag(exchange.header('if-match'));
   // The tag would let a caller that may only write or delete read the content.
   throw new CairnError(
     'failed_precondition',

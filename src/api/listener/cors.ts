@@ -2,7 +2,7 @@
 // read. By default none may. An allowed origin may send any request header.
 
 import { cors as connectCors } from '@connectrpc/connect';
-import { errorCodeHeader, errorReasonHeader } from '../../base/errors.js';
+import { errorCodeHeader, errorReasonHeader, unfinishedUploadsHeader } from '../../base/errors.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
 /** Adds the CORS headers. Returns true if the request was a preflight, to which it has then responded. */
@@ -23,6 +23,7 @@ const exposedHeaders = [
   ...connectCors.exposedHeaders,
   errorCodeHeader,
   errorReasonHeader,
+  unfinishedUploadsHeader,
   'Cairn-Kept-Until',
   'Cairn-Copies',
   'ETag',

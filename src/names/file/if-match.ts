@@ -1,6 +1,6 @@
 // The precondition that a file has a certain content. Another thread can rebuild it from its `source`.
 
-import { formatHash } from '../../base/digest.js';
+import { formatHash, withheldHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { Condition } from './version-adder.js';
 
@@ -10,6 +10,7 @@ export function ifMatch(etag: string | undefined): Condition | undefined {
   const check: Condition = (current) => {
     const actual = current && formatHash(current.manifest);
     if (actual === etag) return;
+    refuseWithheldTag(etag);
     // The tag would let a caller that may only write read the content.
     throw new CairnError(
       'failed_precondition',
@@ -17,4 +18,13 @@ export function ifMatch(etag: string | undefined): Condition | undefined {
     );
   };
   return Object.assign(check, { source: etag });
+}
+
+/** For a condition that has failed. Throws if it lists the tag that a caller gets in place of one that it may not see. */
+export function refuseWithheldTag(tags: string | undefined): void {
+  if (!tags?.includes(formatHash(withheldHash))) return;
+  throw new CairnError(
+    'failed_precondition',
+    'the etag of zeros matches nothing: the real one was withheld from a caller that may not read the file. To get it, complete the upload with the SHA-256 of its content',
+  );
 }

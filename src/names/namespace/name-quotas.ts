@@ -19,6 +19,7 @@ import {
   type WriteRules,
 } from '../../base/names/namespace.js';
 import { formatBytes } from '../../base/text/quantities.js';
+import type { NamedBytes } from './named-bytes.js';
 import type { NamespaceCatalog } from './namespace-catalog.js';
 
 /** Namespaces whose bytes a server remembers, apart from those with writes in flight. A quota with `*` has many. */
@@ -33,7 +34,7 @@ export interface NameQuotasDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all' | 'isWriteOnce'>;
   readonly clock: Pick<Clock, 'monotonic' | 'after'>;
   /** See `countNamedBytes`. */
-  count(namespace: string): Promise<number>;
+  count(namespace: string): Promise<NamedBytes>;
   /** See `VersionPruner.pruneNow`. */
   prune(namespace: string): Promise<number>;
   readonly checkSize?: WriteRules['checkSize'];
@@ -45,7 +46,9 @@ const refusals: readonly ErrorCode[] = ['invalid_argument', 'not_found', 'alread
 class Tally {
   /** The result of the last count. */
   countedBytes = 0;
-  /** The same, plus the writes since it began. */
+  /** The share of the unfinished uploads in it. */
+  uploadBytes = 0;
+  /** The last count, plus the writes since it began. */
   bytes = 0;
   /** The bytes of writes that have not committed yet. */
   pendingBytes = 0;
@@ -151,7 +154,7 @@ export class NameQuotas implements WriteRules {
       }
       if (index >= 0) {
         release();
-        throw overQuota(quotas[index]!, usedOf(index), bytes);
+        throw overQuota(quotas[index]!, usedOf(index), tallies[index]!.uploadBytes, bytes);
       }
       for (const tally of tallies) tally.pendingBytes += bytes - heldBytes;
       heldBytes = bytes;
@@ -227,11 +230,12 @@ export class NameQuotas implements WriteRules {
     const { writtenBytes, changesCount } = tally;
     const measure = async () => ({
       pruned: prunes ? { writtenBytes, changesCount, sparedBytes: await prune(namespace) } : undefined,
-      bytes: await count(namespace),
+      ...(await count(namespace)),
     });
     tally.counting ??= measure()
-      .then(({ pruned, bytes }) => {
+      .then(({ pruned, bytes, uploadBytes }) => {
         tally.pruned = pruned;
+        tally.uploadBytes = uploadBytes;
         tally.countedBytes = bytes;
         tally.bytes = bytes + tally.writtenBytes - writtenBytes;
         tally.countedAt = clock.monotonic();
@@ -263,8 +267,10 @@ export class NameQuotas implements WriteRules {
   }
 }
 
-function overQuota({ namespace, quotaBytes }: NamespaceQuota, usedBytes: number, bytes: number): CairnError {
-  const state = `uses ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}`;
+function overQuota(quota: NamespaceQuota, usedBytes: number, uploadBytes: number, bytes: number): CairnError {
+  const { namespace, quotaBytes } = quota;
+  const uploads = uploadBytes > 0 ? `, including ${formatBytes(uploadBytes)} for unfinished uploads` : '';
+  const state = `uses ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}${uploads}`;
   const advice =
     'delete or prune something in it, abort its unfinished uploads (`cairn file uploads`), or ask an admin to raise the quota';
   return new CairnError(

@@ -17,16 +17,23 @@ import { decodePin, pinKeys } from '../pin/pin-rows.js';
 import { decodeStream, decodeTail, streamKeys } from '../stream/stream-rows.js';
 import { decodeVersion, treeNameKeys } from '../tree/tree-name-rows.js';
 
+export interface NamedBytes {
+  readonly bytes: number;
+  /** The share of the unfinished uploads. */
+  readonly uploadBytes: number;
+}
+
 export async function countNamedBytes(
   kv: Pick<KvStore, 'range' | 'get'>,
   clock: Pick<Clock, 'now'>,
   uploads: UploadIndex,
   namespace: string,
-): Promise<number> {
+): Promise<NamedBytes> {
   let bytes = 0;
   // Before the files, so that an upload that completes meanwhile is not missed.
   for await (const { row } of (await uploads.within([namespace])).sessions)
     bytes += await uploadCost({ kv, clock }, row);
+  const uploadBytes = bytes;
   for await (const { value } of rowsIn(kv, ...namespaceRanges(fileKeys.byName, namespace))) {
     const file = decodeFileRow(value);
     bytes += rowCost(file.bytes, file.versions);
@@ -47,5 +54,5 @@ export async function countNamedBytes(
   for await (const { value } of rowsIn(kv, prefixRange(textKey(lfsLockPrefix)))) {
     if (covers(namespace, decodeLfsLock(value).repository)) bytes += rowCost(0);
   }
-  return bytes;
+  return { bytes, uploadBytes };
 }

@@ -1,8 +1,11 @@
 // What a caller without `read` still gets: successful calls, and the digests of its own content. The access matrix has the rest.
 
+import { hash } from 'node:crypto';
+import { Code, ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { formatHash, hashHex, withheldHash } from '../../../src/base/digest.js';
 import { ActionCache } from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { FileService } from '../../../src/gen/cairn/v1/file_service_pb.js';
 import { StreamService } from '../../../src/gen/cairn/v1/stream_service_pb.js';
 import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
@@ -130,4 +133,32 @@ it('does not return the equivalent result that a write-once key has kept', async
   const [name] = storedNamesOf({ namespace: 'bazel/inbox/once', key: `1/${actionDigest.hash}/1` });
   const records = [{ key: recordKeyOf(name), value: encodeCacheKey({ ...name, blob, details: {}, writtenAt: 1 }) }];
   expect((await bob.rpc(TierService).writeKeys({ records })).values[0]).toHaveLength(0);
+});
+
+it('gives the tag of an upload to another token that sends its checksum, and explains a tag of zeros', async () => {
+  const [name, data, zeros] = ['inbox/renewed', Buffer.from(content), formatHash(withheldHash)];
+  const { uploadId } = (await ann.rpc(FileService).createFileUpload({ name, size: BigInt(data.length) })).upload!;
+  const files = bob.rpc(FileService);
+  await files.uploadFilePart({ uploadId, data });
+  const complete = (proof?: string) =>
+    files.completeFileUpload({ uploadId, ...(proof && { sha256: hash('sha256', proof, 'buffer') }) }).then(
+      ({ file }) => file!.etag,
+      (error) => ConnectError.from(error).code,
+    );
+  const outcomes = [await complete('a guess'), await complete(), await complete('a guess'), await complete(content)];
+  const { etag } = (await teams.root.rpc(FileService).getFile({ name })).file!;
+  expect(outcomes).toEqual([Code.InvalidArgument, zeros, Code.InvalidArgument, etag]);
+  const checksum = { 'cairn-checksum': `sha256:${hash('sha256', content)}` };
+  expect((await dataOf(bob, `POST /api/v1/uploads/${uploadId}/complete`)).chunks).toEqual([]);
+  expect((await dataOf(bob, `POST /api/v1/uploads/${uploadId}/complete`, undefined, checksum)).chunks).toHaveLength(1);
+
+  await expect(files.writeFile({ name, ifMatch: zeros })).rejects.toMatchObject({
+    code: Code.FailedPrecondition,
+    message: expect.stringContaining('withheld'),
+  });
+  expect(await bob.http(`PUT /files/${name}`, 'next', { 'if-match': `"${zeros}"` })).toMatchObject({
+    status: 412,
+    text: expect.stringContaining('withheld'),
+  });
+  await files.writeFile({ name, ifMatch: etag });
 });

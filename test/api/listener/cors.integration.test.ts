@@ -77,7 +77,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('responses over %s', (version) => {
         expect.arrayContaining([
           ...['grpc-status', 'grpc-message', 'grpc-status-details-bin'],
           ...['etag', 'content-range', 'accept-ranges', 'location', 'content-disposition', 'x-file-id'],
-          ...['cairn-kept-until', ...tusResponse],
+          ...['cairn-kept-until', 'cairn-unfinished-uploads', ...tusResponse],
         ]),
       );
     }

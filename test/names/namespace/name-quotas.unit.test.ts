@@ -8,7 +8,12 @@ it('adds the writes that overlap a count to its result, and no earlier ones', as
   const clock = new ManualClock();
   const count = vi.fn(async () => 0);
   const catalog = { all: [{ namespace: 'web', quotaBytes: 100 }], isWriteOnce: () => false };
-  const quotas = new NameQuotas({ catalog, clock, count, prune: async () => 0 });
+  const quotas = new NameQuotas({
+    catalog,
+    clock,
+    count: async () => ({ bytes: await count(), uploadBytes: 0 }),
+    prune: async () => 0,
+  });
   await quotas.charge('web/before', 10, async () => {});
 
   let endCount = (_bytes: number) => {};

@@ -9,7 +9,7 @@ import { protocolLimits } from '../../../base/limits/protocol.js';
 import { refuseRestrictions } from '../../../base/restrictions.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
 import { authorizeName } from '../../auth/principal.js';
-import { authorizeUpload, seesUploadMetadata } from '../../auth/upload-access.js';
+import { authorizeUpload, seesUploadMetadata, sessionRights } from '../../auth/upload-access.js';
 import type { Exchange } from '../exchange.js';
 import { readBody } from '../request-body.js';
 import { type HttpResponse, Refusal } from '../response.js';
@@ -46,7 +46,8 @@ export function tusRoutes({ uploads, files }: TusRoutesDeps): Route[] {
       const exchange = exchanges.get(request)!;
       authorizeName(exchange.principal, 'write', fileNameOf(upload));
       const contentType = upload.metadata?.filetype ?? upload.metadata?.type ?? undefined;
-      store.options.set(upload, sessionOptions(exchange, { ifExists: undefined, contentType }));
+      const options = sessionOptions(exchange, { ifExists: undefined, contentType });
+      store.options.set(upload, { rights: sessionRights(exchange.principal), ...options });
       return {};
     },
     onUploadFinish: async (_request, { id }) => ({ headers: { 'X-File-Id': (await uploads.complete(id)).fileId } }),

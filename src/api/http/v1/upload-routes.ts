@@ -10,7 +10,13 @@ import type { CreateUploadOptions, UploadSessions } from '../../../names/file/se
 import type { UploadInfo } from '../../../names/file/upload-rows.js';
 import { namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
-import { authorizeUpload, forSessions, seesUploadedContent, visibleUpload } from '../../auth/upload-access.js';
+import {
+  authorizeUpload,
+  forSessions,
+  seesUploadedContent,
+  sessionRights,
+  visibleUpload,
+} from '../../auth/upload-access.js';
 import { hasBodyDigest } from '../body-digest.js';
 import { checkOf, type Preconditions } from '../conditions.js';
 import { isEncoded } from '../decoded-body.js';
@@ -155,6 +161,7 @@ function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
           partBytesMax: body.chunk_size,
           sender: body.sender,
           copyOf: mayCopy ? source : undefined,
+          rights: sessionRights(exchange.principal),
           ...sessionOptions(exchange, { ifExists: body.if_exists, contentType: body.content_type }),
         };
         return sessionData(await uploads.create(body.file_name, body.file_size, options));
@@ -230,7 +237,7 @@ function partRoutes({ files, uploads }: UploadRoutesDeps): ApiRoute[] {
         const [{ sender }, isRestored] = [call.query, call.query.restored !== undefined];
         const file = await uploads.complete(call.path('upload_id'), { sender, isRestored, ...options });
         return {
-          ...storedFileData(visibleUpload(call.exchange.principal, file)),
+          ...storedFileData(visibleUpload(call.exchange.principal, file, options)),
           ...expiringData(isRestored ? await files.expiring(file) : undefined),
         };
       },

@@ -48,10 +48,14 @@ type OptionFields = Pick<
   'contentType' | 'failIfExists' | 'ifMatch' | 'idempotencyKey' | 'sha256' | 'copiesMin'
 >;
 
-export function versionOptions(request: OptionFields, principal: Principal): Required<VersionOptions> {
-  const { sha256 } = request;
+/** In hex. Undefined if the field is empty. */
+export function sha256Of({ sha256 }: Pick<OptionFields, 'sha256'>): string | undefined {
   if (sha256.length !== 0 && sha256.length !== sha256Bytes)
     throw new CairnError('invalid_argument', `sha256 must be ${sha256Bytes} bytes, not ${sha256.length}`);
+  return toHex(sha256) || undefined;
+}
+
+export function versionOptions(request: OptionFields, principal: Principal): Required<VersionOptions> {
   if (request.idempotencyKey.length > idempotencyKeyCharactersMax)
     throw new CairnError(
       'invalid_argument',
@@ -62,7 +66,7 @@ export function versionOptions(request: OptionFields, principal: Principal): Req
     ifExists: request.failIfExists ? 'fail' : 'version',
     when: ifMatch(request.ifMatch),
     idempotencyKey: request.idempotencyKey || undefined,
-    expectedSha256: toHex(sha256) || undefined,
+    expectedSha256: sha256Of(request),
     copiesMin: request.copiesMin || undefined,
     writer: writerOf(principal),
   };

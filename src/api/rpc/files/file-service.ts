@@ -20,14 +20,14 @@ import type { NamedFiles } from '../../../names/file/named-files.js';
 import type { UploadSessions } from '../../../names/file/session/upload-sessions.js';
 import { namespacesOf } from '../../auth/grants.js';
 import type { Principal } from '../../auth/principal.js';
-import { authorizeUpload, visibleUpload } from '../../auth/upload-access.js';
+import { authorizeUpload, sessionRights, visibleUpload } from '../../auth/upload-access.js';
 import { visibleHash } from '../../auth/visible-hash.js';
 import { visibleWriter } from '../../auth/writers.js';
 import { principalOf } from '../call/call-state.js';
 import { expiringField } from '../call/expiring-field.js';
 import { pageCount, shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
-import { repeatMessage, uploadMessage, versionMessage, versionOptions } from './file-messages.js';
+import { repeatMessage, sha256Of, uploadMessage, versionMessage, versionOptions } from './file-messages.js';
 import { admitName, findVersion, getFile, requestedRange, uploadFilePart, writeFile } from './file-transfers.js';
 
 export interface FileCallDeps {
@@ -59,9 +59,10 @@ export function fileService(deps: FileCallDeps): ServiceImpl<typeof FileService>
     },
     async completeFileUpload(request, context) {
       await authorizeUpload(sessions, principalOf(context), 'write:name', request.uploadId);
-      const file = await sessions.complete(request.uploadId, { when: ifMatch(request.ifMatch) });
+      const options = { when: ifMatch(request.ifMatch), expectedSha256: sha256Of(request) };
+      const file = await sessions.complete(request.uploadId, options);
       await sessions.repeats.end(request.uploadId);
-      return { file: versionMessage(visibleUpload(principalOf(context), file)) };
+      return { file: versionMessage(visibleUpload(principalOf(context), file, options)) };
     },
     async abortFileUpload({ uploadId }, context) {
       await authorizeUpload(sessions, principalOf(context), 'write:name', uploadId);
@@ -130,10 +131,10 @@ async function createUpload({ sessions }: FileCallDeps, request: CreateFileUploa
   admitName(principal, 'write', name);
   const { when: _, ...terms } = versionOptions(request, principal);
   const repeat = await sessions.repeats.begin(name, size, terms);
-  if (repeat === undefined)
-    return {
-      upload: uploadMessage(await sessions.create(name, size, { resumes: true, signal: context.signal, ...terms })),
-    };
+  if (repeat === undefined) {
+    const options = { resumes: true, signal: context.signal, rights: sessionRights(principal), ...terms };
+    return { upload: uploadMessage(await sessions.create(name, size, options)) };
+  }
   const { file } = repeat;
   const manifest = visibleHash(principal, name, file.manifest, file.writer);
   return { upload: repeatMessage(repeat), file: versionMessage({ ...file, manifest }) };

@@ -5,7 +5,7 @@ import { hash } from 'node:crypto';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
 import { sleep } from '../../../base/clock.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { CairnError, type ErrorSubject, errorCode } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { rowCost } from '../../../base/names/namespace.js';
 import { decodeWriter } from '../../../base/names/writer.js';
@@ -321,7 +321,7 @@ async function* tailOf(writer: UploadWriter): AsyncGenerator<Uint8Array> {
   }
 }
 
-function isOverQuota(error: unknown): boolean {
+export function isOverQuota(error: unknown): error is CairnError & { readonly subject: ErrorSubject } {
   return error instanceof CairnError && error.code === 'no_space' && error.subject?.kind === 'namespace';
 }
 

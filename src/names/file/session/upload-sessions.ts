@@ -9,7 +9,7 @@ import { emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode, rethrowWithoutDigests } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
-import { decodeWriter, encodeWriter, type Writer } from '../../../base/names/writer.js';
+import { decodeWriter, encodeWriter, isSameWriter, type Writer } from '../../../base/names/writer.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
@@ -38,7 +38,7 @@ import type { VersionAttributes } from '../version-attributes.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
 import { type PartOptions, type PartSink, receivePart, withResumedWriter } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks } from './received-chunks.js';
-import { ignoreNotFound, UploadCreator, type UploadPlacement } from './upload-creator.js';
+import { ignoreNotFound, isOverQuota, UploadCreator, type UploadPlacement } from './upload-creator.js';
 import { type FoundUploads, findUploads, scanUploads, UploadIndex } from './upload-index.js';
 import { type UploadLease, UploadLeases } from './upload-leases.js';
 import { copyOf, expiryOf, isSupersededByCopy, unreservedBytes, withWholeSize } from './upload-quota.js';
@@ -65,6 +65,9 @@ const uploadSweepMilliseconds = 600_000;
 /** A session that cannot fit the disk is deleted from this offset on. Below it, it only loses its bytes. */
 const deletedUploadBytesMin = 16 * mib;
 
+/** The IDs of unfinished uploads in one refusal, which travel in a header. */
+const refusalUploadsCountMax = 32;
+
 /** See `SpaceGate`. */
 interface SessionDisk {
   canHold(bytes: number): Promise<boolean>;
@@ -87,12 +90,20 @@ export interface CompletedUpload extends StoredFile {
   readonly metadata: UploadMetadata | undefined;
 }
 
+/** The namespaces in which a caller may list sessions, and those in which it may abort them. Undefined stands for all. */
+export interface SessionRights {
+  readonly lists: Within['within'];
+  readonly aborts: Within['within'];
+}
+
 /** A session stores its options, and applies them again when it is completed. It cannot store `when`. */
 export interface CreateUploadOptions extends Omit<VersionOptions, 'when'>, UploadPlacement {
   readonly when?: undefined;
   readonly partBytesMax?: number | undefined;
   readonly sender?: string | undefined;
   readonly metadata?: UploadMetadata | undefined;
+  /** With these, the refusal by a quota names the sessions that the caller can abort to make room. */
+  readonly rights?: SessionRights | undefined;
 }
 
 /** These apply in addition to the session's options. The attributes are those of the session. */
@@ -172,6 +183,7 @@ export class UploadSessions {
       writer,
       expectedSha256,
       idempotencyKey,
+      rights,
       ...placement
     } = options;
     placement satisfies NoOptions<'when'>;
@@ -202,7 +214,27 @@ export class UploadSessions {
       yieldsQuota: placement.group !== undefined || undefined,
       exceedsDisk: (await disk?.canHold(size)) === false || undefined,
     };
-    return this.#info(await this.#creator.create(terms, placement));
+    try {
+      return this.#info(await this.#creator.create(terms, placement));
+    } catch (cause) {
+      if (rights === undefined || !isOverQuota(cause)) throw cause;
+      const uploadIds = await this.#abortableIn(cause.subject.id, rights, writer);
+      throw new CairnError(cause.code, cause.message, { cause, subject: { ...cause.subject, uploadIds } });
+    }
+  }
+
+  /** An ID lets any writer continue its session. So a caller gets only those that it may list, or has created. */
+  async #abortableIn(
+    namespace: string,
+    { lists, aborts }: SessionRights,
+    writer: Writer | undefined,
+  ): Promise<string[]> {
+    const uploadIds: string[] = [];
+    for await (const { row } of (await this.#index.within([namespace])).sessions) {
+      const mayKnow = isWithin(lists, row.name) || isSameWriter(writer, decodeWriter(row.by));
+      if (mayKnow && isWithin(aborts, row.name) && uploadIds.push(row.uploadId) === refusalUploadsCountMax) break;
+    }
+    return uploadIds;
   }
 
   /** Throws `no_space` if a file of this size would exceed a quota now. */

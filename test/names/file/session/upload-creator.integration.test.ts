@@ -41,7 +41,8 @@ async function start(quotaBytes: number, countMilliseconds = 0) {
   const clock = new ManualClock();
   const index = new UploadIndex(kv);
   await index.repair();
-  const used = () => countNamedBytes(kv, clock, index, 'team');
+  const measure = () => countNamedBytes(kv, clock, index, 'team');
+  const used = async () => (await measure()).bytes;
   const catalog = {
     all: [{ namespace: 'team', quotaBytes, isPublic: false, isWriteOnce: false }],
     isWriteOnce: () => false,
@@ -52,7 +53,7 @@ async function start(quotaBytes: number, countMilliseconds = 0) {
       catalog,
       clock,
       prune: async () => 0,
-      count: () => used().finally(() => clock.advance(countMilliseconds)),
+      count: () => measure().finally(() => clock.advance(countMilliseconds)),
     }),
     store: new MemoryStore(),
     retention: withoutDeletions(kv),

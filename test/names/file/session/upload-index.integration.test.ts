@@ -61,7 +61,7 @@ it.each([100, 10_000])(
       range.mock.settledResults.reduce((sum, { value }) => sum + value.items.length, get.mock.calls.length);
     expect([await names({ name: 'users/7/photo' }), readRows()]).toEqual([['users/7/photo'], 2]);
     expect([await names({ within: ['users/ann'] }), readRows()]).toEqual([['users/ann/photo'], 4]);
-    expect([await countNamedBytes(kv, clock, index, 'users/ann'), readRows()]).toEqual([5000, 6]);
+    expect([(await countNamedBytes(kv, clock, index, 'users/ann')).bytes, readRows()]).toEqual([5000, 6]);
   },
 );
 
