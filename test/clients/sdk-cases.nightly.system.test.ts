@@ -1,12 +1,16 @@
 // The TypeScript, Python and Go clients run the steps of `sdk/cases.json` against faulty servers, and must get the same
 // results.
 
+import { mkdtemp } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { useAuthority } from '../support/certificates.js';
 import { MemoryStore } from '../support/memory-store.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';
 import { readProjectFile } from '../support/source-tree.js';
+import { suiteDirectory } from '../support/suite-directory.js';
+import { startTeams, type Teams } from '../support/teams.js';
 import { type FaultyServer, startFaultyServer } from './faulty-server.js';
 import { asyncPython, ownClient, programClients } from './program-clients.js';
 import { installed } from './toolchains.js';
@@ -23,13 +27,22 @@ interface SharedCase extends Omit<Case, 'addresses'> {
   readonly name: string;
   /** The kind of server at each address. Defaults to one healthy server. */
   readonly servers?: readonly string[];
+  /** The operations of the client's token, by namespace. Such a case gets a server of its own, with accounts. */
+  readonly grants?: Readonly<Record<string, readonly string[]>>;
   readonly steps: readonly SharedStep[];
+  /** What an admin then reads, by path. */
+  readonly leaves?: Readonly<Record<string, Content>>;
 }
 
+const directory = suiteDirectory('sdk-cases');
 const authority = useAuthority();
 const cases = JSON.parse(readProjectFile('sdk/cases.json')) as readonly SharedCase[];
 
-const expected = cases.map(({ name, steps }) => ({ name, saw: steps.map(wanted) }));
+const expected = cases.map(({ name, steps, leaves = {} }) => ({
+  name,
+  saw: steps.map(wanted),
+  left: Object.values(leaves).map((content) => shown(contentOf(content))),
+}));
 
 function wanted({ gives, sees, fails }: SharedStep): unknown {
   if (fails !== undefined) return { error: fails };
@@ -43,17 +56,28 @@ async function seenBy(client: (cases: readonly Case[]) => Promise<readonly unkno
   const { url, server } = await serve(new MemoryStore());
   const faulty: FaultyServer[] = [];
   const given: Case[] = [];
-  for (const { servers = ['right'], options, steps } of cases) {
-    const own = await Promise.all(servers.map((kind) => startFaultyServer(kind, url, authority.server)));
+  const withAccounts = new Map<string, Teams>();
+  for (const { name, servers = ['right'], grants, options, steps } of cases) {
+    const teams = grants && (await startTeams(await mkdtemp(join(directory, 'data-')), { workers: 3 }));
+    if (teams) withAccounts.set(name, teams);
+    const own = await Promise.all(servers.map((kind) => startFaultyServer(kind, teams?.url ?? url, authority.server)));
     faulty.push(...own);
     const asked = steps.map(({ gives, sees, fails, ...step }) => step);
     const addresses = own.map(({ address }) => address);
-    given.push({ addresses, options: { ...options, ca: authority.ca }, steps: asked });
+    const token = (await teams?.scoped(grants!))?.token;
+    given.push({ addresses, options: { ...options, token, ca: authority.ca }, steps: asked });
   }
   try {
-    return (await client(given)).map((saw, i) => ({ name: cases[i]!.name, saw }));
+    const seen = await client(given);
+    return await Promise.all(
+      cases.map(async ({ name, leaves = {} }, i) => {
+        const read = async (path: string) => shown(Buffer.from(`${await withAccounts.get(name)!.root.get(path)}`));
+        return { name, saw: seen[i], left: await Promise.all(Object.keys(leaves).map(read)) };
+      }),
+    );
   } finally {
     for (const each of faulty) each.close();
+    for (const teams of withAccounts.values()) await teams.close();
     await server.close();
   }
 }

@@ -2,9 +2,14 @@
 
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { toLumeoError } from '../../src/api/common/error-map.js';
 import { failedToConnect } from '../../src/base/network/failed-to-connect.js';
+import type { CairnClient } from '../../src/client/cairn-client.js';
+import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import type { ResumableSession } from '../../src/client/files/resumable-session.js';
 
@@ -41,6 +46,7 @@ export interface Case {
     readonly maxConnections?: number;
     readonly username?: string;
     readonly password?: string;
+    readonly token?: string | undefined;
     /** The path of the CA certificate to trust. */
     readonly ca?: string;
   };
@@ -66,15 +72,18 @@ export async function runCase({ addresses, options, steps }: Case): Promise<unkn
     enableCache: options?.cache,
     user: options?.username,
     password: options?.password,
+    token: options?.token,
     ca: options?.ca && readFileSync(options.ca),
   });
-  const run = new Run(client);
+  const trees = connect(addresses, { token: options?.token });
+  const run = new Run(client, trees);
   const seen: unknown[] = [];
   for (const step of steps) {
     const result = await run.do(step).catch((error: unknown) => ({ error: codeOf(error) }));
     seen.push(result ?? null);
   }
   client.close();
+  trees.close();
   return seen;
 }
 
@@ -88,7 +97,10 @@ class Run {
   readonly #files = new Map<string, string>();
   readonly #sessions = new Map<string, ResumableSession>();
 
-  constructor(client: FileClient) {
+  constructor(
+    client: FileClient,
+    private readonly trees: CairnClient,
+  ) {
     this.#client = client;
   }
 
@@ -108,6 +120,8 @@ class Run {
       }
       case 'uploadFile':
         return this.#remember(step, await client.uploadFile(name, step.path!));
+      case 'sync':
+        return this.#sync(name, content);
       case 'download':
         return shown(await this.#download(fileId, step));
       case 'info': {
@@ -160,6 +174,13 @@ class Run {
         ]);
     }
     throw new Error(`there is no step ${what}`);
+  }
+
+  /** Stores a directory whose only file is `a.txt`. */
+  async #sync(name: string, content: Content): Promise<void> {
+    const directory = await mkdtemp(join(tmpdir(), 'cairn-cases-'));
+    await writeFile(join(directory, 'a.txt'), contentOf(content));
+    await this.trees.sync(directory, { name, cache: false }).finally(() => rm(directory, { recursive: true }));
   }
 
   /** Only `downloadAll` resumes after a broken connection. */

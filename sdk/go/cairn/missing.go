@@ -40,6 +40,10 @@ func (s *Store) isCache(ctx context.Context) (bool, error) {
 // negotiate returns the digests to upload. For standalone blobs, the server first promotes its collectable copies.
 func (s *Store) negotiate(ctx context.Context, digests []Digest, isCollectable bool) ([]Digest, error) {
 	missing, err := s.findMissing(ctx, digests, true)
+	if CodeOf(err) == CodePermissionDenied {
+		// A caller that may only write cannot ask, so it sends everything.
+		return without(digests, nil), nil
+	}
 	if err != nil || isCollectable {
 		return missing, err
 	}

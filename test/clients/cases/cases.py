@@ -9,6 +9,8 @@ import hashlib
 import inspect
 import json
 import sys
+import tempfile
+from pathlib import Path
 
 from lumeofs import AsyncClient, AsyncUploadSession, Client, ClientConfig, LumeoFSError
 
@@ -60,6 +62,11 @@ class Steps:
     def uploadFile(self, name, path):
         with open(path, "rb") as file:
             return self.client.upload(name, file)
+
+    def sync(self, name, content):
+        with tempfile.TemporaryDirectory() as directory:
+            Path(directory, "a.txt").write_bytes(content_of(content))
+            self.client.sync(directory, name=name)
 
     def downloadFile(self, file, path):
         with open(path, "wb") as target:
@@ -145,6 +152,7 @@ def run(case):
         max_connections=options.get("maxConnections", 16),
         username=options.get("username"),
         password=options.get("password"),
+        token=options.get("token"),
         ca=options.get("ca"),
     )
     client = open_client(config)

@@ -12,9 +12,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/lumeofs/lumeofs-go-sdk/cairn"
 	"github.com/lumeofs/lumeofs-go-sdk/client"
 )
 
@@ -58,6 +60,7 @@ type testCase struct {
 	Options   struct {
 		Compression, Cache     bool
 		Username, Password, CA string
+		Token                  string
 		MaxConnections         int
 	}
 	Steps []step
@@ -68,6 +71,8 @@ type run struct {
 	client   *client.Client
 	files    map[string]string
 	sessions map[string]*client.UploadSession
+	// uploadFrom also tries a delta if the case has a token, because that needs further rights.
+	uploadFrom func(context.Context, string, io.Reader, client.UploadOptions) (string, error)
 }
 
 // idOf resolves a name that a step has defined, and returns any other string unchanged.
@@ -85,7 +90,7 @@ func (r *run) do(ctx context.Context, s step) (any, error) {
 	switch s.Do {
 	case "upload", "resume":
 		options := client.UploadOptions{IfExists: s.IfExists, Resume: s.Do == "resume"}
-		id, err := r.client.UploadFrom(ctx, s.Name, bytes.NewReader(s.Content), options)
+		id, err := r.uploadFrom(ctx, s.Name, bytes.NewReader(s.Content), options)
 		r.files[as] = id
 		return nil, err
 	case "uploadFile":
@@ -93,6 +98,13 @@ func (r *run) do(ctx context.Context, s step) (any, error) {
 		must(err)
 		defer file.Close()
 		r.files[as], err = r.client.UploadFrom(ctx, s.Name, file, client.UploadOptions{})
+		return nil, err
+	case "sync":
+		directory, err := os.MkdirTemp("", "cairn-cases-")
+		must(err)
+		defer os.RemoveAll(directory)
+		must(os.WriteFile(filepath.Join(directory, "a.txt"), s.Content, 0o600))
+		_, err = cairn.NewStore(r.client).Sync(ctx, directory, cairn.SyncOptions{Name: s.Name})
 		return nil, err
 	case "downloadFile":
 		target, err := os.Create(s.Path)
@@ -270,10 +282,14 @@ func main() {
 			MaxConnections: each.Options.MaxConnections,
 			Username:       each.Options.Username,
 			Password:       each.Options.Password,
+			Token:          each.Options.Token,
 			TLS:            trusting(each.Options.CA),
 		})
 		must(err)
-		r := run{made, map[string]string{}, map[string]*client.UploadSession{}}
+		r := run{made, map[string]string{}, map[string]*client.UploadSession{}, made.UploadFrom}
+		if each.Options.Token != "" {
+			r.uploadFrom = cairn.Client{Store: cairn.NewStore(made), Client: made}.UploadFrom
+		}
 		saw := []any{}
 		for _, step := range each.Steps {
 			seen, err := r.do(context.Background(), step)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import BinaryIO, cast
@@ -14,7 +14,7 @@ from blake3 import blake3
 from ..batching import in_batches
 from ..calls import Calls, data_of
 from ..content import BytesPart, Content, FilePart, Part, body_of_part, open_path, pieces_of, whole_part
-from ..errors import FileAlreadyExists, InvalidParameter
+from ..errors import FileAlreadyExists, InvalidParameter, PermissionDenied, StorageError
 from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import field
 from ..limits import DELTAS_MAX, PART_BYTES, RESUMABLE_BLOB_BYTES_MIN, TRANSFERS_MAX
@@ -37,7 +37,7 @@ async def put_blob(calls: Calls, content: Content | os.PathLike[str], base: byte
         digest = await digest_of(part)
         if is_small(digest):
             await _write_batch(calls, {digest: b"".join([piece async for piece in part.pieces(0, part.size)])}, False)
-        elif await find_missing(calls, [digest]):
+        elif await _to_send(calls, [digest]):
             await _write(calls, part, digest, (await _own_bases(calls, [digest])).get(digest, base), False)
         return digest
 
@@ -50,7 +50,7 @@ async def put_missing(
     collectable: bool = False,
 ) -> None:
     """Stores the blobs that the server lacks. `bases` has the hashes of similar stored blobs."""
-    missing = await find_missing(calls, sources, collectable=collectable)
+    missing = await _to_send(calls, sources, collectable=collectable)
     large = [digest for digest in missing if not is_small(digest)]
     deltas = {digest: bases[digest] for digest in large if digest in bases}
     if not collectable:
@@ -71,9 +71,17 @@ async def put_missing(
     await calls.map(send_alone, list(deltas), DELTAS_MAX)
 
 
+async def _to_send(calls: Calls, digests: Collection[Digest], *, collectable: bool = False) -> list[Digest]:
+    """The blobs that the server lacks. A caller that may only write cannot ask, so it sends everything."""
+    try:
+        return await find_missing(calls, digests, collectable=collectable)
+    except PermissionDenied:
+        return list(digests)
+
+
 async def _own_bases(calls: Calls, digests: list[Digest]) -> dict[Digest, bytes]:
     """A blob that a named tree already has is its own base, so that the server copies all of it."""
-    absent = set(await find_missing(calls, digests, collectable=True))
+    absent = set(await _to_send(calls, digests, collectable=True))
     return {digest: digest.hash for digest in digests if digest not in absent}
 
 
@@ -129,7 +137,23 @@ async def _write(calls: Calls, content: Part, digest: Digest, base: bytes | None
             headers, body = {"cairn-resume-offset": str(start)}, body_of_part(content, start, digest.size)
             await via.exchange("PUT", f"/blobs/{digest.hash.hex()}", data_of, headers=headers, body=body)
 
-    if digest.size < RESUMABLE_BLOB_BYTES_MIN:
-        await send(calls, 0)
-    else:
-        await resume_upload(calls, digest, collectable, send)
+    try:
+        if digest.size < RESUMABLE_BLOB_BYTES_MIN:
+            await send(calls, 0)
+        else:
+            await resume_upload(calls, digest, collectable, send)
+    except PermissionDenied:
+        await _write_in_parts(calls, content, digest, collectable)
+
+
+async def _write_in_parts(calls: Calls, content: Part, digest: Digest, collectable: bool) -> None:
+    """For a caller that may only write, since `Assemble` also needs the right to read."""
+    at = 0
+    while True:
+        data = b"".join([piece async for piece in content.pieces(at, min(digest.size, at + PART_BYTES))])
+        request = field(1, encode_digest(digest)), field(2, collectable), field(4, at), field(5, data)
+        before, at = at, (await unary(calls, "BlobService/UploadPart", *request)).integer(1)
+        if at == digest.size:
+            return
+        if not before < at < digest.size:
+            raise StorageError("the server did not confirm the upload")
