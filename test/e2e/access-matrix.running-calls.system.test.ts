@@ -7,7 +7,8 @@ import { deferred } from '../../src/base/async/deferred.js';
 import type { AccountClient } from '../../src/client/services/account-client.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { content, namedOperations, textOf, treeNode } from '../support/named-operations.js';
-import { methods, ruleOf } from '../support/permission-table.js';
+import { methods } from '../support/permission-table.js';
+import { labelOf, promisedOutcome } from '../support/route-differences.js';
 import { suiteDirectory } from '../support/suite-directory.js';
 import { everything, startTeams, type Teams } from '../support/teams.js';
 
@@ -17,7 +18,6 @@ const tokenSeconds = 600;
 const changes = namedOperations.filter(
   ({ operation, rule }) => operation !== 'read' && !rule.endsWith('/objects/batch'),
 );
-const isEndless = (rule: string) => rule.includes('/streams/') || rulesOf(rule)?.isEndless === true;
 /** These have no body, so the server does not wait for their clients. */
 const withoutBody = /^DELETE |\/(restore|complete)$|^POST \/api\/v1\/tus\/?$/;
 
@@ -39,7 +39,7 @@ const columns: [string, readonly Change[], passes: (rule: string) => boolean][] 
   ['a revocation', [(accounts, { name, tokenId }) => accounts.revokeToken(name, tokenId)], () => false],
   ['the loss of its grant', [removeGrant('team')], () => false],
   ['the loss of another grant', [removeGrant('unrelated')], () => true],
-  ['an expiry', [expire, removeGrant('unrelated')], (rule) => !isEndless(rule)],
+  ['an expiry', [expire, removeGrant('unrelated')], (rule) => promisedOutcome('expiry', labelOf(rule)) === 'succeeds'],
   ['an expiry, and the revocation of the parent', [expire, revokeParent], () => false],
   ['an expiry, and the loss of its grant', [expire, removeGrant('team')], () => false],
   [
@@ -57,7 +57,7 @@ it('takes only these streams for endless', () => {
     ...['WatchEvents', 'WatchKeys', 'WatchNodes', 'WatchTask'],
   ]);
   // A call that streams in both directions is most likely endless too.
-  const others = methods.filter((each) => each.methodKind === 'bidi_streaming' && !isEndless(ruleOf(each)));
+  const others = methods.filter((each) => each.methodKind === 'bidi_streaming' && !rulesOf(each)?.isEndless);
   const ofClients = others.filter((each) => !['public', 'node'].includes(rulesOf(each)!.need));
   expect(ofClients.map(({ name }) => name)).toEqual(['Assemble']);
 });

@@ -10,6 +10,7 @@ import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
 import { UploadRelayService } from '../../src/gen/cairn/v1/upload_relay_service_pb.js';
+import { libraryOperations } from '../support/library-operations.js';
 import {
   content,
   contentPath,
@@ -19,9 +20,12 @@ import {
   treeNode,
 } from '../support/named-operations.js';
 import { methods, readRouteRules, routeRules, ruleOf, rulesThat } from '../support/permission-table.js';
+import { promisedOutcome } from '../support/route-differences.js';
 import { prepareSecrets, storeSecret } from '../support/secrets.js';
 import { suiteDirectory } from '../support/suite-directory.js';
 import { everything, type Probe, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
+
+const local = suiteDirectory('matrix-local');
 
 /** By the start of a name: the namespace that it is in. */
 const owners = {
@@ -45,13 +49,18 @@ const rights: Record<string, Record<string, readonly string[]>> = {
   'reading token of team-a': { 'team-a': ['read'], 'team-b': everything },
   'reader with a grant': { '*': ['read'], 'team-a': ['write'] },
   'short writing token of team-a': { 'team-a': ['write'] },
+  'writing token that reads elsewhere': { 'team-a': ['write'], 'team-b': ['read'] },
   anonymous: {},
 };
 
 const streamingRules = methods.filter(({ methodKind }) => /^(client|bidi)/.test(methodKind)).map(ruleOf);
-const cases = namedOperations.flatMap((each) =>
-  (streamingRules.includes(each.rule) ? ['HTTP', 'WebSocket'] : ['HTTP']).map((over) => ({ over, ...each })),
-);
+/** These read all names, so they run while there are few. */
+const readsAll = ({ rule }: NamedOperation) => Number(/Measure|List(Str|Named|Pins)|LIST|Explain|metrics/.test(rule));
+const cases = namedOperations
+  .toSorted((a, b) => readsAll(b) - readsAll(a))
+  .flatMap((each) =>
+    (streamingRules.includes(each.rule) ? ['HTTP', 'WebSocket'] : ['HTTP']).map((over) => ({ over, ...each })),
+  );
 
 const isSession = (rule: string) => /\/api\/v1\/uploads|\/tus|FileService.*Upload/.test(rule);
 
@@ -76,7 +85,7 @@ function codeOf(caller: TeamCaller, method: DescMethod): Promise<Code | undefine
   );
 }
 
-describe.each([0, 1])('with %i workers', (workers) => {
+describe.each([0, 3])('with %i workers', (workers) => {
   let directory: string;
   let teams: Teams;
   let callers: Record<string, TeamCaller>;
@@ -97,6 +106,12 @@ describe.each([0, 1])('with %i workers', (workers) => {
       grants: [{ namespace: 'team-a', operations: ['write'] }],
       seconds: 3600,
     });
+    const elsewhere = await backend.createToken({
+      grants: [
+        { namespace: 'team-a', operations: ['write'] },
+        { namespace: 'team-b', operations: ['read'] },
+      ],
+    });
     callers = {
       writer: await teams.add('writer', ['writer']),
       reader: await teams.add('reader', ['reader']),
@@ -105,6 +120,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
       'reading token of team-a': await teams.scoped(rights['reading token of team-a']!),
       'reader with a grant': await teams.add('bo', ['reader'], [{ namespace: 'team-a', operations: ['write'] }]),
       'short writing token of team-a': teams.as(short.token),
+      'writing token that reads elsewhere': teams.as(elsewhere.token),
       anonymous: teams.as(undefined),
     };
   });
@@ -169,6 +185,18 @@ describe.each([0, 1])('with %i workers', (workers) => {
     ]);
   });
 
+  it.each(libraryOperations(local))('$rule needs $operation', async ({ operation, create, attempt }) => {
+    const name = `team-a/x${++count}`;
+    const id = await create(teams.root, name);
+    const tried = ['token of team-b', 'short writing token of team-a', 'writing token that reads elsewhere'];
+    for (const caller of [...tried, 'reading token of team-a', 'account of team-a']) {
+      const isAllowed = rights[caller]!['team-a']?.includes(operation) === true;
+      const own = isAllowed && operation !== 'read' ? `team-a/x${++count}` : name;
+      const ownId = own === name ? id : await create(teams.root, own);
+      expect(await attempt(callers[caller]!, own, ownId), caller).toBe(isAllowed);
+    }
+  });
+
   it.each(cases)('$rule over $over needs $operation', async ({ over, rule, operation, create, attempt }) => {
     const needsCredentials =
       rule.endsWith('/CreateLink') ||
@@ -179,18 +207,26 @@ describe.each([0, 1])('with %i workers', (workers) => {
       // Trees and pins refuse such names.
       if (start.includes('..') && (/tree|snapshot|Pin/i.test(rule) || rule.endsWith('/CreateLink'))) continue;
       const isLookAlike = start !== 'team-a/x' && start !== 'open/x';
+      let prepared: { readonly name: string; readonly id: string } | undefined;
       for (const caller of isLookAlike ? ['account of team-a'] : Object.keys(rights)) {
-        const name = `${start}${++count}`;
         const has = (namespace = '') => enough.some((each) => rights[caller]![namespace]?.includes(each));
         const isOpen =
           owner === 'open' && operation === 'read' && !isSession(rule) && !(caller === 'anonymous' && needsCredentials);
-        const id = await create(teams.root, name);
-        if (await attempt(callerOver(over, caller), name, id)) outcomes.push(`${caller}: ${name}`);
-        const lacksRead = caller.startsWith('short writing') && /\/(folders\/snapshot|objects\/batch)$/.test(rule);
+        const next = `${start}${++count}`;
+        prepared ??= { name: next, id: await create(teams.root, next) };
+        const { name, id } = prepared;
+        const passed = await attempt(callerOver(over, caller), name, id);
+        if (passed) outcomes.push(`${caller}: ${name}`);
+        const lacksRead =
+          caller.includes('writing token') &&
+          /\/(folders\/snapshot|objects\/batch)$/.test(rule) &&
+          promisedOutcome('write only', rule) !== 'succeeds';
         if (((has('*') || has(owner)) && !lacksRead) || isOpen) expected.push(`${caller}: ${name}`);
-        if (isSession(rule)) await abortUploads();
+        // A read or a refusal leaves the name as the next caller needs it.
+        if (passed && operation !== 'read') prepared = undefined;
       }
     }
+    if (isSession(rule)) await abortUploads();
     expect(outcomes).toEqual(expected);
   });
 
@@ -285,8 +321,7 @@ describe.each([0, 1])('with %i workers', (workers) => {
   });
 });
 
-// A worker runs the same handlers as the main thread, and forwards the other calls to it.
-describe('with secret content', () => {
+describe.each([0, 3])('with secret content and %i workers', (workers) => {
   const directory = suiteDirectory('secrets');
   let teams: Teams;
   let count = 0;
@@ -295,7 +330,7 @@ describe('with secret content', () => {
   let weaker: Record<string, TeamCaller>;
 
   beforeAll(async () => {
-    teams = await startTeams(directory, { workers: 1 });
+    teams = await startTeams(directory, { workers });
     const { client } = teams.root;
     for (const bytes of [content, treeNode]) await client.put(bytes);
     await (await client.access()).setNamespace({ namespace: 'open', isPublic: true });
@@ -313,28 +348,37 @@ describe('with secret content', () => {
   });
   afterAll(() => teams.close());
 
-  /** The parts of the responses that have a secret. */
-  async function secretsFor(caller: TeamCaller, operation: NamedOperation, namespace = 'inbox'): Promise<string[]> {
-    const name = `${namespace}/x${++count}`;
-    const id = await storeSecret(teams.root, operation, name, namespace === 'inbox' ? 2 : 1);
-    const parts: Buffer[] = [];
-    let isRefused = false;
-    for (const variation of variations) {
-      if (isRefused && variation !== variations.at(-1)) continue;
-      caller.probe = { ...variation, onResponse: (part) => parts.push(part) };
-      isRefused = await operation.attempt(caller, name, id).then(
-        (passed) => !passed,
-        () => false,
-      );
+  /** For each caller, the parts of its responses that have a secret. */
+  async function secretsFor(callers: Record<string, TeamCaller>, operation: NamedOperation, namespace = 'inbox') {
+    const found: string[] = [];
+    let stored: { readonly name: string; readonly id: string } | undefined;
+    for (const [callerName, caller] of Object.entries(callers)) {
+      const next = `${namespace}/x${++count}`;
+      stored ??= { name: next, id: await storeSecret(teams.root, operation, next, namespace === 'inbox' ? 2 : 1) };
+      const { name, id } = stored;
+      const parts: Buffer[] = [];
+      let isRefused = false;
+      for (const variation of variations) {
+        if (isRefused && variation !== variations.at(-1)) continue;
+        caller.probe = { ...variation, onResponse: (part) => parts.push(part) };
+        isRefused = await operation.attempt(caller, name, id).then(
+          (passed) => !passed,
+          () => false,
+        );
+        // Only a refusal leaves the secret for the next caller.
+        if (!isRefused) stored = undefined;
+      }
+      caller.probe = undefined;
+      expect(parts).not.toHaveLength(0);
+      found.push(...parts.filter(hasSecret).map((part) => `${callerName}: ${part}`));
     }
-    caller.probe = undefined;
-    expect(parts).not.toHaveLength(0);
-    return parts.filter(hasSecret).map(String);
+    return found;
   }
 
   it.each(namedOperations)('$rule gives no digest to a caller that may not read', async (operation) => {
-    for (const [name, caller] of Object.entries(weaker)) expect(await secretsFor(caller, operation), name).toEqual([]);
-    if (operation.operation === 'write') expect(await secretsFor(weaker.write!, operation, 'inbox/once')).toEqual([]);
+    expect(await secretsFor(weaker, operation)).toEqual([]);
+    if (operation.operation !== 'write') return;
+    expect(await secretsFor({ write: weaker.write! }, operation, 'inbox/once')).toEqual([]);
   });
 
   it.each([
@@ -354,6 +398,6 @@ describe('with secret content', () => {
     'LMOF DOWNLOAD',
   ])('finds the secret in what %s gives to a caller that may read', async (part) => {
     const operation = namedOperations.find(({ rule }) => rule.includes(part))!;
-    expect(await secretsFor(await teams.scoped({ inbox: everything }), operation)).not.toEqual([]);
+    expect(await secretsFor({ reader: await teams.scoped({ inbox: everything }) }, operation)).not.toEqual([]);
   });
 });
