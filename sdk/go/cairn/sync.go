@@ -90,7 +90,10 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 
 // refuseEvicted fails if a cache has evicted the first files of a tree to admit the last.
 func (s *Store) refuseEvicted(ctx context.Context, tree Hash) error {
-	if isCache, err := s.isCache(ctx); !isCache {
+	// A caller that may only write cannot check a tree.
+	if isCache, err := s.isCache(ctx); CodeOf(err) == CodePermissionDenied {
+		return nil
+	} else if !isCache {
 		return err
 	}
 	response, err := s.unary(ctx, "cairn.v1.TreeService/CheckTree", wire.Message{}.Bytes(1, tree[:]).Bool(2, true))

@@ -66,7 +66,7 @@ class Steps:
     def sync(self, name, content):
         with tempfile.TemporaryDirectory() as directory:
             Path(directory, "a.txt").write_bytes(content_of(content))
-            self.client.sync(directory, name=name)
+            self.client.sync(directory, name=name or None)
 
     def downloadFile(self, file, path):
         with open(path, "wb") as target:

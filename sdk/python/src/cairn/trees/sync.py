@@ -46,7 +46,9 @@ async def store_tree(
     if name is None:
         for stage in stages:
             await put_missing(calls, stage, bases)
-        await _refuse_evicted(calls, root)
+        # A caller that may only write cannot check a tree.
+        with suppress(PermissionDenied):
+            await _refuse_evicted(calls, root)
         return root
     request = field(1, name) + field(2, root.hash) + field(3, socket.gethostname())
     request += field(5, encode_omissions(omissions))
