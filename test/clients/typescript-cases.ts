@@ -180,7 +180,9 @@ class Run {
   async #sync(name: string, content: Content): Promise<void> {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-cases-'));
     await writeFile(join(directory, 'a.txt'), contentOf(content));
-    await this.trees.sync(directory, { name: name || undefined, cache: false }).finally(() => rm(directory, { recursive: true }));
+    await this.trees
+      .sync(directory, { name: name || undefined, cache: false })
+      .finally(() => rm(directory, { recursive: true }));
   }
 
   /** Only `downloadAll` resumes after a broken connection. */

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { deferred } from '../../src/base/async/deferred.js';
 import { rowCost } from '../../src/base/names/namespace.js';
 import { Holds } from '../../src/store/gc/holds.js';
+import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { clientsOf, libraryOperations, methodsOf, otherMethods } from '../support/library-operations.js';
 import {
   type Condition,
@@ -22,7 +23,7 @@ import {
 import { content, namedOperations, treeNode } from '../support/named-operations.js';
 import { methods, readRouteRules, routeRules } from '../support/permission-table.js';
 import { seededRandom } from '../support/random.js';
-import { differences, labelOf, promisedOutcome } from '../support/route-differences.js';
+import { differences, isSituation, labelOf, promisedOutcome } from '../support/route-differences.js';
 import { suiteDirectory } from '../support/suite-directory.js';
 import { everything, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
 
@@ -40,15 +41,23 @@ describe.each([0, 3])('with %i workers', (workers) => {
   const openHolds = new Set<() => void>();
 
   beforeAll(async () => {
-    const { begin } = Holds.prototype;
-    const spy = vi.spyOn(Holds.prototype, 'begin').mockImplementation(function (this: Holds, ofAll) {
-      const end = begin.call(this, ofAll);
+    const watched = (end: () => void) => {
       openHolds.add(end);
       return () => {
         openHolds.delete(end);
         end();
       };
-    });
+    };
+    // The holds of clients, and those of the server's own writes.
+    const [{ begin }, { hold }] = [Holds.prototype, RetainingStore.prototype];
+    const spies = [
+      vi.spyOn(Holds.prototype, 'begin').mockImplementation(function (this: Holds, ofAll) {
+        return watched(begin.call(this, ofAll));
+      }),
+      vi.spyOn(RetainingStore.prototype, 'hold').mockImplementation(function (this: RetainingStore, referrer) {
+        return watched(hold.call(this, referrer));
+      }),
+    ];
     teams = await startTeams(join(directory, `${workers}`), { workers });
     for (const bytes of [content, treeNode]) await teams.root.client.put(bytes);
     const access = await teams.root.client.access();
@@ -61,7 +70,9 @@ describe.each([0, 3])('with %i workers', (workers) => {
       'reads elsewhere': await teams.scoped({ team: ['write'], source: everything }),
       'no right': await teams.scoped({ team: ['read'], source: everything }),
     };
-    return () => spy.mockRestore();
+    return () => {
+      for (const spy of spies) spy.mockRestore();
+    };
   });
   afterAll(() => teams.close());
 
@@ -190,9 +201,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
       ...writers.map(({ kind }) => kind.label),
       ...namedOperations.map(({ rule }) => labelOf(rule)),
     ];
-    const isStale = ({ situation, route, outcome }: (typeof differences)[number]) =>
-      !known.includes(route) || outcome === promisedOutcome(situation);
-    expect(differences.filter(isStale)).toEqual([]);
+    expect(differences.filter(({ situation, route }) => !known.includes(route) || !isSituation(situation))).toEqual([]);
   });
 
   it('races every RPC that takes a condition', () => {

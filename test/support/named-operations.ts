@@ -89,7 +89,7 @@ export async function lmof(caller: TeamCaller, action: Action, data: object): Pr
   client.stream.destroy();
   caller.probe?.onResponse(Buffer.from(text));
   if (type === `${action}_RESPONSE` && !/"code":[1-9]/.test(text)) return text;
-  if (/lacks the|requires credentials|not found|does not exist/i.test(text)) return undefined;
+  if (/lacks the|only an admin|requires credentials|not found|does not exist/i.test(text)) return undefined;
   throw new Error(text);
 }
 

@@ -23,6 +23,8 @@ export const differences = rows
       ),
   );
 
+export const isSituation = (text: string) => rules.has(text);
+
 /** What the page calls a route or RPC. */
 export function labelOf(rule: string): string {
   return rule.includes(' ') ? rule : rule.split('/').at(-1)!;
