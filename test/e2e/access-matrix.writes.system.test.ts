@@ -297,12 +297,15 @@ describe.each([0, 3])('with %i workers', (workers) => {
       prepared.push({ name, id: await each.create(root, name), ...each });
     }
     await access.setNamespace({ namespace: 'team/full', quotaBytes: 1, isWriteOnce: true });
-    for (const { rule, attempt, name, id } of prepared) {
+    const refused = [];
+    for (const each of prepared) {
+      const { rule, attempt, name, id } = each;
       const outcome = (await attempt(callers.owner, name, id)) ? 'succeeds' : '`permission_denied`';
+      if (outcome !== 'succeeds') refused.push(each);
       expect.soft(outcome, rule).toBe(promisedOutcome('write-once delete', labelOf(rule)));
     }
     await access.setNamespace({ namespace: 'team/full', isWriteOnce: false });
-    for (const { rule, attempt, name, id } of prepared)
+    for (const { rule, attempt, name, id } of refused)
       expect.soft(await attempt(callers.owner, name, id), rule).toBe(true);
   });
 
