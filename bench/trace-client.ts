@@ -26,11 +26,16 @@ export class TraceClient {
   readonly refusals: string[] = [];
 
   /** `messageBytes` is the data in one message of an upload. The default is Bazel's. */
-  constructor(private readonly messageBytes?: number) {}
+  constructor(
+    private readonly messageBytes?: number,
+    private readonly instance = '',
+  ) {}
 
   /** Throws if a download is wrong, if a read fails, or if the connection closes. */
   async lookUp(connection: Caller, action: TracedAction): Promise<void> {
-    const isHit = await isFound(call(connection, api.getActionResult, api.getActionResultMessage(action.digest)));
+    const isHit = await isFound(
+      call(connection, api.getActionResult, api.getActionResultMessage(action.digest, this.instance)),
+    );
     this.lookups++;
     if (!isHit) return this.#store(connection, action);
     if (await isFound(Promise.all(action.outputs.map((output) => download(connection, output))))) this.hits++;
@@ -45,7 +50,7 @@ export class TraceClient {
       await Promise.all(
         missing.map((output) => connection.call(writeCall({ ...output, data: output.content() }, this.messageBytes))),
       );
-      await call(connection, api.updateActionResult, api.actionResultMessage(digest, outputs));
+      await call(connection, api.updateActionResult, api.actionResultMessage(digest, outputs, this.instance));
       for (const { size } of missing) this.uploadedBytes += size;
       this.storeMilliseconds.push(performance.now() - start);
     } catch (error) {

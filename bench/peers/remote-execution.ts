@@ -55,19 +55,24 @@ export function batchUpdateMessage(blobs: readonly (Sha256Digest & { readonly da
 }
 
 /** `GetActionResultRequest`: action_digest = 2. */
-export function getActionResultMessage(action: Sha256Digest): Uint8Array {
-  return envelope(new BinaryWriter().tag(2, WireType.LengthDelimited).bytes(digestMessage(action)).finish());
+export function getActionResultMessage(action: Sha256Digest, instance = ''): Uint8Array {
+  return envelope(requestOf(instance).tag(2, WireType.LengthDelimited).bytes(digestMessage(action)).finish());
 }
 
 /** `UpdateActionResultRequest`: action_digest = 2, action_result = 3, of output_files = 2 with path = 1 and digest = 2. */
-export function actionResultMessage(action: Sha256Digest, outputs: readonly Sha256Digest[]): Uint8Array {
+export function actionResultMessage(action: Sha256Digest, outputs: readonly Sha256Digest[], instance = ''): Uint8Array {
   const result = new BinaryWriter();
   for (const [index, output] of outputs.entries()) {
     const file = text(1, `output-${index}`).tag(2, WireType.LengthDelimited).bytes(digestMessage(output));
     result.tag(2, WireType.LengthDelimited).bytes(file.finish());
   }
-  const request = new BinaryWriter().tag(2, WireType.LengthDelimited).bytes(digestMessage(action));
+  const request = requestOf(instance).tag(2, WireType.LengthDelimited).bytes(digestMessage(action));
   return envelope(request.tag(3, WireType.LengthDelimited).bytes(result.finish()).finish());
+}
+
+/** instance_name = 1. */
+function requestOf(instance: string): BinaryWriter {
+  return instance === '' ? new BinaryWriter() : text(1, instance);
 }
 
 /** `Digest`: hash = 1, in hex; size_bytes = 2. */

@@ -3,6 +3,7 @@
 
 import { join } from 'node:path';
 import { aboutTrace, BuildTrace } from '../build-trace.js';
+import { compareNeighbor, neighborHitsRatioMin } from '../noisy-neighbor.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';
 import { closeAll, type ServerProcess, spawnCairn } from '../processes.js';
 import { describeMissing } from '../programs.js';
@@ -65,6 +66,8 @@ export async function fullCache(directory: string, limitMib: number): Promise<st
       TLS: await runTrace(restarted, nextActions(measuredPerMib)),
       'TLS, and messages of 1 MiB': await runTrace(restarted, nextActions(measuredPerMib), { messageBytes: mib }),
     };
+    await closeAll([withTls]);
+    withTls = undefined;
     return [
       `## Full cache of ${formatNumber(limitMib)} MiB`,
       '',
@@ -77,11 +80,30 @@ export async function fullCache(directory: string, limitMib: number): Promise<st
       ...tableOf('flat out', flatOut),
       ...tableOf('at a steady rate', steady),
       ...countsTableOf(others),
+      ...(await neighborTable(directory, limitMib)),
       ...(peer === undefined ? [describeMissing('bazel-remote'), ''] : []),
     ].join('\n');
   } finally {
     await closeAll([cairn, withTls, peer]);
   }
+}
+
+async function neighborTable(directory: string, limitMib: number): Promise<string[]> {
+  const { beside, alone } = await compareNeighbor({
+    cacheBytes: limitMib * mib,
+    fillingCount: fillingPerMib * limitMib,
+    measuredCount: measuredPerMib * limitMib,
+    open: (bytes) =>
+      spawnSecuredCairn(join(directory, `${bytes}`), [cacheDefaults.flag, `--cache=${bytes}`], 'read,write,admin'),
+  });
+  const bound = neighborHitsRatioMin * alone;
+  return [
+    '| Cairn alone, flat out | hits of the other builds in 1,000 lookups | budget |',
+    '|---|---:|---|',
+    `| a cache that is a tenth smaller | ${alone} | |`,
+    `| beside a namespace with a quota of a tenth, which uploads three times the cache's size | ${beside} | ≥ ${formatNumber(bound)}${beside < bound ? ' **missed**' : ''} |`,
+    '',
+  ];
 }
 
 function tableOf(title: string, [ours, theirs]: readonly Figures[]): string[] {

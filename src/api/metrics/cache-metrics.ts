@@ -42,14 +42,20 @@ export async function cacheMetrics(cache: MeteredCache, canList: boolean): Promi
     ),
     metric(
       'counter',
+      'cairn_cache_evicted_unneeded_bytes_total',
+      'The share of the evicted bytes that went first, because their cache keys were deleted or overwritten.',
+      only(cache.counts.unneededBytes),
+    ),
+    metric(
+      'counter',
       'cairn_cache_evicted_leased_blobs_total',
-      'Blobs that were evicted before their lease expired, which only --when-full evict allows.',
+      'Blobs that were evicted before their lease expired, which only --when-full evict allows. Omits those of removed keys.',
       only(leasedBlobs),
     ),
     metric(
       'counter',
       'cairn_cache_evicted_recent_blobs_total',
-      'Blobs that were evicted within one --keep period of their last use, with or without a lease.',
+      'Blobs that were evicted within one --keep period of their last use, with or without a lease. Omits those of removed keys.',
       only(recentBlobs),
     ),
     metric(

@@ -35,6 +35,8 @@ export const gcLimits = {
   evictionBatchCountMax: 256,
   /** Blobs from which the evictor estimates what fills a cache. */
   evictionSampleBlobsCount: 2000,
+  /** Blobs of removed cache keys that a cache lists, to evict them first. Beyond this, it forgets the smaller ones. */
+  unneededBlobsCountMax: 200_000,
   /** Interval of the check for stale key records. */
   staleKeyRecordsPauseMilliseconds: 60_000,
 } as const;

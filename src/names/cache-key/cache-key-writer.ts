@@ -29,6 +29,7 @@ import {
 } from './cache-key.js';
 import { keyExists, type ValueOptions } from './forwarded-calls.js';
 import { type KeyCommitter, type KeyOptions, type PendingKey, putValue } from './put-value.js';
+import type { UnneededFinder } from './unneeded-finder.js';
 
 export interface CacheKeyWriterDeps {
   readonly keyRecords: KeyRecordStore;
@@ -48,6 +49,8 @@ export interface CacheKeyWriterDeps {
   readonly refuseWrites: () => void;
   readonly clock: Pick<Clock, 'now'>;
   readonly rules: KeyRules;
+  /** Undefined unless the server is a cache. */
+  readonly unneededFinder?: Pick<UnneededFinder, 'onRemoved' | 'onWritten'> | undefined;
 }
 
 /** What the settings of namespaces demand of cache keys. */
@@ -176,7 +179,7 @@ export class CacheKeyWriter implements KeyCommitter {
       () => this.#checkBlob(value, isValue),
       () => keyRecords.keep([record]),
     );
-    this.#onWritten(name, value);
+    await this.#onWritten(name, value);
   }
 
   /**
@@ -186,8 +189,10 @@ export class CacheKeyWriter implements KeyCommitter {
   set(name: KeyWrite, blob: Digest, { details = {}, mustBeNew, isValue }: KeyOptions = {}): Promise<void> {
     const set = async () => {
       const uncount = this.#count(name);
-      await this.#set(name, blob, details, isValue).finally(uncount);
-      this.#onWritten(name, blob);
+      const replaced = await this.#set(name, blob, details, isValue).finally(uncount);
+      await this.#onWritten(name, blob);
+      if (replaced?.blob === undefined || hashesEqual(replaced.blob.hash, blob.hash)) return;
+      await this.deps.unneededFinder?.onRemoved({ ...replaced, blob: replaced.blob });
     };
     const isWriteOnce = this.deps.rules.isWriteOnce(nameOfKey(name));
     if (!isWriteOnce && !mustBeNew) return set();
@@ -207,15 +212,21 @@ export class CacheKeyWriter implements KeyCommitter {
     });
   }
 
-  #onWritten({ namespace, key }: CacheKeyName, blob: Digest): void {
-    this.deps.rules.onWritten({ namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() });
+  #onWritten({ namespace, key }: CacheKeyName, blob: Digest): Promise<void> | undefined {
+    const cacheKey = { namespace, key, blob, details: {}, writtenAt: this.deps.clock.now() };
+    this.deps.rules.onWritten(cacheKey);
+    return this.deps.unneededFinder?.onWritten(cacheKey);
   }
 
-  async #set(name: KeyWrite, blob: Digest, details: CacheKey['details'], isValue?: true): Promise<void> {
+  /** Returns the record that it has replaced. */
+  async #set(name: KeyWrite, blob: Digest, details: CacheKey['details'], isValue?: true): Promise<CacheKey | undefined> {
     const { keyRecords, retention, isShared } = this.deps;
     const checkBlobs = () => this.#checkBlob(blob, isValue);
-    const write = async () =>
-      keyRecords.write([this.#record(name, await findCacheKey(keyRecords, name), blob, details)]);
+    let replaced: CacheKey | undefined;
+    const write = async () => {
+      replaced = await findCacheKey(keyRecords, name);
+      await keyRecords.write([this.#record(name, replaced, blob, details)]);
+    };
     if (isShared()) {
       // A deleter hides the blob and then scans the cache keys. Writing before checking ensures that either it sees
       // this cache key or the check fails.
@@ -224,6 +235,7 @@ export class CacheKeyWriter implements KeyCommitter {
     } else {
       await retention.commitRoot(checkBlobs, write);
     }
+    return replaced;
   }
 
   async #checkBlob({ hash }: Digest, isValue?: true): Promise<void> {
@@ -245,6 +257,7 @@ export class CacheKeyWriter implements KeyCommitter {
     const known = await findCacheKey(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;
     await this.deps.keyRecords.write([this.#record(name, known, undefined, {})]);
+    await this.deps.unneededFinder?.onRemoved({ ...known, blob: known.blob });
     return true;
   }
 

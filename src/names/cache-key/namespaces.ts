@@ -2,6 +2,7 @@
 // all of them. Clearing deletes every key as a client would, so lookups, replicas and backups need to know nothing of it.
 
 import { allDone } from '../../base/async/all-done.js';
+import { concurrently } from '../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
@@ -33,6 +34,8 @@ export interface NamespacesDeps {
   readonly clock: Pick<Clock, 'now'>;
   /** Returns the blobs that a key's value names, such as the outputs of an action. Must not count as their use. */
   outputsOf(cacheKey: LiveCacheKey): Promise<readonly BlobHash[]>;
+  /** Called for each key that `delete` has deleted. */
+  onRemoved(cacheKey: LiveCacheKey): Promise<void>;
 }
 
 export interface ScanOptions {
@@ -75,17 +78,28 @@ export class Namespaces {
     return blobs.length === 1 ? blobs : [...new Map(blobs.map((blob) => [hashHex(blob.hash), blob])).values()];
   }
 
+  /** The key's value and the blobs that it names, whether or not they exist. */
+  async neededBy(cacheKey: LiveCacheKey): Promise<BlobHash[]> {
+    return [cacheKey.blob.hash, ...(await this.deps.outputsOf(cacheKey))];
+  }
+
+  /** Visits what `neededBy` returns for all keys. */
+  async forEachNeeded(forEachPage: ForEachPage, visit: (blob: BlobHash) => void): Promise<void> {
+    await forEachPage((records) =>
+      forEachKey(liveKeysIn(records), async (cacheKey) => (await this.neededBy(cacheKey)).forEach(visit)),
+    );
+  }
+
   /** Takes about 80 bytes of memory per blob. `within` limits it to the keys in those namespaces. */
   async measure(forEachPage: ForEachPage, within?: readonly string[]): Promise<NamespacesUsage> {
     const tally = new NamespaceTally();
-    const reads = new Semaphore(gatewayLimits.namespaceReadsCountMax);
     const add = async (cacheKey: LiveCacheKey) => {
       tally.addKey(cacheKey.namespace);
       for (const { hash, size } of await this.blobsOf(cacheKey)) tally.addBlob(cacheKey.namespace, hash, size);
     };
     await forEachPage(async (records) => {
       const page = liveKeysIn(records).filter((cacheKey) => isWithin(within, nameOfKey(cacheKey)));
-      await allDone((await this.#withValues(page)).map((cacheKey) => reads.run(() => add(cacheKey))));
+      await forEachKey(await this.#withValues(page), add);
     });
     return tally.read();
   }
@@ -124,6 +138,7 @@ export class Namespaces {
       written.push(writes.run(() => keyRecords.write(some.map(tombstoneOf))));
     }
     await allDone(written);
+    await forEachKey(cacheKeys, (cacheKey) => this.deps.onRemoved(cacheKey));
   }
 
   async #withValues(cacheKeys: readonly LiveCacheKey[]): Promise<LiveCacheKey[]> {
@@ -141,6 +156,13 @@ export class Namespaces {
       yield records;
     }
   }
+}
+
+async function forEachKey(
+  cacheKeys: readonly LiveCacheKey[],
+  read: (cacheKey: LiveCacheKey) => Promise<void>,
+): Promise<void> {
+  await concurrently(cacheKeys, gatewayLimits.namespaceReadsCountMax, undefined, read);
 }
 
 function liveKeysIn(records: readonly ListedKeyRecord[]): LiveCacheKey[] {

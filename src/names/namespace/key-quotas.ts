@@ -139,6 +139,13 @@ export class KeyQuotas {
     return { has: (blob) => this.#reserving.some(({ reserved }) => reserved.has(blob)) };
   }
 
+  /** Waits for the pass that is running, and then for one that is wanted, without the pause between them. */
+  async finishTrims(): Promise<void> {
+    await this.deps.scan.hurry(this.#reader);
+    this.#restedAt = Number.NEGATIVE_INFINITY;
+    await this.deps.scan.hurry(this.#reader);
+  }
+
   /** The usage of each namespace with a quota. Starts a pass, unless one has just ended. */
   async usage(): Promise<ReadonlyMap<string, KeyUsage>> {
     if (this.#quotas().length > 0 && this.deps.clock.monotonic() >= this.#restedAt && !this.#isPassing) this.#request();

@@ -48,7 +48,7 @@ const idleUploadsCacheFraction = 0.05;
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
-export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention'> {
+export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention' | 'unneededFinder'> {
   readonly keyQuotas: KeyQuotas;
   /** The full store stack, as clients use it. */
   readonly store: GatewayDeps['blobs'];
@@ -104,6 +104,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     // A node of 0.2.0 lacks the RPC that replicates such a value.
     skipsValueLeases: () => config.cache !== undefined && olderNodes(deps).length === 0,
     wholeBlobs,
+    unneededFinder: deps.unneededFinder,
     rules: {
       isWriteOnce: (name) => rules.isWriteOnce(name),
       isHit: (cacheKey) => isHit(gatewayDeps, cacheKey),

@@ -39,7 +39,7 @@ import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
 import { composeAccounts } from './accounts.js';
-import { type CacheKeysComposition, composeCacheKeys, keyScanner } from './cache-keys.js';
+import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner } from './cache-keys.js';
 import { whenCacheMustRestart } from './cache-losses.js';
 import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
@@ -225,9 +225,11 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
 
   // The store stack.
+  const keyScanner = composeKeyScanner(base, cache);
+  const { unneededFinder } = keyScanner;
   const keyQuotas = namespaces.openKeyQuotas({
     idleSeconds: (blob) => backend.savings?.store.uses.idleSeconds(blob) ?? Number.POSITIVE_INFINITY,
-    keys: keyScanner(base),
+    keys: keyScanner.keys,
     sizes: cache && backend.savings && storedSizes(backend.savings),
     scan: backend.keyRecords.scan,
     refuseWrites,
@@ -241,6 +243,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     metrics,
     cache,
     keyQuotas,
+    unneededFinder,
     namesMark: storage.namesMark,
     hasHadAccounts: async () => ownAccounts.exist() || storage.accountsMark.isSet(),
   });
@@ -274,6 +277,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const gateways = composeGateways({
     ...base,
     keyQuotas,
+    unneededFinder,
     store,
     budget,
     retention: retaining,
@@ -283,6 +287,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const cacheKeys: CacheKeysComposition = composeCacheKeys({
     ...base,
+    keyScanner,
     keyWriter: gateways.keys.keyWriter,
     metrics,
     scansAll,

@@ -23,6 +23,7 @@ import { ChunkEviction } from '../../savings/evict-chunked.js';
 import type { Savings } from '../../savings/savings.js';
 import { Collector } from '../../store/gc/collector.js';
 import { evictDamaged } from '../../store/gc/damage-evictor.js';
+import type { EvictionStores } from '../../store/gc/eviction-scan.js';
 import { Holds } from '../../store/gc/holds.js';
 import { MarksFile } from '../../store/gc/marks-file.js';
 import { MarksSaver } from '../../store/gc/marks-saver.js';
@@ -44,7 +45,7 @@ import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
 import { composeWriteOnce } from './write-once.js';
 
-export interface RetentionDeps extends CacheLossesDeps {
+export interface RetentionDeps extends CacheLossesDeps, Pick<EvictionStores, 'unneededFinder'> {
   readonly metrics: Metrics;
   readonly cache: Cache | undefined;
   readonly keyQuotas: KeyQuotas;
@@ -75,7 +76,7 @@ const unclassifiedAdvice =
   'blobs that Cairn 0.2.0 stored under their SHA-256 may be git-lfs objects, and are kept until `cairn gc --evict-unclassified`';
 
 export async function composeRetention(deps: RetentionDeps): Promise<RetentionComposition> {
-  const { config, logger, kv, clock, backend, cache, numbers, monitor, trust } = deps;
+  const { config, logger, kv, clock, backend, cache, numbers, monitor, trust, unneededFinder } = deps;
   const { blobs, keyRecords, gc } = backend;
   const closers = deps.closers.reserve();
 
@@ -135,6 +136,11 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       retaining,
       protectedBlobs,
       reservedBlobs: async () => deps.keyQuotas.reserved(),
+      unneededFinder: unneededFinder && {
+        start: () => unneededFinder.start(),
+        // A namespace above its quota must lose its keys before another one does.
+        finish: () => deps.keyQuotas.finishTrims().then(() => unneededFinder.finish()),
+      },
       ...(chunks && { withChunks: (blobs, evict) => chunks.run(blobs, evict) }),
       obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : chunks?.obstacle),
     });

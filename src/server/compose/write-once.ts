@@ -10,7 +10,7 @@ import { refuseWriteOnce, type WriteOnceBlobsDeps } from '../../names/namespace/
 import { allClaims } from '../../savings/claim-rows.js';
 import { dataKinds } from '../data-kinds.js';
 import type { Tier } from '../tier/open-tier.js';
-import { keyScanner } from './cache-keys.js';
+import { composeKeyScanner } from './cache-keys.js';
 import type { Foundation } from './foundation.js';
 
 type Check = (hashes: readonly BlobHash[], force: boolean) => Promise<void>;
@@ -26,7 +26,7 @@ function ownCheck(base: Foundation): Check {
   const deps: WriteOnceBlobsDeps = {
     kv,
     kinds: dataKinds.roots({ store, kv }),
-    keys: keyScanner(base),
+    keys: composeKeyScanner(base).keys,
     async *chunked() {
       for await (const { blob, manifest } of allClaims(kv))
         yield { blob, chunks: manifestsReferrer(store, [manifest.root]) };

@@ -12,6 +12,8 @@ export const marks = {
   /** Eviction runs above `high`, in batches that aim at `low`. */
   high: 0.965,
   low: 0.955,
+  /** Blobs that no key needs are evicted above this, so that one node of a cluster frees them before another evicts. */
+  unneeded: 0.945,
   /** The largest blob. */
   blob: 0.94,
   /** Compaction keeps the dead bytes few. */

@@ -9,6 +9,8 @@ export class EvictionCounts {
   blobs = 0;
   /** The size of the blobs as clients read them. */
   bytes = 0;
+  /** The share of `bytes` that was evicted first, because its cache keys were gone. The next two counts leave it out. */
+  unneededBytes = 0;
   /** Blobs that were evicted before their lease expired. */
   leasedBlobs = 0;
   /** Blobs that were evicted within one lease period of their last use, including the leased ones. */
@@ -18,11 +20,12 @@ export class EvictionCounts {
   readonly byIdleSeconds: number[] = new Array(idleSecondsBounds.length + 1).fill(0);
   idleSecondsSum = 0;
 
-  add(size: number, idleSeconds: number, { isLeased, isRecent }: { isLeased: boolean; isRecent: boolean }): void {
+  add(size: number, idleSeconds: number, kind: Record<'isUnneeded' | 'isLeased' | 'isRecent', boolean>): void {
     this.blobs++;
     this.bytes += size;
-    if (isLeased) this.leasedBlobs++;
-    if (isRecent) this.recentBlobs++;
+    if (kind.isUnneeded) this.unneededBytes += size;
+    if (kind.isLeased && !kind.isUnneeded) this.leasedBlobs++;
+    if (kind.isRecent && !kind.isUnneeded) this.recentBlobs++;
     this.byIdleSeconds[idleSecondsBounds.filter((bound) => bound < idleSeconds).length]!++;
     this.idleSecondsSum += idleSeconds;
   }

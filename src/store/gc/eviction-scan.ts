@@ -1,6 +1,6 @@
 // Deletes the least recently used blobs of a cache. It surveys a run of blobs, evicts the oldest of them as
 // space is needed, and then continues with the next run. So an eviction costs a few rows of the table at any size of the
-// store, and using a blob costs no disk write. One call runs at a time.
+// store, and using a blob costs no disk write. The blobs of removed cache keys precede all runs. One call runs at a time.
 
 import { type BlobHash, type Digest, hashKey, hashLength, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
@@ -13,6 +13,7 @@ import type { EvictionCounts } from './eviction-counts.js';
 import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
+import type { UnneededBlobs } from './unneeded-blobs.js';
 
 /** The lease clocks of two servers tick at different times, so their ranks for one use differ. */
 const rankSkewSeconds = 1;
@@ -43,6 +44,8 @@ export interface EvictionStores {
   protectedBlobs(): Promise<Pick<HashSet, 'has'>>;
   /** Called before each round. Returns the blobs that quotas reserve. They count as referenced by names. */
   reservedBlobs(): Promise<Pick<HashSet, 'has'> | undefined>;
+  /** Checks the suspected blobs of `UnneededBlobs` in the background. */
+  readonly unneededFinder?: { start(): void; finish(): Promise<void> } | undefined;
   /** Calls `evict` with the candidates whose eviction can free space, and then frees the chunks of the deleted ones. */
   withChunks?<T extends Digest>(
     candidates: readonly T[],
@@ -56,6 +59,7 @@ export interface EvictionScanDeps extends EvictionStores {
   readonly leases: Leases;
   readonly random: Random;
   readonly counts: EvictionCounts;
+  readonly unneeded: UnneededBlobs;
 }
 
 /** `exhausted`: no blob of the store can be evicted now. */
@@ -73,6 +77,7 @@ export class EvictionScan {
   #allowance = 0;
   /** Blobs of a higher rank stay, here and on other servers. */
   #cutoff = 0;
+  #isEvictingUnneeded = false;
 
   constructor(private readonly deps: EvictionScanDeps) {
     this.#cursor = toHash(deps.random.bytes(hashLength));
@@ -81,7 +86,12 @@ export class EvictionScan {
   /** Whether the running scan must skip the blob, which may have been used or reserved since the scan chose it. */
   retains(hash: BlobHash): boolean {
     const { leases } = this.deps;
-    return this.#reserved?.has(hash) === true || leases.retains(hash, leases.now - this.#cutoff);
+    return this.#isKeptForKey(hash) || leases.retains(hash, leases.now - this.#cutoff);
+  }
+
+  /** A quota may still reserve the blobs of a key that is gone. */
+  #isKeptForKey(hash: BlobHash): boolean {
+    return this.#isEvictingUnneeded ? !this.deps.unneeded.isConfirmed(hash) : this.#reserved?.has(hash) === true;
   }
 
   /** Must precede the other calls of a round. Fails if eviction is unsafe. */
@@ -100,6 +110,24 @@ export class EvictionScan {
     const passingValues = () => this.deps.retaining.passingValues();
     const deps = { ...this.deps, findEvictable, passingValues, unclassified: this.#protected };
     return CacheSurvey.take(deps, this.#cursor, countMax);
+  }
+
+  /** Evicts the blobs of removed cache keys. Calls `excessBytes` before each batch. */
+  async evictUnneeded(excessBytes: () => number, includesLeased = false): Promise<void> {
+    const { unneeded } = this.deps;
+    const runCutoff = this.#cutoff;
+    this.#isEvictingUnneeded = true;
+    try {
+      while (unneeded.hasAny(includesLeased)) {
+        const batch = unneeded.next(excessBytes(), includesLeased);
+        if (batch.length === 0) return;
+        this.#cutoff = Math.max(...batch.map(({ rank }) => rank));
+        await this.#delete(await this.#findPresent(batch));
+        unneeded.forget(batch);
+      }
+    } finally {
+      [this.#cutoff, this.#isEvictingUnneeded] = [runCutoff, false];
+    }
   }
 
   /** Evicts from one run: the first that has an evictable blob. Calls `excessBytes` before and after each batch. */
@@ -127,7 +155,7 @@ export class EvictionScan {
   #isCandidate({ key, rank }: SurveyedBlob): boolean {
     const { leases } = this.deps;
     const hash = hashOfKey(key);
-    if (this.#protected?.has(hash) || this.#reserved?.has(hash)) return false;
+    if (this.#protected?.has(hash) || this.#isKeptForKey(hash)) return false;
     return !leases.retains(hash, leases.now - rank);
   }
 
@@ -144,24 +172,35 @@ export class EvictionScan {
 
   /** Returns the blobs that it has tried in vain. */
   async #evictQueued(excessBytes: () => number): Promise<SurveyedBlob[]> {
+    const { leases, unneeded } = this.deps;
     // The order changes with time.
-    const queue = this.#queue.sort(evictionOrder(this.deps.leases));
+    const queue = this.#queue.sort(evictionOrder(leases));
     const vetoed: SurveyedBlob[] = [];
     while (queue.length > 0 && this.#allowance > 0) {
       const wantedCount = countThatFrees(queue, excessBytes());
       if (wantedCount === 0) break;
       // Batches grow with the vetoes, so that a run of vetoed blobs takes few two-phase deletes.
       const count = Math.min(Math.max(wantedCount, vetoed.length >> 2), gcLimits.evictionBatchCountMax);
+      // If a lease must be broken, it is that of a blob without a key.
+      const breaksLease = leases.breaksLeases && queue.slice(0, count).some(({ expiry }) => expiry > leases.now);
+      if (unneeded.hasAny(breaksLease)) {
+        await this.evictUnneeded(excessBytes, breaksLease);
+        continue;
+      }
       for (const { rank } of queue.slice(0, Math.max(count, this.#allowance)))
         this.#cutoff = Math.max(this.#cutoff, rank);
       const batch = queue.splice(0, count).filter((blob) => this.#isCandidate(blob));
-      // Another node may have evicted some.
-      const stats = await this.deps.store.stat(batch.map(({ key }) => hashOfKey(key)));
-      const left = await this.#delete(batch.filter((_, index) => stats[index] !== undefined));
+      const left = await this.#delete(await this.#findPresent(batch));
       this.#allowance -= batch.length - left.length;
       vetoed.push(...left);
     }
     return vetoed;
+  }
+
+  /** Another node may have evicted some. */
+  async #findPresent(batch: readonly SurveyedBlob[]): Promise<SurveyedBlob[]> {
+    const stats = await this.deps.store.stat(batch.map(({ key }) => hashOfKey(key)));
+    return batch.filter((_, index) => stats[index] !== undefined);
   }
 
   /** Returns the blobs that stay. */
@@ -179,7 +218,8 @@ export class EvictionScan {
       for (const key of deleted.map(hashKey)) {
         const { size, rank, expiry } = left.get(key)!;
         const { now, latestExpiry } = leases;
-        counts.add(size, Math.max(0, latestExpiry - rank), { isLeased: expiry > now, isRecent: rank > now });
+        const kind = { isUnneeded: this.#isEvictingUnneeded, isLeased: expiry > now, isRecent: rank > now };
+        counts.add(size, Math.max(0, latestExpiry - rank), kind);
         left.delete(key);
       }
       return deleted;

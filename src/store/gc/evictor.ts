@@ -23,6 +23,7 @@ import { type Obstacle, refusalFor, secondsUntilRetry } from './eviction-obstacl
 import { type EvictionOutcome, EvictionScan, type EvictionStores } from './eviction-scan.js';
 import type { Leases } from './leases.js';
 import { Reservations, type WaitingWrite } from './reservations.js';
+import { UnneededBlobs } from './unneeded-blobs.js';
 
 /** How long a cache reports that it is full after it has refused a write. */
 const refusalReportedSecondsMax = 300;
@@ -30,6 +31,8 @@ const refusalReportedSecondsMax = 300;
 export const earlyEvictionReportedSeconds = 900;
 /** In a large store, the pause after a pass that found too little to evict is at least this multiple of the pass. */
 const evictionPauseFactor = 4;
+/** How long a round waits for the check of unneeded blobs, which may take minutes in a large cache. */
+const unneededWaitMillisecondsMax = 5000;
 /** Names above this fraction of a cache are the cause of a refusal, even if uploads in flight fill the rest. */
 const blamedNamesFraction = 0.5;
 
@@ -56,6 +59,7 @@ export interface CacheTrouble {
 export class Evictor implements Quota {
   readonly bytesMax: number;
   readonly counts = new EvictionCounts();
+  readonly unneeded: UnneededBlobs;
   #started: (EvictionStores & { readonly scan: EvictionScan }) | undefined;
   readonly #space: CacheSpace;
   #isExhausted = false;
@@ -80,11 +84,12 @@ export class Evictor implements Quota {
 
   constructor(private readonly deps: EvictorDeps) {
     this.bytesMax = deps.bytesMax;
+    this.unneeded = new UnneededBlobs(deps.leases);
     this.#space = new CacheSpace(deps.bytesMax);
     this.#reservations = new Reservations((marks.full - marks.low) * deps.bytesMax);
     this.#rounds = deps.tasks.add({
       name: 'eviction',
-      isDue: () => this.#isRoundDue(marks.high),
+      isDue: () => this.#isRoundDue(this.#startMark),
       hasFailureCondition: true,
       run: async () => {
         while (await this.#runRound());
@@ -97,7 +102,8 @@ export class Evictor implements Quota {
         deps.leases.advanceClock();
         this.#space.measureDisk().catch((error: unknown) => this.#ticks.warn(error));
         this.onSpaceFreed();
-        this.#evictAbove(marks.high);
+        if (this.isCrowded) this.#started?.unneededFinder?.start();
+        this.#evictAbove(this.#startMark);
       },
     });
   }
@@ -105,11 +111,16 @@ export class Evictor implements Quota {
   /** Until this is called, stored blobs do not count against the limit and are not evicted. */
   start(stores: EvictionStores): void {
     const { leases, random } = this.deps;
-    this.#started = { ...stores, scan: new EvictionScan({ ...stores, leases, random, counts: this.counts }) };
+    const { counts, unneeded } = this;
+    this.#started = { ...stores, scan: new EvictionScan({ ...stores, leases, random, counts, unneeded }) };
     this.#space.start(stores.store);
     this.#ticks.start();
     this.#rounds.start();
     this.#evictAbove(marks.high);
+  }
+
+  get #startMark(): number {
+    return this.unneeded.hasAny(false) ? marks.unneeded : marks.high;
   }
 
   #evictAbove(mark: number): void {
@@ -321,8 +332,8 @@ export class Evictor implements Quota {
     return false;
   }
 
-  async #evict({ store, scan }: EvictionStores & { scan: EvictionScan }): Promise<boolean> {
-    const { leases } = this.deps;
+  async #evict({ store, scan, unneededFinder }: EvictionStores & { scan: EvictionScan }): Promise<boolean> {
+    const { leases, clock } = this.deps;
     const reservations = this.#reservations;
     // A write that joins later may come too late for this round, so its failure proves no shortage.
     const served = [...reservations.waiting];
@@ -331,13 +342,18 @@ export class Evictor implements Quota {
     // The last measurement may have taken an upload that is stored by now for the file of another program.
     if (this.#space.isBoundByDisk) await this.#space.measureDisk();
     if (reservations.hasLargeWrite) reservations.setAttainable(this.#attainableBytes(await scan.survey()));
-    const outcome = await scan.evict(() => {
+    if (unneededFinder !== undefined && this.#excessOver(marks.high) > 0) {
+      await this.#rounds.waitFor(resultWithin(clock, unneededWaitMillisecondsMax, unneededFinder.finish()));
+    }
+    const excessOver = (start: number, goal: number) => () => {
       this.#rounds.progress();
       this.onSpaceFreed();
       if (this.#rounds.isClosed) return 0;
       if (this.#space.reclaimableBytes > 0) void store.compact();
-      return this.#excessOver(marks.high) > 0 ? this.#excessOver(marks.low) : 0;
-    });
+      return this.#excessOver(start) > 0 ? this.#excessOver(goal) : 0;
+    };
+    await scan.evictUnneeded(excessOver(marks.unneeded, marks.unneeded));
+    const outcome = await scan.evict(excessOver(marks.high, marks.low));
     [this.#failure, this.#shortage] = [undefined, undefined];
     // A long search for a few blobs is worth repeating only for a write that waits.
     const pauseSeconds = Math.max(this.#pauseSeconds, scan.isSparse ? evictionPauseFactor * (leases.now - begunAt) : 0);

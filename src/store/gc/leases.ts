@@ -143,6 +143,16 @@ export class Leases {
     return this.table.consistently(() => this.table.has(this.#find(hash), flag.value));
   }
 
+  /**
+   * Whether the blob's lease dates from its upload, or from that of `value`, which names it. False if a client has checked
+   * its presence since, or has uploaded by itself what is also a value. Main thread only.
+   */
+  isLeasedOnlyByUpload(hash: BlobHash, value: BlobHash): boolean {
+    const writeOf = (blob: BlobHash) => this.table.get(this.#find(blob), field.write);
+    // The clock may tick between the commit of a write and its lease.
+    return !this.wasWithdrawn(hash) && this.expiryOf(hash) <= Math.max(writeOf(hash), writeOf(value)) + 1;
+  }
+
   /** Records a use that promises nothing. The blob should exist. */
   touch(hash: BlobHash): void {
     this.#raiseAll([hash], field.use);
