@@ -36,6 +36,7 @@ export type { NamedTree, NamedTreeClient } from './services/named-tree-client.js
 export type { PublishedRecord } from './services/publication.js';
 export type {
   CacheKey,
+  CacheKeyState,
   CacheNamespace,
   CacheUsage,
   NameUsage,

@@ -3,6 +3,7 @@
 import { Interruptible } from '../base/async/interruptible.js';
 import { type BlobHash, type Digest, hashesEqual, hashKey, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
+import { type MissCause, toMissCause } from '../base/names/miss-cause.js';
 import type { WholeBlobs } from '../base/node/whole-blobs.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
 import type { BlobSource, WriteOptions } from '../base/store/blob-store.js';
@@ -44,9 +45,9 @@ export class TierCalls implements ForwardedCalls {
     this.entries = tierEntries(deps.upstream, this);
   }
 
-  async findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | 'miss' | undefined> {
+  async findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | MissCause | undefined> {
     const { reads, keyRecords, store } = this.deps;
-    const { range, asSlice, protection, readsAllObjects, copies = [] } = lookup;
+    const { range, asSlice, protection, readsAllObjects, copies = [], isCounted = false } = lookup;
     const recordKeys = keys.map(recordKeyOf);
     const copyOf = async (key: BlobHash) => {
       const blob = await keyRecords.lastTarget(key);
@@ -57,13 +58,13 @@ export class TierCalls implements ForwardedCalls {
       asSlice,
       // The lookups of several pull requests share their fallback.
       name: `key ${hashKey(recordKeys.at(-1)!)}`,
-      request: { keys: [...keys], ...protectionFields(protection) },
+      request: { keys: [...keys], isCounted, ...protectionFields(protection) },
       copies: async () => [...copies, ...(await Promise.all(recordKeys.map(copyOf))).flat()],
       learn: (result) => this.#learn(recordKeys, result),
     });
     if (found === undefined) return undefined;
     const { result, arriving } = found;
-    if (result.record.length === 0) return 'miss';
+    if (result.record.length === 0) return toMissCause(result.missCause);
     if (result.namesLfsObject && !readsAllObjects) {
       await arriving?.close();
       return undefined;

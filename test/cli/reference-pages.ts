@@ -142,6 +142,7 @@ async function renderAllMetrics(): Promise<string> {
     health: async () => healthReport(['server'], [condition]),
     cache: { bytesMax: 0, counts: new EvictionCounts(), leasedBytes: async () => 0 },
     namespaces: () => ({ namespaces: [{ namespace: 'namespace', keys: 0, bytes: 0, aloneBytes: 0 }], totalBytes: 0 }),
+    quotas: () => [{ namespace: 'namespace', quotaBytes: 0, usedBytes: 0, evicted: { keys: 0, ageSeconds: 0 } }],
     tasks: () => [
       {
         name: 'task',
@@ -172,7 +173,7 @@ async function renderAllMetrics(): Promise<string> {
     milliseconds: 0,
   } as Call);
   metrics.observeStore({ name: 'stat', outcome: 'ok', milliseconds: 0, bytes: 0, found: 0, missing: 0 });
-  metrics.observeLookup({ namespace: 'namespace', isHit: true });
+  for (const outcome of ['hit', 'fallback_hit', 'evicted'] as const) metrics.observeLookup('namespace', outcome);
   metrics.observeUnusableHit('namespace');
   metrics.observeDiscard('no_space');
   return metrics.render();

@@ -127,6 +127,14 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await page.getByRole('link', { name: 'Cache' }).click();
     await expectCells(page, /^http\/web/).toEqual(['http/web', '–', '–', '1', '500 B', '900 B (web)']);
     await expectCells(page, /^web/).toEqual(['web', '500 B', '900 B', '1', expect.stringMatching(/^\d/)]);
+    for (const key of 'ab') await teams.root.http(`GET /cache/web/${key}`);
+    await page.getByRole('button', { name: 'Refresh' }).click();
+    const misses = page.getByRole('table', { name: 'Would a larger cache or quota help?' }).locator('td');
+    await expect.poll(() => misses.allTextContents()).toEqual(['http/web', '1', '0%', '100%', '0%', '0']);
+    await page.getByRole('combobox', { name: 'Namespace' }).fill('http/web');
+    await page.getByRole('textbox', { name: 'Key' }).fill('a');
+    await page.getByRole('button', { name: 'Explain' }).click();
+    await page.getByText('Miss: removed by a quota').waitFor();
     expect(await page.locator('body').textContent()).not.toMatch(/mobile|Overview|Permission denied/);
     await expectUsable(page);
 

@@ -576,6 +576,12 @@ const rows: readonly Row[] = [
     (caller, name) => allowed(caller.rpc(RetentionService).deleteCacheKey(turboKey(name))),
   ],
   [
+    'cairn.v1.RetentionService/ExplainCacheKey',
+    'read',
+    aValue(turboPath),
+    (caller, name) => allowed(caller.rpc(RetentionService).explainCacheKey(turboKey(name))),
+  ],
+  [
     'cairn.v1.RetentionService/MeasureNamespaces',
     'read',
     aValue(turboPath),

@@ -11,7 +11,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
-import { covers, matchedNamespace, type NamespaceSettings } from '../../base/names/namespace.js';
+import { affectsKeys, covers, matchedNamespace, type NamespaceSettings } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
 import type { Credential } from './account-records.js';
@@ -367,10 +367,7 @@ function withNamespaces(principal: Principal, all: readonly NamespaceSettings[])
     grants.some(({ namespace }) => covers(namespace, settings.namespace) || matchedNamespace(settings, namespace));
   // Responses to callers with credentials never have a lifetime.
   const isCached = (each: NamespaceSettings) => each.isPublic && each.maxAgeSeconds && isAnonymous(principal);
-  const settings = all.filter(
-    (each) =>
-      (each.fallback || each.isWriteOnce || each.quotaBytes || each.logsWrites || isCached(each)) && isConcerned(each),
-  );
+  const settings = all.filter((each) => (affectsKeys(each) || isCached(each)) && isConcerned(each));
   const { grants: _grants, settings: _settings, ...rest } = principal;
   return { ...rest, ...(grants.length > 0 && { grants }), ...(settings.length > 0 && { settings }) };
 }

@@ -10,6 +10,10 @@ export function authorizeKey(principal: Principal, operation: DataOperation, key
   authorizeName(principal, operation === 'write' ? 'cache' : operation, nameOfKey(key), logged);
 }
 
+export function mayUseKey(principal: Principal, operation: 'read' | 'delete', key: CacheKeyName): boolean {
+  return allows(principal, operation, nameOfKey(key));
+}
+
 /**
  * Authorizes a lookup, and returns the keys to try in order: the key itself, and the same key in its namespace's fallback,
  * if the caller may read that too. The innermost fallback applies, and a fallback's own does not.

@@ -7,23 +7,21 @@ import type { CacheKeyName, LiveCacheKey } from '../../names/cache-key/cache-key
 import type { CacheEntries } from '../../names/cache-key/forwarded-calls.js';
 import { refusalMark } from '../audit/audit-entry.js';
 import { authorizeKey, keysToRead } from '../auth/key-access.js';
-import type { Principal } from '../auth/principal.js';
 import { writtenBy } from '../auth/writers.js';
 import { isWholeEntry } from '../gateway/entry-outputs.js';
 import { firstHit } from '../gateway/first-hit.js';
 import type { GatewayReading } from '../gateway/gateway-deps.js';
 import { lookupOf } from '../gateway/keyed-values.js';
+import { type LookupCall, recordLookup } from '../gateway/record-lookup.js';
 import type { Cancelable } from '../gateway/remote-execution/result-outputs.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
-import { callStateKey, principalOf, protectionOf } from '../rpc/call/call-state.js';
+import { callStateKey, lookupCallOf, principalOf } from '../rpc/call/call-state.js';
 import { type RpcService, rpcService } from '../rpc/call/rpc-service.js';
 
 const prefixesCountMax = 16;
 const skippedKeysCountMax = 16;
 
-interface Call extends Cancelable {
-  readonly principal: Principal;
-}
+type Call = Cancelable & LookupCall;
 
 export interface CacheServiceDeps extends GatewayReading {
   /** Turns a hit that was counted into a miss. */
@@ -32,10 +30,7 @@ export interface CacheServiceDeps extends GatewayReading {
 
 export function cacheService(deps: CacheServiceDeps, entries: CacheEntries): RpcService {
   return rpcService(CacheService, {
-    findEntry(request, context) {
-      const call = { principal: principalOf(context), protection: protectionOf(context), signal: context.signal };
-      return findEntry(deps, entries, request, call);
-    },
+    findEntry: (request, context) => findEntry(deps, entries, request, lookupCallOf(context)),
     async checkEntry({ key }, context) {
       const name = parseEntryKey(key);
       authorizeKey(principalOf(context), 'write', name);
@@ -67,26 +62,26 @@ async function findEntry(deps: CacheServiceDeps, entries: CacheEntries, request:
   if (request.key !== '' || prefixes.length === 0) {
     const name = parseEntryKey(request.key);
     const keys = readable(name).filter((each) => !skippedKeys.includes(formatEntryKey(each)));
-    const hit = keys.length > 0 ? await lookUp(deps, keys, call) : undefined;
-    if (skippedKeys.length === 0) deps.countLookup(name.namespace, hit !== undefined);
-    if (hit !== undefined) return responseOf(hit, true);
+    const isCounted = skippedKeys.length === 0;
+    const hit = keys.length > 0 ? await lookUp(deps, keys, call, isCounted) : 'unknown';
+    recordLookup(deps, call, name, hit, isCounted);
+    if (typeof hit !== 'string') return responseOf(hit.cacheKey, true);
     if (keysToRead(call.principal, name).some((each) => formatEntryKey(each) === skippedKeys.at(-1)))
       deps.countUnusable(name.namespace);
   }
   for (const prefix of prefixes) {
     for (const name of await entries.newest(prefix, skippedKeys, call.signal)) {
-      const hit = await lookUp(deps, [name], call);
-      if (hit !== undefined) return responseOf(hit, false);
+      const hit = await lookUp(deps, [name], call, false);
+      if (typeof hit !== 'string') return responseOf(hit.cacheKey, false);
     }
   }
   return {};
 }
 
-async function lookUp(deps: GatewayReading, keys: readonly CacheKeyName[], call: Call) {
-  const forwarded = await deps.forwarded?.findHit(keys, lookupOf(call));
-  if (forwarded !== undefined) return forwarded === 'miss' ? undefined : forwarded.cacheKey;
-  return firstHit(deps, call.principal, keys, async (cacheKey) =>
-    (await isWholeEntry(deps.blobs, cacheKey.blob, call)) ? cacheKey : undefined,
+async function lookUp(deps: GatewayReading, keys: readonly CacheKeyName[], call: Call, isCounted: boolean) {
+  return (
+    (await deps.forwarded?.findHit(keys, { ...lookupOf(call), isCounted })) ??
+    firstHit(deps, call.principal, keys, async ({ blob }) => (await isWholeEntry(deps.blobs, blob, call)) || undefined)
   );
 }
 

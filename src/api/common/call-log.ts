@@ -1,6 +1,7 @@
 // One record format for the finished calls of all protocols, and the observers that log them.
 
 import type { ErrorCode } from '../../base/errors.js';
+import type { MissCause } from '../../base/names/miss-cause.js';
 import { mib } from '../../base/units.js';
 
 /** A call gets one extra second for this many bytes, sent or received, before it counts as slow. */
@@ -27,6 +28,13 @@ export interface AuditMark extends Omit<AuditedCaller, 'writes'> {
   readonly details: Readonly<Record<string, unknown>>;
 }
 
+/** A cache key that a call has looked up in vain. */
+export interface LoggedMiss {
+  readonly namespace: string;
+  readonly key: string;
+  readonly cause: MissCause;
+}
+
 /** A finished RPC. */
 export interface CallRecord {
   readonly id: string;
@@ -46,6 +54,7 @@ export interface CallRecord {
   readonly milliseconds: number;
   /** Set if the call belongs in the audit log. */
   readonly audit?: AuditMark | undefined;
+  readonly miss?: LoggedMiss | undefined;
 }
 
 /** For HTTP, `method` is the HTTP method and the route, as in `PUT /blobs/{hash}`. */

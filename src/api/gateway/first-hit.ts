@@ -1,36 +1,86 @@
 // Looks cache keys up in the records that may hold their values.
 
+import { isEntry } from '../../base/names/cache-entry.js';
+import { type MissCause, toMissCause } from '../../base/names/miss-cause.js';
 import { isWriteOnceIn } from '../../base/names/namespace.js';
 import {
+  asLookup,
   type CacheKeyName,
+  decodeCacheKey,
   type LiveCacheKey,
-  lookUpCacheKey,
   nameOfKey,
+  recordKeyOf,
   storedNamesOf,
 } from '../../names/cache-key/cache-key.js';
+import type { KeyHit } from '../../names/cache-key/forwarded-calls.js';
 import type { Principal } from '../auth/principal.js';
 import type { GatewayReading } from './gateway-deps.js';
+import { mayNameBlobs } from './http-cache/named-blobs.js';
+
+type FirstHitDeps = Pick<GatewayReading, 'keyRecords' | 'forwarded' | 'blobs' | 'evictedKeys'>;
+
+/** The key that has hit, and what the lookup has made of it. */
+export interface Hit<T> {
+  readonly cacheKey: LiveCacheKey;
+  readonly opened: T;
+}
 
 /**
- * Returns the first result of `open` that is defined. `open` gets each record under the name in `keys`, because that
- * name decides what counts as a hit. The caller must be authorized.
+ * Returns the first result of `open` that is defined, or else why the first key that was once stored is gone. `open` gets
+ * each record under the name in `keys`, because that name decides what counts as a hit. The caller must be authorized.
  */
 export async function firstHit<T>(
-  { keyRecords, forwarded }: Pick<GatewayReading, 'keyRecords' | 'forwarded'>,
+  deps: FirstHitDeps,
   { settings }: Principal,
   keys: readonly CacheKeyName[],
   open: (cacheKey: LiveCacheKey) => Promise<T | undefined>,
-): Promise<T | undefined> {
+): Promise<Hit<T> | MissCause> {
+  const { keyRecords, forwarded, evictedKeys } = deps;
+  let cause: MissCause = 'never_stored';
   for (const name of keys) {
     const stored = storedNamesOf(name);
     // A tier keeps its copy under the request's name. And a write over another protocol cannot see a record under
     // that name, so it must not hide a write-once value there.
     if (stored.length > 1 && (forwarded || isWriteOnceIn(settings, nameOfKey(name)))) stored.reverse();
     for (const each of stored) {
-      const cacheKey = await lookUpCacheKey(keyRecords, each);
-      const hit = cacheKey && (await open({ ...cacheKey, namespace: name.namespace, key: name.key }));
-      if (hit !== undefined) return hit;
+      const recordKey = recordKeyOf(each);
+      const [record] = await keyRecords.read([recordKey], asLookup);
+      const found = record && decodeCacheKey(record);
+      let own: MissCause;
+      if (found === undefined) own = evictedKeys.causeOfAbsence(recordKey);
+      else if (found.blob === undefined) own = toMissCause(found.details.cause);
+      else {
+        const cacheKey = { ...(found as LiveCacheKey), namespace: name.namespace, key: name.key };
+        const opened = await open(cacheKey);
+        if (opened !== undefined) return { cacheKey, opened };
+        own = await causeOfUnusable(deps, cacheKey);
+      }
+      if (!wasStored(cause) && own !== 'never_stored') cause = own;
     }
   }
-  return undefined;
+  return cause;
+}
+
+/** Gives the response of a tier's upstream the form that `firstHit` returns. */
+export async function openForwarded<T>(
+  hit: KeyHit | MissCause,
+  open: (hit: KeyHit) => Promise<T | undefined>,
+): Promise<Hit<T> | MissCause> {
+  if (typeof hit === 'string') return hit;
+  const opened = await open(hit);
+  return opened === undefined ? 'unknown' : { cacheKey: hit.cacheKey, opened };
+}
+
+export function wasStored(cause: MissCause): boolean {
+  return cause !== 'never_stored' && cause !== 'unknown';
+}
+
+async function causeOfUnusable({ blobs, forwarded, evictedKeys }: FirstHitDeps, key: LiveCacheKey): Promise<MissCause> {
+  const namesOutputs = key.namespace.startsWith('bazel/') || isEntry(key) || mayNameBlobs(key);
+  if (!namesOutputs || forwarded) return evictedKeys.causeOfLostValue;
+  // The search for a cause must not turn a miss into an error.
+  return blobs.stat([key.blob.hash]).then(
+    ([value]) => (value === undefined ? evictedKeys.causeOfLostValue : 'output_missing'),
+    () => 'unknown',
+  );
 }

@@ -10,10 +10,12 @@ import type { KeyRecordStore } from '../../base/store/key-record-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { KeyWrite } from '../../names/cache-key/cache-key.js';
 import type { CacheKeyWriter } from '../../names/cache-key/cache-key-writer.js';
+import type { EvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import type { ForwardedCalls, ValueOptions } from '../../names/cache-key/forwarded-calls.js';
 import type { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import type { LfsObjects } from '../../names/cache-key/lfs-objects.js';
 import type { Route } from '../http/router.js';
+import type { CountLookup } from '../metrics/lookup-tallies.js';
 import type { BlobDeps } from '../rpc/blobs/blob-deps.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';
 import type { FastPathMethod } from '../rpc/fast-path/method.js';
@@ -30,7 +32,9 @@ export interface GatewayReading {
   readonly forwarded?: ForwardedCalls | undefined;
   /** Stores the cache keys. */
   readonly keyRecords: KeyRecordStore;
-  countLookup(namespace: string, isHit: boolean): void;
+  readonly evictedKeys: Pick<EvictedKeys, 'causeOfAbsence' | 'causeOfLostValue'>;
+  /** Call it through `recordLookup`. */
+  readonly countLookup: CountLookup;
   /** Stores a value, and points the key to it. The caller must be authorized. */
   putValue(name: KeyWrite, value: BlobSource, options?: ValueOptions): Promise<void>;
   /** The resumable uploads of this thread, and those of all threads. */

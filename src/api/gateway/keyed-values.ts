@@ -12,7 +12,6 @@ import {
   lookUpCacheKey,
   nameOfKey,
   recordKeyOf,
-  storedNamesOf,
 } from '../../names/cache-key/cache-key.js';
 import type { KeyHit, KeyLookup, ValueOptions } from '../../names/cache-key/forwarded-calls.js';
 import { decodeTarget, targetBytes } from '../../names/cache-key/target.js';
@@ -26,8 +25,9 @@ import { type BlobView, expectedRange } from '../http/read-blob.js';
 import { takeBufferedBody } from '../http/request-body.js';
 import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
 import { serveUnlessDamaged } from './damage-as-miss.js';
-import { firstHit } from './first-hit.js';
+import { firstHit, openForwarded } from './first-hit.js';
 import type { GatewayReading, GatewayRouteDeps } from './gateway-deps.js';
+import { recordLookup } from './record-lookup.js';
 import { uploadedValue } from './uploaded-value.js';
 
 /** Longest cache key, and longest namespace. */
@@ -39,7 +39,10 @@ interface ValueView {
   readonly isUsable?: ((cacheKey: LiveCacheKey) => Promise<boolean>) | undefined;
 }
 
-type ReadValueDeps = Pick<GatewayRouteDeps, 'blobs' | 'keyRecords' | 'random' | 'countLookup' | 'forwarded'>;
+type ReadValueDeps = Pick<
+  GatewayRouteDeps,
+  'blobs' | 'keyRecords' | 'random' | 'countLookup' | 'evictedKeys' | 'forwarded'
+>;
 
 /** All misses share one error, because its stack trace would cost more than the lookup. */
 const miss = new CairnError('not_found', 'key not found');
@@ -83,7 +86,7 @@ export function readValue(
   const { hash } = decodeTarget(record);
   const blobView = headersOf ? blobViewWith(headersOf(decodeCacheKey(record)!.details)) : valueView;
   const hit = (response: HttpResponse) => {
-    if (exchange.method === 'GET') deps.countLookup(name.namespace, true);
+    recordLookup(deps, exchange, name, { cacheKey: name }, exchange.method === 'GET');
     return response;
   };
   const serving = serveUnlessDamaged({ store, random }, exchange, hash, blobView);
@@ -92,7 +95,7 @@ export function readValue(
   return serving.then(hit, (error: unknown) => missIfGone(error) ?? findValue(deps, exchange, keys, view));
 }
 
-function findValue(
+async function findValue(
   deps: ReadValueDeps,
   exchange: Exchange,
   keys: readonly CacheKeyName[],
@@ -104,14 +107,16 @@ function findValue(
     ).catch(missIfGone);
   const open = async (cacheKey: LiveCacheKey) =>
     (await isUsable(cacheKey).catch(missIfGone)) ? serve(cacheKey, deps.blobs) : undefined;
-  return countedLookup(deps, exchange, storedNamesOf(keys[0]!)[0].namespace, async () => {
-    const hit =
-      deps.forwarded && (await deps.forwarded.findHit(keys, { ...lookupOf(exchange), range: expectedRange(exchange) }));
-    const response =
-      hit !== 'miss' && (await (hit ? serve(hit.cacheKey, hit.blobs) : firstHit(deps, exchange.principal, keys, open)));
-    if (!response) throw miss;
-    return response;
-  });
+  const isCounted = exchange.method === 'GET';
+  const hit =
+    deps.forwarded &&
+    (await deps.forwarded.findHit(keys, { ...lookupOf(exchange), range: expectedRange(exchange), isCounted }));
+  const outcome = await (hit === undefined
+    ? firstHit(deps, exchange.principal, keys, open)
+    : openForwarded(hit, ({ cacheKey, blobs }) => serve(cacheKey, blobs)));
+  recordLookup(deps, exchange, keys[0]!, outcome, isCounted);
+  if (typeof outcome === 'string') throw miss;
+  return outcome.opened;
 }
 
 export function lookupOf({
@@ -138,24 +143,6 @@ export async function readStoredKeys(
 /** A value that a tier cannot fetch in an outage is a miss too. */
 function missIfGone(error: unknown): undefined {
   if (errorReason(error) !== 'upstream_away' && errorCode(error) !== 'not_found') throw error;
-}
-
-/** Counts a GET as a hit or a miss. */
-export async function countedLookup(
-  { countLookup }: Pick<GatewayReading, 'countLookup'>,
-  { method }: Exchange,
-  namespace: string,
-  lookUp: () => Promise<HttpResponse>,
-): Promise<HttpResponse> {
-  const count = (isHit: boolean) => method === 'GET' && countLookup(namespace, isHit);
-  try {
-    const response = await lookUp();
-    count(true);
-    return response;
-  } catch (error) {
-    if (errorCode(error) === 'not_found') count(false);
-    throw error;
-  }
 }
 
 /** The files of a Nix cache refer to each other, and Nix remembers what it has uploaded. They get leases. */

@@ -14,7 +14,7 @@ import { challengeFor } from '../auth/challenge.js';
 import { endedLink } from '../auth/links.js';
 import { anonymousPrincipal, forRequest, isLink, type Permission, type Principal } from '../auth/principal.js';
 import { type CallWatch, revokedCallMillisecondsMax, type WatchOptions } from '../auth/revocation-watch.js';
-import type { AuditMark } from '../common/call-log.js';
+import type { AuditMark, LoggedMiss } from '../common/call-log.js';
 import { httpStatus, isServerFault, publicMessage, reasonHeaders, toLumeoError } from '../common/error-map.js';
 import { lingerOver } from '../common/linger.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
@@ -52,6 +52,7 @@ export class Exchange {
   newName: string | undefined;
   /** Further fields for the audit log. */
   auditDetails: AuditMark['details'] | undefined;
+  miss: LoggedMiss | undefined;
   /** The cause, if the server was at fault. */
   fault: unknown;
   /** Builds the body of an error, except in the file API. */
@@ -138,6 +139,10 @@ export class Exchange {
   /** Whether the caller has passed a permission check. A reader of a public namespace has, without an account. */
   get isAdmitted(): boolean {
     return this.principal !== anonymousPrincipal;
+  }
+
+  markMiss(miss: LoggedMiss): void {
+    this.miss = miss;
   }
 
   /** Turns this exchange into a GET of the URL. */

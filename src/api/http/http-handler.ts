@@ -85,6 +85,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
         bytesOut,
         milliseconds,
         audit,
+        miss: exchange.miss,
       });
     });
     inFlight.add(call);

@@ -3,7 +3,7 @@
 import type { MetricObject } from 'prom-client';
 import type { Activity } from '../../base/monitoring/history.js';
 import { durationBounds, type Value } from './counters.js';
-import { lookupsIn } from './namespace-metrics.js';
+import { lookupsIn } from './lookup-tallies.js';
 
 /** Probes, scrapes, heartbeats and an open dashboard must not make an idle server look busy. */
 const monitoringMethods =

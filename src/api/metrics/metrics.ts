@@ -7,13 +7,15 @@ import { type Activity, sumOf } from '../../base/monitoring/history.js';
 import type { StoreUsage } from '../../base/store/blob-store.js';
 import type { TaskStatus } from '../../base/tasks/task-status.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
+import type { QuotaEstimate } from '../../names/namespace/key-quotas.js';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Call } from '../common/call-log.js';
 import { activityIn } from './activity.js';
 import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
 import { CallTallies, type EngineTallies, OperationTallies } from './counters.js';
-import { type Lookups, LookupTallies, lookupsIn, namespaceMetrics } from './namespace-metrics.js';
+import { type CountLookup, innerPrefix, type Lookups, LookupTallies, lookupsIn } from './lookup-tallies.js';
+import { namespaceMetrics, quotaMetrics } from './namespace-metrics.js';
 import { taskMetrics } from './task-metrics.js';
 import { addUpstreamMetrics, type UpstreamCounts } from './upstream-metrics.js';
 
@@ -38,6 +40,7 @@ export interface MetricsDeps {
     readonly isUsageUnknown?: (() => boolean) | undefined;
     /** The last measurement of the namespaces, if this server has one to report. */
     namespaces?(): NamespacesUsage | undefined;
+    quotas?(): readonly QuotaEstimate[];
     health(): Promise<HealthReport>;
     tasks(): readonly TaskStatus[];
     isReadOnly(): boolean;
@@ -62,19 +65,13 @@ export async function sumOfCounters(snapshots: readonly Snapshot[]): Promise<Sna
   return AggregatorRegistry.aggregate(counters).getMetricsAsJSON();
 }
 
-/** A build tool's lookup of a cache key. */
-export interface KeyLookup {
-  readonly namespace: string;
-  readonly isHit: boolean;
-}
-
 export interface Metrics {
-  observeLookup(lookup: KeyLookup): void;
+  readonly observeLookup: CountLookup;
   observeUnusableHit(namespace: string): void;
   /** An entry from Gradle was acknowledged, but not stored because of this error. */
   observeDiscard(code: ErrorCode): void;
-  /** The lookups of all threads, by namespace. */
-  lookups(): Promise<ReadonlyMap<string, Lookups>>;
+  /** The lookups of all threads, by namespace: see `lookupsIn`. */
+  lookups(splitsInner?: boolean): Promise<ReadonlyMap<string, Lookups>>;
   /** The totals of all threads. Unlike a scrape, this reads nothing but counters. */
   activity(): Promise<Activity>;
   observeCall(call: Call): void;
@@ -102,7 +99,8 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
 
   const calls = new CallTallies();
   const operations = new OperationTallies();
-  const lookups = new LookupTallies();
+  const [lookups, innerLookups] = [new LookupTallies(), new LookupTallies(innerPrefix)];
+  const lookupMetrics = () => [...lookups.metrics(), ...innerLookups.metrics()];
   const discards = new Counter({
     name: 'cairn_gradle_discarded_entries_total',
     help: 'Cache entries from Gradle that the server acknowledged but did not store, by error code.',
@@ -202,7 +200,8 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const snapshot = async (): Promise<Snapshot> => [
     ...calls.metrics(),
     ...operations.metrics(),
-    ...lookups.metrics(),
+    ...lookupMetrics(),
+    ...(once?.quotas === undefined ? [] : quotaMetrics(once.quotas())),
     ...(once?.cache === undefined ? [] : await cacheMetrics(once.cache, !once.isUsageUnknown?.())),
     ...(once === undefined ? [] : taskMetrics(once.tasks())),
     ...(once?.engines?.metrics() ?? []),
@@ -212,10 +211,14 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   return {
     observeCall: (call) => calls.observe(call),
     observeStore: (operation) => operations.observe(operation),
-    observeLookup: ({ namespace, isHit }) => lookups.observe(namespace, isHit),
+    observeLookup(namespace, outcome, inner) {
+      lookups.observe(namespace, outcome);
+      if (inner !== undefined) innerLookups.observe(inner, outcome);
+    },
     observeUnusableHit: (namespace) => lookups.observeUnusable(namespace),
     observeDiscard: (code) => discards.inc({ code }),
-    lookups: async () => lookupsIn([...lookups.metrics(), ...((await once?.others?.()) ?? []).flat()]),
+    lookups: async (splitsInner) =>
+      lookupsIn([...lookupMetrics(), ...((await once?.others?.()) ?? []).flat()], splitsInner),
     async activity() {
       const others = ((await once?.others?.()) ?? []).flat();
       const local = (once?.cacheReads ?? once?.upstream)?.();
@@ -234,7 +237,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
         await snapshot(),
         usage === undefined ? [] : namespaceMetrics(usage),
         ...((await once?.others?.()) ?? []),
-      ] as MetricObject[][];
+      ].map((metrics) => metrics.filter(({ name }) => !name.startsWith(innerPrefix)));
       return (await ofProcess.metrics()) + (await AggregatorRegistry.aggregate(all).metrics());
     },
   };

@@ -24,9 +24,10 @@ import { forCaller, mayReadObject } from '../auth/object-access.js';
 import type { Principal } from '../auth/principal.js';
 import { visibleRecord } from '../auth/writers.js';
 import { SlicePieces, type SlicePiecesDeps } from '../flow/slice-pieces.js';
-import { firstHit } from '../gateway/first-hit.js';
+import { firstHit, openForwarded } from '../gateway/first-hit.js';
 import { isComplete } from '../gateway/is-hit.js';
 import { lookupOf } from '../gateway/keyed-values.js';
+import { type LookupCall, recordLookup } from '../gateway/record-lookup.js';
 import type { Cancelable } from '../gateway/remote-execution/result-outputs.js';
 import { blobBlocks, untilCanceled } from '../rpc/blobs/blob-blocks.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
@@ -72,8 +73,9 @@ export async function* readValue(
   deps: ReadValueDeps,
   flow: SlicePiecesDeps,
   request: ReadValueRequest,
-  { signal, principal, protection }: Pick<Call, 'signal' | 'principal' | 'protection'>,
+  caller: Cancelable & LookupCall,
 ): AsyncGenerator<Result> {
+  const { signal, principal, protection } = caller;
   const { keys, asSlice } = request;
   refuseTooMany(keys.length, 2, 'keys');
   const wanted = { start: Number(request.start), end: Number(request.end) };
@@ -85,8 +87,8 @@ export async function* readValue(
     protection: protectionIn(request, protection),
     copies: request.copies.map(toHash),
   };
-  const found = await (keys.length > 0 ? findKey(deps, request, call) : findBlob(deps, request, call));
-  if (found === undefined && deps.describe?.().isCutOff) {
+  const found = await (keys.length > 0 ? findKey(deps, request, call, caller) : findBlob(deps, request, call));
+  if (found?.result.record === undefined && deps.describe?.().isCutOff) {
     throw new CairnError('unavailable', 'the upstream is away: a miss proves nothing', { reason: 'upstream_away' });
   }
   const { result = {}, handle } = found ?? {};
@@ -148,14 +150,25 @@ async function findBlob(
   );
 }
 
-async function findKey(deps: RecordReading, request: ReadValueRequest, call: Call): Promise<Found | undefined> {
+async function findKey(
+  deps: RecordReading,
+  request: ReadValueRequest,
+  call: Call,
+  caller: LookupCall,
+): Promise<Found | undefined> {
   const keys = request.keys.filter((key) => allows(call.principal, 'read', nameOfKey(key)));
-  const forwarded = keys.length === 0 ? 'miss' : await deps.forwarded?.findHit(keys, { ...call, ...lookupOf(call) });
-  if (forwarded !== undefined) return forwarded === 'miss' ? undefined : openHit(forwarded, call);
-  return firstHit(deps, call.principal, keys, async (cacheKey) => {
+  if (keys.length === 0) return undefined;
+  const { isCounted } = request;
+  const forwarded = await deps.forwarded?.findHit(keys, { ...call, ...lookupOf(call), isCounted });
+  const open = async (cacheKey: LiveCacheKey) => {
     const hit = await checkOutputs(deps, cacheKey, call);
     return hit && openHit(hit, call);
-  });
+  };
+  const outcome = await (forwarded === undefined
+    ? firstHit(deps, call.principal, keys, open)
+    : openForwarded(forwarded, (hit) => openHit(hit, call)));
+  recordLookup(deps, caller, keys[0]!, outcome, isCounted);
+  return typeof outcome === 'string' ? { result: { missCause: outcome } } : outcome.opened;
 }
 
 async function openHit({ cacheKey, blobs, outputs }: KeyHit, call: Call): Promise<Found | undefined> {

@@ -28,7 +28,7 @@ import type { SlicePiecesDeps } from '../flow/slice-pieces.js';
 import type { GatewayDeps } from '../gateway/gateway-deps.js';
 import { deleteValue } from '../gateway/keyed-values.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
-import { callerKey, callStateKey, principalKey, protectionOf } from '../rpc/call/call-state.js';
+import { callerKey, callStateKey, lookupCallOf, principalKey, protectionOf } from '../rpc/call/call-state.js';
 import { type RpcService, rpcService } from '../rpc/call/rpc-service.js';
 import { toSettingsMessage } from '../rpc/services/access-service.js';
 import { toWireGrants } from '../rpc/services/account-messages.js';
@@ -102,12 +102,7 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
     },
     readKeys: (request, context) => readKeys(deps, request, context),
     writeKeys: (request, context) => writeKeys(deps, request, context),
-    readValue: (request, context) =>
-      readValue(deps, flow, request, {
-        signal: context.signal,
-        principal: context.values.get(principalKey),
-        protection: protectionOf(context),
-      }),
+    readValue: (request, context) => readValue(deps, flow, request, lookupCallOf(context)),
     writeValues: (request, context) => writeValues(deps, request, context),
     uploadValue: (requests, context) => uploadValue(deps, requests, context),
   });

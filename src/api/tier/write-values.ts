@@ -102,8 +102,8 @@ async function store(
         throw error;
       });
     const readable = allows(principal, 'read', nameOfKey(key)) ? [key] : [];
-    const record = await firstHit(deps, principal, readable, async (stored) => encodeCacheKey(stored));
-    return record ? { record } : {};
+    const hit = await firstHit(deps, principal, readable, async (stored) => encodeCacheKey(stored));
+    return typeof hit === 'string' ? {} : { record: hit.opened };
   }
   const [hash, visible] = [toHash(new Uint8Array(name.hash)), forCaller(deps, principal)];
   if (!(await hasHashed(visible, hash))) await storeHashed(visible, principal, hash, source, { size, signal });

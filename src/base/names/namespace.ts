@@ -106,6 +106,11 @@ export interface Within {
 /** The name of Bazel's default instance in grants and settings. */
 export const defaultInstanceName = '_bazel';
 
+/** Whether a namespace of cache keys starts with a gateway that stores keys. */
+export function hasGateway(keyNamespace: string): boolean {
+  return /^(bazel|http|turbo|nx|dir)\//.test(keyNamespace);
+}
+
 /** Removes the gateway from a namespace of cache keys, such as `bazel/main`. */
 export function withoutGateway(keyNamespace: string): string {
   return keyNamespace === 'bazel/' ? defaultInstanceName : keyNamespace.slice(keyNamespace.indexOf('/') + 1);
@@ -132,6 +137,11 @@ export function matchedNamespace({ namespace }: NamespaceSettings, name: string)
   if (name.length === start || !name.startsWith(namespace.slice(0, start))) return undefined;
   const end = name.indexOf('/', start);
   return end < 0 ? name : name.slice(0, end);
+}
+
+/** Whether the settings change how cache keys are read or written. Each caller that they concern carries them. */
+export function affectsKeys({ fallback, isWriteOnce, quotaBytes, logsWrites }: NamespaceSettings): boolean {
+  return Boolean(fallback || isWriteOnce || quotaBytes || logsWrites);
 }
 
 export function isWriteOnceIn(all: readonly NamespaceSettings[] | undefined, name: string): boolean {

@@ -42,3 +42,9 @@ export function writerProperty(from: WriterFields | undefined): { writer?: Write
 export interface WriterFields extends Omit<Writer, 'caller'> {
   readonly caller?: WriterFields | undefined;
 }
+
+export function describeWriter({ account, credential, run, caller }: Writer): string {
+  return [account, credential, run && `run ${run}`, caller && `for ${describeWriter(caller)}`]
+    .filter(Boolean)
+    .join(' ');
+}

@@ -1,4 +1,4 @@
-// cairn cache: saves and restores directories, and shows and deletes the cache keys of build tools.
+// cairn cache: saves and restores directories, and shows, explains and deletes the cache keys of build tools.
 
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
@@ -12,8 +12,20 @@ import { addCommand } from '../command/help.js';
 import { type WriterFlags, writerColumn, writerOption } from '../command/writer-option.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { addEntryCommands } from './cache-entry.js';
+import { formatPercent, showKeyStates, showStats } from './cache-misses.js';
 
 const namespaceHelp = 'gateway and namespace, such as bazel/main, http/web/pr/7, or dir/ci for saved directories';
+
+const keyHelp = 'key as the build tool or "cache ls NAMESPACE" prints it';
+const innerHelp = 'split each http namespace into the innermost ones that have settings, such as http/web/pr/7';
+/** The row of the blobs that no key or name references. No namespace has this name, because it has no slash. */
+const keylessRow = '(no key)';
+
+const namedInnerCountMax = 5;
+
+interface InnerFlags {
+  readonly inner?: boolean;
+}
 
 /** Also takes the name that grants and settings have for Bazel's default instance. */
 function parseNamespace(text: string): string {
@@ -22,13 +34,16 @@ function parseNamespace(text: string): string {
 
 function withRetention<Args extends unknown[]>(
   work: (retention: RetentionClient, context: CommandContext, ...args: Args) => Promise<void>,
+  since = '0.3.0',
 ) {
   return withBackgroundContext(async (context, ...args: Args) => {
     try {
       await work(await context.client.retention(), context, ...args);
     } catch (cause) {
       if (errorReason(cause) !== 'old_server') throw cause;
-      throw new CairnError('unimplemented', 'this server is too old for `cairn cache`: upgrade it to 0.3.0', { cause });
+      throw new CairnError('unimplemented', `this server is too old for this command: upgrade it to ${since}`, {
+        cause,
+      });
     }
   });
 }
@@ -45,7 +60,7 @@ export function addCacheCommand(program: Command): void {
     {
       summary: 'list the namespaces, or the keys of one (default)',
       details: [
-        'Prints "keys<tab>bytes<tab>hit rate<tab>namespace" for each namespace, largest first. The bytes are those of the values, and of the outputs that Bazel\'s results name. The hit rate covers the lookups on this server since it started.',
+        'Prints "keys<tab>bytes<tab>hit rate<tab>namespace" for each namespace, largest first. The bytes are those of the values, and of the outputs that Bazel\'s results name. The hit rate covers the lookups on this server and its tiers since it started. In a cache, a last row, "(no key)", has the blobs that no key or name references.',
         'With a namespace, prints "time<tab>size<tab>key" for each of its keys, unsorted. That needs the admin role.',
       ],
       examples: ['cairn cache ls', 'cairn cache ls turbo/web'],
@@ -54,12 +69,45 @@ export function addCacheCommand(program: Command): void {
   )
     .argument('[namespace]', namespaceHelp, parseNamespace)
     .addOption(writerOption())
+    .option('--inner', innerHelp)
     .action(
-      withRetention((retention, context, namespace: string | undefined, flags: WriterFlags) => {
+      withRetention((retention, context, namespace: string | undefined, flags: WriterFlags & InnerFlags) => {
+        if (namespace !== undefined && flags.inner)
+          throw new CairnError('invalid_argument', '--inner takes no namespace');
         if (namespace !== undefined) return listKeys(retention, context, namespace, flags);
         if (flags.writer) throw new CairnError('invalid_argument', '--writer needs a namespace');
-        return listNamespaces(retention, context);
+        return listNamespaces(retention, context, flags);
       }),
+    );
+  addClientCommand(cache, 'stats', {
+    summary: 'show what causes the misses of each namespace',
+    details: [
+      'Prints the hits and misses of each namespace, the share of its misses that each cause has, and the hits that it has served as the fallback of others. They cover this server and its tiers since it started.',
+      'A larger cache can avoid the share under EVICTION, which includes missing outputs. A larger quota can avoid the share under QUOTA.',
+    ],
+    examples: ['cairn cache stats', 'cairn cache stats --inner'],
+  })
+    .option('--inner', innerHelp)
+    .action(
+      withRetention(async (retention, context, { inner }: InnerFlags) =>
+        showStats(context, (await retention.namespaces({ signal: context.signal, splitInner: inner })).namespaces),
+      ),
+    );
+  addClientCommand(cache, 'why', {
+    summary: 'show one key, or why it misses',
+    details: [
+      'Prints the writer, size and last use of a key, or why it is gone. After a miss, it also shows the key in the fallback of the namespace. This does not count as a use of the key.',
+      'A single argument is the key of a saved directory, as "cache save" takes it.',
+    ],
+    examples: ['cairn cache why turbo/web 3f1c9a7be2d04c55', 'cairn cache why ci/npm-3f2a'],
+  })
+    .argument('<namespace>', namespaceHelp, parseNamespace)
+    .argument('[key]', keyHelp)
+    .action(
+      withRetention(async (retention, context, first: string, given: string | undefined) => {
+        const { namespace, key } = given === undefined ? parseEntryKey(first) : { namespace: first, key: given };
+        showKeyStates(context, await retention.explainCacheKey(namespace, key, { signal: context.signal }));
+      }, '0.9.0'),
     );
   addClientCommand(cache, 'clear', {
     summary: 'delete all keys of a namespace',
@@ -77,21 +125,27 @@ export function addCacheCommand(program: Command): void {
     examples: ['cairn cache rm http/gradle 5d41402abc4b2a76b9719d911017c592', 'cairn cache rm ci/npm-3f2a'],
   })
     .argument('<namespace>', namespaceHelp, parseNamespace)
-    .argument('[key...]', 'key as "cache ls NAMESPACE" prints it')
+    .argument('[key...]', keyHelp)
     .action(
       withRetention(async (retention, { signal, fail }, first: string, keys: string[]) => {
         const names = keys.length === 0 ? [parseEntryKey(first)] : keys.map((key) => ({ namespace: first, key }));
         for (const { namespace, key } of names) {
-          if (await retention.deleteCacheKey(namespace, key, { signal })) continue;
+          if (await retention.deleteCacheKey(namespace, key, { signal, anySpelling: true })) continue;
           fail(new CairnError('not_found', `${JSON.stringify(namespace)} has no key ${JSON.stringify(key)}`), { key });
         }
       }),
     );
 }
 
-async function listNamespaces(retention: RetentionClient, { signal, output, json }: CommandContext): Promise<void> {
-  for (const { name, keys, bytes, hits, misses } of (await retention.namespaces({ signal })).namespaces) {
-    const rate = hits + misses === 0 ? '-' : `${Math.floor((100 * hits) / (hits + misses))}%`;
+async function listNamespaces(
+  retention: RetentionClient,
+  { signal, output, json }: CommandContext,
+  { inner }: InnerFlags,
+): Promise<void> {
+  const { namespaces, keylessBytes } = await retention.namespaces({ signal, splitInner: inner, measureKeyless: true });
+  const keyless = keylessBytes ? [{ name: keylessRow, keys: 0, bytes: keylessBytes, hits: 0, misses: 0 }] : [];
+  for (const { name, keys, bytes, hits, misses } of [...namespaces, ...keyless]) {
+    const rate = formatPercent(hits, hits + misses);
     if (json) output.line(JSON.stringify({ namespace: name, keys, bytes, hits, misses }));
     else output.line([keys, formatBytes(bytes), rate, formatPath(name)].join('\t'));
     await output.ready();
@@ -114,7 +168,7 @@ async function listKeys(
     else output.line([time, size, formatPath(key), ...writerColumn(flags, writer)].join('\t'));
     await output.ready();
   }
-  if (isEmpty) throw noKeys(namespace);
+  if (isEmpty) throw noKeys(namespace, await describeInner(retention, namespace, signal));
 }
 
 /** The size of an entry's files and index before compression, or 0 if it has just been evicted. */
@@ -137,19 +191,33 @@ async function clear(
       keys++;
       if (namespace.startsWith('http/') && /(^|\/)ac\/[0-9a-f]{64}$/.test(key)) results++;
     }
-    if (keys === 0) throw noKeys(namespace);
+    const inner = await describeInner(retention, namespace, signal);
+    if (keys === 0) throw noKeys(namespace, inner);
     const shared =
       results === 0 ? '' : `, including ${count(results, 'result', 'results')} that Bazel reads over gRPC too`;
-    const message = `this would delete ${count(keys, 'key', 'keys')} of ${JSON.stringify(namespace)}${shared}: confirm with --yes`;
+    const message = `this would delete ${count(keys, 'key', 'keys')} of ${JSON.stringify(namespace)}${shared}${inner ? `, and none of ${inner}` : ''}: confirm with --yes`;
     throw new CairnError('failed_precondition', message);
   }
   const keys = await retention.clearNamespace(namespace, { signal });
   // A misspelled namespace must not look cleared.
-  if (keys === 0) throw noKeys(namespace);
+  if (keys === 0) throw noKeys(namespace, await describeInner(retention, namespace, signal));
   output.line(json ? JSON.stringify({ namespace, keys }) : `deleted ${count(keys, 'key', 'keys')}`);
 }
 
-function noKeys(namespace: string): CairnError {
+/** Names the namespaces with keys below this one. Undefined if there are none, or if it includes them, as `http` does. */
+async function describeInner(retention: RetentionClient, namespace: string, signal: AbortSignal) {
+  if (namespace.startsWith('http/')) return undefined;
+  const { namespaces } = await retention.namespaces({ signal });
+  const inner = namespaces.filter(({ name, keys }) => keys > 0 && name.startsWith(`${namespace}/`));
+  const named = inner.slice(0, namedInnerCountMax).map(({ name }) => JSON.stringify(name));
+  const more = inner.length > named.length ? ` and ${inner.length - named.length} more` : '';
+  return inner.length === 0
+    ? undefined
+    : `its inner ${inner.length === 1 ? 'namespace' : 'namespaces'} ${named.join(', ')}${more}`;
+}
+
+function noKeys(namespace: string, inner: string | undefined): CairnError {
+  if (inner) return new CairnError('not_found', `${JSON.stringify(namespace)} has no keys, unlike ${inner}`);
   return new CairnError(
     'not_found',
     `${JSON.stringify(namespace)} has no keys: "cache ls" lists the namespaces; those of saved directories start with dir/`,

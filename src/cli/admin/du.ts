@@ -11,7 +11,7 @@ export function addDuCommand(program: Command): void {
     summary: 'show the space used by each file, named tree, pin and cache namespace',
     details: [
       'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, unfinished upload, named tree, pin, numbered file, stream and git-lfs repository, largest first, then for each namespace of cache keys, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references. Names and cache keys are counted apart, so a blob that both reference counts twice.',
-      'These sizes are before compression. On a cache, or once the server has compressed or shared blobs, a last line gives the size of all its blobs, and the space that they take.',
+      'These sizes are before compression. On a cache, a line of the kind "keyless" has the blobs that no key or name references. There, or once the server has compressed or shared blobs, a last line gives the size of all its blobs, and the space that they take.',
     ],
     examples: ['cairn du'],
   }).action(withContext(du));
@@ -28,16 +28,20 @@ async function du(context: CommandContext): Promise<void> {
     aloneBytes += next.value.aloneBytes;
     await output.ready();
   }
-  const cache = await retention.namespaces({ signal }).catch((error: unknown) => {
+  const cache = await retention.namespaces({ signal, measureKeyless: true }).catch((error: unknown) => {
     // A server before 0.3.0 cannot measure them.
     if (errorCode(error) !== 'unimplemented') throw error;
   });
-  for (const namespace of cache?.namespaces ?? []) {
+  for (const namespace of cache?.namespaces.filter(({ keys }) => keys > 0) ?? []) {
     show(context, { ...namespace, kind: 'cache' });
     aloneBytes += namespace.aloneBytes;
     await output.ready();
   }
   show(context, { kind: 'total', name: '', bytes: next.value + (cache?.totalBytes ?? 0), aloneBytes });
+  if (cache?.keylessBytes !== undefined) {
+    const bytes = cache.keylessBytes;
+    show(context, { kind: 'keyless', name: 'blobs that no key or name references', bytes, aloneBytes: bytes });
+  }
   // A caller with grants sees only its namespaces.
   if (!(await (await client.accounts()).self(signal)).operations.includes('read')) return;
   const { bytes = 0, storedBytes = cache?.limitBytes && bytes, deadBytes, stuckBytes } = await client.usage({ signal });

@@ -1,7 +1,7 @@
 // The `--writer` option of the commands that list keys and versions.
 
 import { Option } from 'commander';
-import type { Writer } from '../../base/names/writer.js';
+import { describeWriter, type Writer } from '../../base/names/writer.js';
 import { formatPath } from '../terminal/format.js';
 
 export interface WriterFlags {
@@ -14,9 +14,5 @@ export function writerOption(): Option {
 
 /** No column without the option. */
 export function writerColumn(flags: WriterFlags, writer: Writer | undefined): string[] {
-  return flags.writer ? [writer ? formatPath(describe(writer)) : '-'] : [];
-}
-
-function describe({ account, credential, run, caller }: Writer): string {
-  return [account, credential, run && `run ${run}`, caller && `for ${describe(caller)}`].filter(Boolean).join(' ');
+  return flags.writer ? [writer ? formatPath(describeWriter(writer)) : '-'] : [];
 }

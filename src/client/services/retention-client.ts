@@ -5,11 +5,13 @@ import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { type MissCause, type MissCounts, missCounts, toMissCause } from '../../base/names/miss-cause.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type ExplainBlobResponse,
   MeasureNamesResponse_Name_Kind as Kind,
+  type MeasureNamespacesResponse_Namespace,
   type Pin as Message,
   PinnedKind,
   RetentionService,
@@ -107,18 +109,51 @@ export interface CacheNamespace {
   readonly bytes: number;
   /** The share of `bytes` that no other namespace has. */
   readonly aloneBytes: number;
-  /** The lookups on the responding server since it started. */
+  /** The lookups on the responding server and its tiers since it started. Hits include those in the fallback. */
   readonly hits: number;
   readonly misses: number;
+  /** A server before 0.9.0 knows no causes, so they are all `unknown`. */
+  readonly missCauses: MissCounts;
+  /** The hits of other namespaces that this one has served as their fallback. */
+  readonly fallbackHits: number;
 }
 
 export interface CacheUsage {
-  /** Largest first. */
+  /** Largest first. Includes those that have lookups, but no keys. */
   readonly namespaces: readonly CacheNamespace[];
   /** The total size of the distinct blobs of all namespaces. */
   readonly totalBytes: number;
   /** The server's size limit. Undefined unless it is a cache. */
   readonly limitBytes: number | undefined;
+  /** With `measureKeyless`: the size of the blobs of a cache that no key or name references. Absent if there are none. */
+  readonly keylessBytes?: number;
+}
+
+interface NamespacesOptions extends CallOptions {
+  /** Splits each namespace of the `http` gateway into the innermost ones that have settings. */
+  readonly splitInner?: boolean | undefined;
+  /** Also measures `keylessBytes`, for which the server lists all blobs. */
+  readonly measureKeyless?: boolean | undefined;
+}
+
+interface DeleteCacheKeyOptions extends CallOptions {
+  /** Also takes the key as Bazel, ccache, sccache or Go prints it. */
+  readonly anySpelling?: boolean | undefined;
+}
+
+/** What a lookup of a key would find. Times are in Unix milliseconds, and undefined if they are unknown or do not apply. */
+export interface CacheKeyState {
+  readonly namespace: string;
+  readonly key: string;
+  /** Undefined for a hit. */
+  readonly missCause: MissCause | undefined;
+  /** For a hit: the size of the value, and of the outputs that it names. */
+  readonly bytes: number | undefined;
+  readonly writtenAt: number | undefined;
+  /** The last use of the value, through any key. */
+  readonly usedAt: number | undefined;
+  readonly removedAt: number | undefined;
+  readonly writer?: Writer;
 }
 
 export interface CacheKey {
@@ -224,17 +259,39 @@ export class RetentionClient {
   }
 
   /** Measures the namespaces of cache keys, for which the server scans all keys. */
-  async namespaces({ signal }: CallOptions = {}): Promise<CacheUsage> {
+  async namespaces({
+    signal,
+    splitInner = false,
+    measureKeyless = false,
+  }: NamespacesOptions = {}): Promise<CacheUsage> {
+    const request = { splitInner, measureKeyless };
     const namespaces: CacheNamespace[] = [];
-    let [totalBytes, limitBytes] = [0, 0];
-    for await (const response of streamed((options) => this.#service.measureNamespaces({}, options), signal)) {
-      for (const { name, keyCount, blobBytes, aloneBytes, hitCount, missCount } of response.namespaces) {
-        const sizes = { bytes: Number(blobBytes), aloneBytes: Number(aloneBytes) };
-        namespaces.push({ name, keys: Number(keyCount), ...sizes, hits: Number(hitCount), misses: Number(missCount) });
-      }
+    let [totalBytes, limitBytes, keylessBytes] = [0, 0, 0];
+    for await (const response of streamed((options) => this.#service.measureNamespaces(request, options), signal)) {
+      namespaces.push(...response.namespaces.map(toCacheNamespace));
       [totalBytes, limitBytes] = [Number(response.totalBytes), Number(response.limitBytes)];
+      keylessBytes = Number(response.keylessBytes);
     }
-    return { namespaces, totalBytes, limitBytes: limitBytes || undefined };
+    return { namespaces, totalBytes, limitBytes: limitBytes || undefined, ...(keylessBytes > 0 && { keylessBytes }) };
+  }
+
+  /**
+   * Returns the state of a key, and after a miss that of the same key in the namespace's fallback. Also takes the key as
+   * Bazel, ccache, sccache or Go prints it. Counts as no use of the key.
+   */
+  async explainCacheKey(namespace: string, key: string, { signal }: CallOptions = {}): Promise<CacheKeyState[]> {
+    const request = { namespace: stringArgument(namespace, 'namespace'), key: stringArgument(key, 'key') };
+    const { keys } = await called(this.#service.explainCacheKey(request, signal && { signal }));
+    return keys.map((each) => ({
+      namespace: each.namespace,
+      key: each.key,
+      missCause: each.missCause === '' ? undefined : toMissCause(each.missCause),
+      bytes: each.missCause === '' ? Number(each.blobBytes) : undefined,
+      writtenAt: Number(each.writtenAtMs) || undefined,
+      usedAt: Number(each.usedAtMs) || undefined,
+      removedAt: Number(each.removedAtMs) || undefined,
+      ...writerProperty(each.writer),
+    }));
   }
 
   /** Lists the keys of a namespace whose values exist, unsorted. */
@@ -258,9 +315,13 @@ export class RetentionClient {
   }
 
   /** Deletes a cache key, and returns whether it existed. */
-  async deleteCacheKey(namespace: string, key: string, { signal, ...others }: CallOptions = {}): Promise<boolean> {
+  async deleteCacheKey(
+    namespace: string,
+    key: string,
+    { signal, anySpelling = false, ...others }: DeleteCacheKeyOptions = {},
+  ): Promise<boolean> {
     refuseRestrictions('any', others);
-    const request = { namespace: stringArgument(namespace, 'namespace'), key: stringArgument(key, 'key') };
+    const request = { namespace: stringArgument(namespace, 'namespace'), key: stringArgument(key, 'key'), anySpelling };
     return (await called(this.#service.deleteCacheKey(request, signal && { signal }))).deleted;
   }
 
@@ -352,4 +413,19 @@ const kinds: Readonly<Record<PinnedKind, Pin['kind']>> = {
 
 function decode({ name, hash, kind, addedAtMs }: Message): Pin {
   return { name, hash: toHash(hash), kind: kinds[kind], addedAt: Number(addedAtMs) };
+}
+
+function toCacheNamespace(message: MeasureNamespacesResponse_Namespace): CacheNamespace {
+  const misses = Number(message.missCount);
+  const known = missCounts((cause) => (cause === 'unknown' ? 0 : Number(message.missCauses[cause] ?? 0)));
+  return {
+    name: message.name,
+    keys: Number(message.keyCount),
+    bytes: Number(message.blobBytes),
+    aloneBytes: Number(message.aloneBytes),
+    hits: Number(message.hitCount),
+    misses,
+    missCauses: { ...known, unknown: Object.values(known).reduce((rest, count) => rest - count, misses) },
+    fallbackHits: Number(message.fallbackHitCount),
+  };
 }

@@ -122,6 +122,7 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
     MeasureNamespaces: { retry: true, streams: true },
     ListCacheKeys: { retry: true, streams: true },
     ClearNamespace: { retry: false, streams: true },
+    ExplainCacheKey: { retry: true },
     DeleteCacheKey: { retry: false },
     AddPin: { retry: false, idle: 'long' },
     ListPins: { retry: true },

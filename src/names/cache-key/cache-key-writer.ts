@@ -23,9 +23,11 @@ import {
   type LiveCacheKey,
   lookUpCacheKey,
   nameOfKey,
+  type RemovalCause,
   readCacheKey,
   recordKeyOf,
   storedNamesOf,
+  tombstoneOf,
 } from './cache-key.js';
 import { keyExists, type ValueOptions } from './forwarded-calls.js';
 import { type KeyCommitter, type KeyOptions, type PendingKey, putValue } from './put-value.js';
@@ -111,7 +113,7 @@ export class CacheKeyWriter implements KeyCommitter {
       commit: async (value) => {
         hold(value);
         await (record ? this.#confirm(name, value, record, isValue) : this.set(name, value, { ...options, isValue }));
-        if (former && !stays) await this.#delete(requested);
+        if (former && !stays) await this.#delete(requested, undefined);
       },
       close() {
         release?.();
@@ -219,7 +221,12 @@ export class CacheKeyWriter implements KeyCommitter {
   }
 
   /** Returns the record that it has replaced. */
-  async #set(name: KeyWrite, blob: Digest, details: CacheKey['details'], isValue?: true): Promise<CacheKey | undefined> {
+  async #set(
+    name: KeyWrite,
+    blob: Digest,
+    details: CacheKey['details'],
+    isValue?: true,
+  ): Promise<CacheKey | undefined> {
     const { keyRecords, retention, isShared } = this.deps;
     const checkBlobs = () => this.#checkBlob(blob, isValue);
     let replaced: CacheKey | undefined;
@@ -248,15 +255,15 @@ export class CacheKeyWriter implements KeyCommitter {
     const names = storedNamesOf(name);
     let existed = false;
     for (const each of [httpResultName(names[0]), ...names.toReversed()]) {
-      if (each !== undefined && (await this.#delete(each))) existed = true;
+      if (each !== undefined && (await this.#delete(each, 'deleted'))) existed = true;
     }
     return existed;
   }
 
-  async #delete(name: CacheKeyName): Promise<boolean> {
+  async #delete(name: CacheKeyName, cause: RemovalCause | undefined): Promise<boolean> {
     const known = await findCacheKey(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;
-    await this.deps.keyRecords.write([this.#record(name, known, undefined, {})]);
+    await this.deps.keyRecords.write([tombstoneOf(known, this.deps.clock.now(), cause)]);
     await this.deps.unneededFinder?.onRemoved({ ...known, blob: known.blob });
     return true;
   }
@@ -264,12 +271,12 @@ export class CacheKeyWriter implements KeyCommitter {
   #record(
     { namespace, key, writer }: KeyWrite,
     replaced: CacheKey | undefined,
-    blob: Digest | undefined,
+    blob: Digest,
     details: CacheKey['details'],
     recordKey = recordKeyOf({ namespace, key }),
   ): KeyRecord {
     const writtenAt = Math.max(this.deps.clock.now(), (replaced?.writtenAt ?? 0) + 1);
-    const bytes = encodeCacheKey({ namespace, key, blob, details, writtenAt, writer: blob && writer });
+    const bytes = encodeCacheKey({ namespace, key, blob, details, writtenAt, writer });
     return { key: recordKey, bytes };
   }
 }

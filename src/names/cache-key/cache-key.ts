@@ -7,9 +7,16 @@ import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDiges
 import { CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { smallBytes } from '../../base/memory/small-bytes.js';
-import { defaultInstanceName, withoutGateway } from '../../base/names/namespace.js';
+import type { MissCause } from '../../base/names/miss-cause.js';
+import {
+  affectsKeys,
+  defaultInstanceName,
+  matchedNamespace,
+  type NamespaceSettings,
+  withoutGateway,
+} from '../../base/names/namespace.js';
 import { decodeWriter, encodeWriter, type Writer } from '../../base/names/writer.js';
-import type { KeyReadOptions, KeyRecordStore } from '../../base/store/key-record-store.js';
+import type { KeyReadOptions, KeyRecord, KeyRecordStore } from '../../base/store/key-record-store.js';
 import { decodeTarget, encodeTarget, targetBytes } from './target.js';
 
 export interface CacheKeyName {
@@ -34,6 +41,8 @@ export interface CacheKey extends KeyWrite {
 export interface LiveCacheKey extends CacheKey {
   readonly blob: Digest;
 }
+
+export type RemovalCause = Extract<MissCause, 'quota' | 'deleted'>;
 
 type KeyJson = Pick<CacheKey, 'namespace' | 'key' | 'details'> & { readonly by?: unknown };
 
@@ -60,6 +69,21 @@ export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, deta
   new DataView(bytes.buffer, bytes.byteOffset).setBigUint64(targetBytes, BigInt(writtenAt), true);
   bytes.set(text, headBytes);
   return bytes;
+}
+
+/** The record that replaces a key. Its `details` have the cause, if there is one and it fits. */
+export function tombstoneOf(replaced: CacheKey, now: number, cause: RemovalCause | undefined): KeyRecord {
+  const { namespace, key } = replaced;
+  const writtenAt = Math.max(now, replaced.writtenAt + 1);
+  const encode = (details: CacheKey['details']) => ({
+    key: recordKeyOf(replaced),
+    bytes: encodeCacheKey({ namespace, key, blob: undefined, details, writtenAt }),
+  });
+  try {
+    return encode(cause === undefined ? {} : { cause });
+  } catch {
+    return encode({});
+  }
 }
 
 /** Returns undefined if the record is an alias. */
@@ -114,7 +138,7 @@ export async function readCacheKey(
   return cacheKey?.blob && (cacheKey as LiveCacheKey);
 }
 
-const asLookup: KeyReadOptions = { missesIfCutOff: true };
+export const asLookup: KeyReadOptions = { missesIfCutOff: true };
 
 /** Like `readCacheKey`, for a client's lookup. A write or a delete must not rely on its miss. */
 export function lookUpCacheKey(keyRecords: KeyRecordStore, name: CacheKeyName): Promise<LiveCacheKey | undefined> {
@@ -175,6 +199,21 @@ export function nameOfKey(name: CacheKeyName): string {
   if (!name.namespace.startsWith('http/')) return withoutGateway(name.namespace);
   const shared = sharedResultName(name);
   return shared ? withoutGateway(shared.namespace) : `${withoutGateway(name.namespace)}/${name.key}`;
+}
+
+/**
+ * The innermost namespace with settings for keys that has this key of the `http` gateway, such as `http/web/pr/7`. Undefined if that
+ * is the key's own namespace. The other gateways need no such split, since they take the whole path for the namespace.
+ */
+export function innerNamespaceOf(all: readonly NamespaceSettings[], cacheKey: CacheKeyName): string | undefined {
+  if (all.length === 0 || !cacheKey.namespace.startsWith('http/')) return undefined;
+  const name = nameOfKey(cacheKey);
+  let inner = '';
+  for (const settings of all) {
+    const matched = (affectsKeys(settings) && matchedNamespace(settings, name)) || name;
+    if (matched.length > inner.length && matched !== name) inner = matched;
+  }
+  return inner.includes('/') ? `http/${inner}` : undefined;
 }
 
 /** The key of the same gateway that has this name. */

@@ -4,6 +4,7 @@
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { EntryLimit } from '../../base/names/cache-entry.js';
+import type { MissCause } from '../../base/names/miss-cause.js';
 import type { BlobSource, NamedBlobs, OpenOptions, Protection, WriteOptions } from '../../base/store/blob-store.js';
 import type { CacheKey, CacheKeyName, KeyWrite, LiveCacheKey } from './cache-key.js';
 
@@ -12,6 +13,8 @@ export interface KeyLookup extends Pick<OpenOptions, 'range' | 'asSlice'> {
   readonly protection?: Protection | undefined;
   /** Whether the caller may read every git-lfs object. */
   readonly readsAllObjects: boolean;
+  /** Whether the lookup counts in the hit rate. */
+  readonly isCounted?: boolean;
   /** Values that the caller will not read, because it has them. */
   readonly copies?: readonly BlobHash[];
 }
@@ -54,8 +57,8 @@ export interface ForwardedCalls {
   readonly entries: CacheEntries;
   /** Blobs by SHA-256. */
   readonly sha256: NamedBlobs;
-  /** Finds the first key that hits. Undefined if the gateway must check the keys step by step, as in an outage. */
-  findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | 'miss' | undefined>;
+  /** Finds the first key that hits, or why none does. Undefined if the gateway must check the keys step by step, as in an outage. */
+  findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | MissCause | undefined>;
   putValue(name: KeyWrite, value: BlobSource, options?: ValueOptions): Promise<void>;
   /** `hash` is a SHA-256 or BLAKE3 hash, and the source must fail instead of ending unless it matches. */
   putHashed(hash: BlobHash, source: AsyncIterable<Uint8Array>, options: WriteOptions): Promise<Digest>;

@@ -8,8 +8,8 @@ import { CairnError } from '../../base/errors.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { taskLimits } from '../../base/limits/task.js';
 import type { ForEachPage, KeyReader, KeyScan } from './key-scan.js';
-import type { NamespacesUsage } from './namespace-tally.js';
-import type { Namespaces } from './namespaces.js';
+import type { NamespacesUsage, NamespaceTally } from './namespace-tally.js';
+import type { MeasureOptions, Namespaces } from './namespaces.js';
 
 /** The pause between two measurements of the namespaces for the metrics. */
 const namespaceMeasureMilliseconds = 3_600_000;
@@ -38,10 +38,10 @@ export class NamespaceMeter {
     return this.#latest;
   }
 
-  /** `within` is as in `Namespaces.measure`. Such a measurement is not remembered. */
-  measure(signal: AbortSignal, within?: readonly string[]): Promise<NamespacesUsage> {
+  /** A measurement with options is not remembered. */
+  measure(signal: AbortSignal, options: MeasureOptions): Promise<NamespaceTally> {
     const { namespaces, scan } = this.deps;
-    let usage: Promise<NamespacesUsage> | undefined;
+    let usage: Promise<NamespaceTally> | undefined;
     const reader: KeyReader = {
       dueAt: () => (usage === undefined ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY),
       read: async (forEachPage) => {
@@ -50,7 +50,8 @@ export class NamespaceMeter {
             throwIfCanceled(signal);
             await visit(page);
           });
-        usage = within === undefined ? this.#measure(untilCanceled) : namespaces.measure(untilCanceled, within);
+        const isPlain = options.within === undefined && options.splitBy === undefined;
+        usage = isPlain ? this.#measure(untilCanceled) : namespaces.measure(untilCanceled, options);
         await usage;
       },
     };
@@ -90,11 +91,11 @@ export class NamespaceMeter {
     }
   }
 
-  async #measure(forEachPage: ForEachPage): Promise<NamespacesUsage> {
+  async #measure(forEachPage: ForEachPage): Promise<NamespaceTally> {
     this.#cleared.clear();
-    const usage = await this.deps.namespaces.measure(forEachPage);
-    this.#latest = withEmpty(usage, this.#cleared);
-    return usage;
+    const tally = await this.deps.namespaces.measure(forEachPage);
+    this.#latest = withEmpty(tally.read(), this.#cleared);
+    return tally;
   }
 }
 

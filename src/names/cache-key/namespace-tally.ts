@@ -57,6 +57,10 @@ export class NamespaceTally {
     row.bytes += size;
   }
 
+  hasBlob(blob: BlobHash): boolean {
+    return this.#first.get(blob) !== undefined;
+  }
+
   #indexOf(given: string): number {
     const isNamed = this.#indexes.has(given) || this.#rows.length < gatewayLimits.namespacesMeasuredCountMax;
     const namespace = isNamed ? given : otherNamespaces;

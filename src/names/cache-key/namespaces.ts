@@ -10,20 +10,21 @@ import { type BlobHash, type Digest, hashHex, toDigest } from '../../base/digest
 import { callLimits } from '../../base/limits/call.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { isWithin } from '../../base/names/namespace.js';
+import { isWithin, type NamespaceSettings, type Within } from '../../base/names/namespace.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { KeyRecordStore, ListedKeyRecord } from '../../base/store/key-record-store.js';
 import {
   asKeyOf,
   type CacheKeyName,
   decodeCacheKey,
-  encodeCacheKey,
+  innerNamespaceOf,
   type LiveCacheKey,
   nameOfKey,
-  recordKeyOf,
+  type RemovalCause,
+  tombstoneOf,
 } from './cache-key.js';
 import type { ForEachPage } from './key-scan.js';
-import { type NamespacesUsage, NamespaceTally } from './namespace-tally.js';
+import { NamespaceTally } from './namespace-tally.js';
 
 export interface NamespacesDeps {
   readonly keyRecords: Pick<KeyRecordStore, 'write'> & {
@@ -40,6 +41,11 @@ export interface NamespacesDeps {
 
 export interface ScanOptions {
   readonly signal?: AbortSignal | undefined;
+}
+
+export interface MeasureOptions extends Within {
+  /** Gives the inner namespaces with these settings rows of their own: see `innerNamespaceOf`. */
+  readonly splitBy?: readonly NamespaceSettings[] | undefined;
 }
 
 export class Namespaces {
@@ -90,18 +96,19 @@ export class Namespaces {
     );
   }
 
-  /** Takes about 80 bytes of memory per blob. `within` limits it to the keys in those namespaces. */
-  async measure(forEachPage: ForEachPage, within?: readonly string[]): Promise<NamespacesUsage> {
+  /** Takes about 80 bytes of memory per blob. */
+  async measure(forEachPage: ForEachPage, { within, splitBy = [] }: MeasureOptions = {}): Promise<NamespaceTally> {
     const tally = new NamespaceTally();
     const add = async (cacheKey: LiveCacheKey) => {
-      tally.addKey(cacheKey.namespace);
-      for (const { hash, size } of await this.blobsOf(cacheKey)) tally.addBlob(cacheKey.namespace, hash, size);
+      const namespace = innerNamespaceOf(splitBy, cacheKey) ?? cacheKey.namespace;
+      tally.addKey(namespace);
+      for (const { hash, size } of await this.blobsOf(cacheKey)) tally.addBlob(namespace, hash, size);
     };
     await forEachPage(async (records) => {
       const page = liveKeysIn(records).filter((cacheKey) => isWithin(within, nameOfKey(cacheKey)));
       await forEachKey(await this.#withValues(page), add);
     });
-    return tally.read();
+    return tally;
   }
 
   /**
@@ -114,28 +121,18 @@ export class Namespaces {
       // A key without a value is deleted too, because an upload of the same bytes would revive it.
       const doomed = liveKeysIn(page).filter((cacheKey) => asKeyOf(namespace, cacheKey) !== undefined);
       count += (await this.#withValues(doomed)).length;
-      await this.delete(doomed);
+      await this.delete(doomed, 'deleted');
       yield count;
     }
   }
 
-  async delete(cacheKeys: readonly LiveCacheKey[]): Promise<void> {
+  async delete(cacheKeys: readonly LiveCacheKey[], cause: RemovalCause): Promise<void> {
     const { keyRecords, clock } = this.deps;
-    const tombstoneOf = ({ namespace, key, writtenAt }: LiveCacheKey) => {
-      const tombstone = {
-        namespace,
-        key,
-        blob: undefined,
-        details: {},
-        writtenAt: Math.max(clock.now(), writtenAt + 1),
-      };
-      return { key: recordKeyOf(tombstone), bytes: encodeCacheKey(tombstone) };
-    };
     const writes = new Semaphore(gatewayLimits.namespaceReadsCountMax);
     const written: Promise<void>[] = [];
     for (let at = 0; at < cacheKeys.length; at += protocolLimits.keyRecordsInResponseCountMax) {
       const some = cacheKeys.slice(at, at + protocolLimits.keyRecordsInResponseCountMax);
-      written.push(writes.run(() => keyRecords.write(some.map(tombstoneOf))));
+      written.push(writes.run(() => keyRecords.write(some.map((each) => tombstoneOf(each, clock.now(), cause)))));
     }
     await allDone(written);
     await forEachKey(cacheKeys, (cacheKey) => this.deps.onRemoved(cacheKey));

@@ -7,7 +7,7 @@ import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/store/key-record-store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
-import { deletedAt, timeOf } from './cache-key.js';
+import { deletedAt, isCacheKey, timeOf } from './cache-key.js';
 import type { ForEachPage, KeyScan } from './key-scan.js';
 import { decodeTarget } from './target.js';
 
@@ -21,12 +21,14 @@ export interface NamingKeyRecord extends FoundKeyRecord {
   readonly blob: BlobHash | undefined;
 }
 
+export type OnStale = (keyRecord: NamingKeyRecord) => void;
+
 export interface StaleKeyRecordsDeps {
   readonly keyRecords: Pick<LocalKeyRecordStore, 'count'>;
   /** A scan of those records. */
   readonly scan: Pick<KeyScan<FoundKeyRecord>, 'add'>;
-  /** Drops those of the records whose blobs are gone. */
-  dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
+  /** Drops those of the records whose blobs are gone, and first passes each of them to `onStale`. */
+  dropStale(keyRecords: readonly NamingKeyRecord[], onStale: OnStale): Promise<void>;
   /** Set if a drop costs no more than a sync. Each page then gets its own, so that few records wait in memory. */
   readonly isDropCheap?: true | undefined;
   /** A counter that increases with each blob deletion. */
@@ -42,8 +44,14 @@ export class StaleKeyRecords {
 
   constructor(private readonly deps: StaleKeyRecordsDeps) {}
 
-  /** Scans wait while the store is not trusted, because a missing blob may come back. */
-  start(trust: Pick<StoreTrust, 'state'>): void {
+  /**
+   * Scans wait while the store is not trusted, because a missing blob may come back. `onValueLost` gets the record key of each
+   * cache key, other than a tombstone, before its record is dropped.
+   */
+  start(trust: Pick<StoreTrust, 'state'>, onValueLost?: (recordKey: BlobHash) => void): void {
+    const onStale: OnStale = ({ key, bytes }) => {
+      if (bytes === undefined || (isCacheKey(bytes.length) && deletedAt(bytes) === undefined)) onValueLost?.(key);
+    };
     const { clock, scan, keyRecords, deletedCount, mayScan = () => true } = this.deps;
     const afterPause = () => clock.monotonic() + gcLimits.staleKeyRecordsPauseMilliseconds;
     const hasWork = () =>
@@ -52,13 +60,17 @@ export class StaleKeyRecords {
     scan.add({
       dueAt: () => (trust.state === 'trusted' && mayScan() && hasWork() ? restedAt : Number.POSITIVE_INFINITY),
       read: (forEachPage) =>
-        this.#dropAll(forEachPage, trust).finally(() => {
+        this.#dropAll(forEachPage, trust, onStale).finally(() => {
           restedAt = afterPause();
         }),
     });
   }
 
-  async #dropAll(forEachPage: ForEachPage<FoundKeyRecord>, trust: Pick<StoreTrust, 'state'>): Promise<void> {
+  async #dropAll(
+    forEachPage: ForEachPage<FoundKeyRecord>,
+    trust: Pick<StoreTrust, 'state'>,
+    onStale: OnStale,
+  ): Promise<void> {
     const { dropStale, isDropCheap, deletedCount, clock } = this.deps;
     const now = clock.now();
     const deletedBefore = now - deletedKeyMilliseconds;
@@ -70,7 +82,10 @@ export class StaleKeyRecords {
     const dropBatch = async () => {
       const batch = old.splice(0, storeLimits.keyRecordsListedCountMax);
       if (trust.state !== 'trusted') return;
-      await dropStale(batch.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })));
+      await dropStale(
+        batch.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })),
+        onStale,
+      );
     };
     await forEachPage(async (page) => {
       old.push(...page.filter(({ bytes }) => bytes === undefined || isOld(bytes)));
@@ -87,6 +102,7 @@ export async function dropStaleLocally(
   keyRecords: Pick<LocalKeyRecordStore, 'drop'>,
   has: (blob: BlobHash) => boolean,
   found: readonly NamingKeyRecord[],
+  onStale: OnStale,
 ): Promise<void> {
   const blobs = new Map(found.map(({ key, blob }) => [hashKey(key), blob]));
   const isHeld = (key: BlobHash) => {
@@ -94,5 +110,6 @@ export async function dropStaleLocally(
     return blob !== undefined && has(blob);
   };
   const stale = found.filter(({ key }) => !isHeld(key));
+  stale.forEach(onStale);
   if (stale.length > 0) await keyRecords.drop(stale, isHeld);
 }

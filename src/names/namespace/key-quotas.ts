@@ -61,6 +61,11 @@ export interface KeyUsage {
   readonly evicted: QuotaEvictions | undefined;
 }
 
+export interface QuotaEstimate extends NamespaceQuota, Pick<KeyUsage, 'evicted'> {
+  /** By names and keys. Undefined before the first pass. */
+  readonly usedBytes: number | undefined;
+}
+
 /** The distinct blobs of a namespace's keys. */
 class Share {
   bytes = 0;
@@ -153,6 +158,16 @@ export class KeyQuotas {
     return new Map(
       [...this.#shares].map(([namespace, { bytes }]) => [namespace, { bytes, evicted: this.#evicted.get(namespace) }]),
     );
+  }
+
+  /** The quotas without a `*`, as of the last pass and the writes since. Starts no pass. */
+  estimates(): QuotaEstimate[] {
+    const quotas = this.#quotas().filter(({ namespace }) => !namespace.endsWith('/*'));
+    return quotas.map(({ namespace, quotaBytes }) => {
+      const share = Number.isFinite(this.#passedAt) ? this.#shares.get(namespace) : undefined;
+      const usedBytes = share && share.bytes + this.deps.names.estimateOf(namespace);
+      return { namespace, quotaBytes: quotaBytes!, usedBytes, evicted: this.#evicted.get(namespace) };
+    });
   }
 
   /** The largest key with this name that a pass keeps. Undefined without a quota. */
@@ -298,7 +313,7 @@ export class KeyQuotas {
       // Maintenance suspends the quotas.
       return [];
     }
-    await this.deps.keys.delete(keys);
+    await this.deps.keys.delete(keys, 'quota');
     const writtenAt = Float64Array.from(keys, (key) => key.writtenAt).sort()[keys.length >> 1]!;
     const ageSeconds = Math.max(0, Math.round((this.deps.clock.now() - writtenAt) / 1000));
     this.#evicted.set(namespace, { keys: keys.length + (this.#evicted.get(namespace)?.keys ?? 0), ageSeconds });

@@ -40,7 +40,7 @@ export function bucketBackend(deps: BackendDeps, opened: OpenedBucket, { rows, n
     shareable: { share: () => store.share(), bodySenders },
     savings: bucketSavings(store),
     keyRecords: keyRecordsOf(deps, store, {
-      dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.mayHave(blob), found),
+      dropStale: (...found) => dropStaleLocally(store.keyRecords, (blob) => store.mayHave(blob), ...found),
       mayScan: () => store.dropsKeyRecords,
     }),
     gc: {

@@ -6,7 +6,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import type { KeyRecordStore, LocalKeyRecordStore } from '../../base/store/key-record-store.js';
 import { isCacheKey, isLater } from '../../names/cache-key/cache-key.js';
 import { ReferencedBlobs } from '../../names/cache-key/referenced-blobs.js';
-import type { NamingKeyRecord } from '../../names/cache-key/stale-key-records.js';
+import type { NamingKeyRecord, OnStale } from '../../names/cache-key/stale-key-records.js';
 import type { NodeKeyRecords } from '../../store/replicated/key-records/node-key-records.js';
 import { PartitionKeyRecords } from '../../store/replicated/key-records/partition-key-records.js';
 import { ReplicaKeyRecords } from '../../store/replicated/key-records/replica-key-records.js';
@@ -40,7 +40,7 @@ export interface ClusterKeyRecords {
   readonly replicated: ReplicatedKeyRecords;
   readonly partitions: PartitionKeyRecords;
   /** Implements `StaleKeyRecordsDeps.dropStale` for the local replica. */
-  dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
+  dropStale(keyRecords: readonly NamingKeyRecord[], onStale: OnStale): Promise<void>;
 }
 
 /** The part that each thread builds, over its view of the local replica. */
@@ -76,13 +76,15 @@ export function clusterKeyRecordsOf(deps: ClusterKeyRecordsDeps): ClusterKeyReco
     local,
     replicated,
     partitions: new PartitionKeyRecords({ map, local, nodes, replicated, isLater }),
-    dropStale: (found) =>
+    dropStale: (found, onStale) =>
       local.drop(found, async () => {
         const whole = found.flatMap(({ key, blob }) => (blob === undefined ? [] : [{ key, blob }]));
         const stats = await blobs.stat(whole.map(({ blob }) => blob));
         // A node that is cut off may have an outdated placement, and would report blobs that have moved as missing.
         throwIfCutOff(map);
-        return new Set(whole.flatMap(({ key }, at) => (stats[at] === undefined ? [] : [hashKey(key)])));
+        const held = new Set(whole.flatMap(({ key }, at) => (stats[at] === undefined ? [] : [hashKey(key)])));
+        found.filter(({ key }) => !held.has(hashKey(key))).forEach(onStale);
+        return held;
       }),
   };
 }

@@ -26,7 +26,7 @@ export function localBackend(deps: BackendDeps, store: LocalStore): Backend & { 
     shareable: store,
     replication: undefined,
     keyRecords: keyRecordsOf(deps, store, {
-      dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
+      dropStale: (...found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), ...found),
       isDropCheap: true,
     }),
     gc: {

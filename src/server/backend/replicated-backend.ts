@@ -33,8 +33,10 @@ export function replicatedBackend(
   const scan = new KeyScan({ name: 'key-scan', list, clock: deps.clock, tasks: deps.tasks });
   // Each replica drops its own records, which a listing of the whole cluster does not show.
   const replica = scanOfStore('replica-key-scan', deps, disk, {
-    dropStale: (found) =>
-      replication.isReplicated ? dropStale(found) : dropStaleLocally(disk.keyRecords, (blob) => disk.has(blob), found),
+    dropStale: (...found) =>
+      replication.isReplicated
+        ? dropStale(...found)
+        : dropStaleLocally(disk.keyRecords, (blob) => disk.has(blob), ...found),
   });
   return {
     ...base,

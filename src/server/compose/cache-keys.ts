@@ -1,18 +1,28 @@
 // Builds what operators use to see and delete cache keys: the calls of `cairn cache`, and the metrics by namespace.
 
 import { forReading } from '../../api/auth/blob-protection.js';
-import { outputsOfValue } from '../../api/gateway/outputs-of-value.js';
+import { type ExplainKeyDeps, explainKey } from '../../api/gateway/explain-key.js';
+import type { GatewayDeps } from '../../api/gateway/gateway-deps.js';
+import { type OutputsDeps, outputsOfValue } from '../../api/gateway/outputs-of-value.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { CacheKeys } from '../../api/rpc/services/namespace-calls.js';
+import { EvictedKeys } from '../../names/cache-key/evicted-keys.js';
+import { keylessBytes } from '../../names/cache-key/keyless-bytes.js';
 import { NamespaceMeter } from '../../names/cache-key/namespace-meter.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import { Namespaces } from '../../names/cache-key/namespaces.js';
 import { Sha256Store } from '../../names/cache-key/sha256-store.js';
 import { UnneededFinder } from '../../names/cache-key/unneeded-finder.js';
+import type { RetainingStore } from '../../store/gc/retaining-store.js';
+import type { StoreTrust } from '../../store/trust/store-trust.js';
 import type { Cache } from '../backend/open-cache.js';
+import { engineOf } from '../config/config.js';
 import type { Foundation } from './foundation.js';
 
-export interface CacheKeysDeps extends Foundation, Pick<CacheKeys, 'keyWriter'> {
+export interface CacheKeysDeps extends Foundation {
+  readonly gateways: GatewayDeps;
+  readonly retaining: Pick<RetainingStore, 'findEvictable'>;
+  readonly cache: Cache | undefined;
   readonly keyScanner: KeyScanner;
   readonly metrics: Pick<Metrics, 'lookups'>;
   /** Whether this server runs the scans for the whole deployment: it is the only server, or the coordinator. */
@@ -26,6 +36,7 @@ export interface CacheKeysComposition extends CacheKeys {
 
 export interface KeyScanner {
   readonly keys: Namespaces;
+  readonly reading: OutputsDeps;
   /** Undefined unless the server is a cache with keys of its own. */
   readonly unneededFinder: UnneededFinder | undefined;
 }
@@ -57,22 +68,44 @@ export function composeKeyScanner({ config, clock, backend }: Foundation, cache?
           cacheBytesMax: cache.evictor.bytesMax,
           hasCheapReads: backend.hasCheapReads,
         });
-  return { keys, unneededFinder };
+  return { keys, reading, unneededFinder };
+}
+
+/** Starts the removal of the records of evicted keys, and remembers those keys. */
+export function startKeyCleaner({ config, clock, backend, numbers }: Foundation, trust: StoreTrust): void {
+  const { disk, keyRecords, hasOnlyCopies } = backend;
+  const evictedKeys = new EvictedKeys(numbers.evictedKeys, clock);
+  const hasEvictedNothing = config.cache === undefined || (disk?.keyRecords.count === 0 && disk.liveBytes === 0);
+  // Other servers drop records too.
+  if (!engineOf(config).isShared && !hasOnlyCopies) evictedKeys.start(hasEvictedNothing);
+  keyRecords.cleaner.start(trust, (recordKey) => evictedKeys.add(recordKey));
 }
 
 export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
-  const { config, clock, backend, keyWriter, refuseWrites, metrics, scansAll } = deps;
+  const { config, clock, backend, gateways, cache, retaining, refuseWrites, metrics, scansAll } = deps;
   const namespaces = deps.keyScanner.keys;
   const meter = new NamespaceMeter({ namespaces, clock, scan: backend.keyRecords.scan });
   // Each measurement reads every action result.
   const measuresUnasked = config.gateways.length > 0 && backend.hasCheapReads;
+  const explaining: ExplainKeyDeps = {
+    reading: { ...gateways, ...deps.keyScanner.reading },
+    namespaces,
+    clock,
+    idleSeconds: (blob) => cache?.leases.idleSeconds(blob) ?? Number.POSITIVE_INFINITY,
+  };
   return {
     namespaces,
     meter,
-    keyWriter,
+    keyWriter: gateways.keyWriter,
     refuseWrites,
     bytesMax: config.cache?.bytesMax,
-    lookups: () => metrics.lookups(),
+    lookups: (splitsInner) => metrics.lookups(splitsInner),
+    settings: () => deps.namespaces.catalog.all,
+    explain: (...key) => explainKey(explaining, ...key),
+    keylessBytes: async (tally, signal) =>
+      cache === undefined
+        ? 0
+        : keylessBytes({ store: backend.blobs, retaining }, (blob) => tally.hasBlob(blob), signal),
     usage() {
       if (!measuresUnasked) return meter.latest;
       if (!scansAll()) return undefined;

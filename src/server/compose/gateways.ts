@@ -25,6 +25,7 @@ import { mib } from '../../base/units.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { defaultChunking } from '../../format/chunk/chunking.js';
 import { CacheKeyWriter, type CacheKeyWriterDeps } from '../../names/cache-key/cache-key-writer.js';
+import { EvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { LfsIndex } from '../../names/cache-key/lfs-index.js';
 import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
@@ -134,6 +135,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     ...(forwarded && { forwarded, sha256: packingStore(forwarded.sha256, wholeBlobs) }),
     keyRecords,
     countLookup,
+    evictedKeys: new EvictedKeys(deps.numbers.evictedKeys, clock),
     keyWriter,
     uploads,
     wholeBlobs,

@@ -41,6 +41,7 @@ import type { Foundation } from './foundation.js';
 export interface HealthDeps extends Foundation {
   readonly cache: Cache | undefined;
   readonly scrub: Scrubbing;
+  readonly lookups: Metrics['lookups'];
   lastWorkerDeathAt(): number | undefined;
   silentWorkers(): readonly number[];
   onDiskChange(state: DiskState): void;
@@ -59,7 +60,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   for (const check of backend.healthChecks) monitor.add(check);
   const isOverfull = () => (backend.savings?.store.space.storedBytes ?? 0) > config.cache!.bytesMax;
   if (cache !== undefined) monitor.add(cacheCheck(cache.evictor, () => (isOverfull() ? cache.pauseSeconds() : 0)));
-  if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor));
+  if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor, deps.lookups));
   monitor.add(
     scrubCheck({
       clock,

@@ -7,13 +7,14 @@ import { Links } from '../../api/auth/links.js';
 import { type DiskState, ServingState } from '../../api/common/serving-state.js';
 import { meteredCache } from '../../api/metrics/cache-metrics.js';
 import { EngineTallies } from '../../api/metrics/counters.js';
-import { createMetrics, type Snapshot } from '../../api/metrics/metrics.js';
+import { createMetrics, type Metrics, type Snapshot } from '../../api/metrics/metrics.js';
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
 import { Listeners } from '../../base/async/listeners.js';
 import { kib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
+import { shareEvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { storedSizes } from '../../savings/stored-sizes.js';
 import { openCache } from '../backend/open-cache.js';
 import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
@@ -39,7 +40,7 @@ import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
 import { composeAccounts } from './accounts.js';
-import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner } from './cache-keys.js';
+import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner, startKeyCleaner } from './cache-keys.js';
 import { whenCacheMustRestart } from './cache-losses.js';
 import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
@@ -109,7 +110,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
   closers.add(() => monitor.close());
   const cache = openCache(common);
-  const numbers = newSharedNumbers(cache?.shared);
+  const numbers = newSharedNumbers(cache?.shared, shareEvictedKeys(tier ? undefined : config.cache?.bytesMax));
 
   // The blobs and the metadata.
   const voter = new DeleteVoter();
@@ -201,9 +202,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     lastWorkerDeathAt,
     silentWorkers,
     onDiskChange: deps.onDiskChange,
+    lookups: () => metrics.lookups(),
   });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
-  const metrics = createMetrics({
+  const metrics: Metrics = createMetrics({
     connections,
     once: {
       ...backend.metrics,
@@ -213,6 +215,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       cache: cache && meteredCache(cache.evictor, clock),
       isUsageUnknown: backend.isUsageUnknown,
       namespaces: () => cacheKeys.usage(),
+      quotas: () => keyQuotas.estimates(),
       health: () => health.localReport(),
       tasks: () => tasks.list(),
       isReadOnly: () => serving.reason !== undefined,
@@ -282,18 +285,20 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     budget,
     retention: retaining,
     savings: retention.savings,
-    countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
+    countLookup: metrics.observeLookup,
     countUnusable: metrics.observeUnusableHit,
   });
   const cacheKeys: CacheKeysComposition = composeCacheKeys({
     ...base,
     keyScanner,
-    keyWriter: gateways.keys.keyWriter,
+    gateways: gateways.keys,
+    retaining,
+    cache,
     metrics,
     scansAll,
   });
   const retentionCalls = { ...collectorCalls, cacheKeys };
-  backend.keyRecords.cleaner.start(trust);
+  startKeyCleaner(base, trust);
   const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
     links,
     ...base,

@@ -36,6 +36,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import { forwardKeyRecords, type KeyRecordStore } from '../../base/store/key-record-store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
+import { EvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { type KeyCommitter, putValue } from '../../names/cache-key/put-value.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
@@ -291,7 +292,8 @@ function gatewayDeps(
     lfsAccess: { readersOf, addUploader, mayBeRecorded: (oid) => filter.mayHave(oid) },
     lfsObjects: channel.proxy('lfsObjects'),
     lfsLocks: channel.proxy('lfsLocks'),
-    countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
+    countLookup: metrics.observeLookup,
+    evictedKeys: new EvictedKeys(numbers.evictedKeys, deps.clock),
     cacheBytesMax: config.cache?.bytesMax,
     isEncrypted: config.tls !== undefined,
   };

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { taskLimits } from '../../base/limits/task.js';
 import { isLockFile } from '../../base/monitoring/file-watch.js';
+import { type MissCounts, missCounts, missShares } from '../../base/names/miss-cause.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { count, formatBytes } from '../../base/text/quantities.js';
@@ -173,18 +174,39 @@ const earlyEvictions = {
   recent: 'the cache was full, and has evicted blobs that were used within the last --keep period',
 };
 
-export function earlyEvictionCheck(evictor: Pick<Evictor, 'earlyEviction'>): HealthCheck {
+/** From this share of the misses on, the advice is a larger cache or quota. */
+const advisedMissesFraction = 0.1;
+
+export function earlyEvictionCheck(
+  evictor: Pick<Evictor, 'earlyEviction'>,
+  lookups: () => Promise<ReadonlyMap<string, { readonly missCauses: MissCounts }>>,
+): HealthCheck {
   return {
     part: 'cache',
-    read() {
+    async read() {
       const kind = evictor.earlyEviction;
       if (kind === undefined) return [];
       const message = `${earlyEvictions[kind]}: running builds may miss them`;
-      const advice =
-        'clients use more data within one --keep period than the cache holds: raise --cache or --max-size, on a disk that has the space';
+      const all = [...(await lookups()).values()];
+      const advice = sizeAdvice(missCounts((cause) => all.reduce((sum, { missCauses }) => sum + missCauses[cause], 0)));
       return [{ code: 'cache_evicts_early', state: 'degraded', message, advice }];
     },
   };
+}
+
+function sizeAdvice(misses: MissCounts): string {
+  const raise = 'raise --cache or --max-size, on a disk that has the space';
+  const shares = missShares(misses);
+  // Clients that use only blobs look up no keys.
+  if (shares === undefined) return `clients use more data within one --keep period than the cache holds: ${raise}`;
+  const percent = (share: number) => `${Math.floor(100 * share)}% of the misses`;
+  return [
+    shares.eviction >= advisedMissesFraction
+      ? `eviction has caused ${percent(shares.eviction)}: ${raise}`
+      : `eviction has caused only ${percent(shares.eviction)}, so a larger cache would gain few hits`,
+    ...(shares.quota >= advisedMissesFraction ? [`quotas have caused ${percent(shares.quota)}: raise them`] : []),
+    '`cairn cache stats` has the shares of each namespace',
+  ].join('; ');
 }
 
 /** After a crash or a change of address the store may lack writes, which only a comparison with the other replicas detects. */

@@ -1,6 +1,7 @@
 // The counters and flags that all threads share. Each is in a `SharedArrayBuffer`, so a worker reads it without a message.
 
 import { reclaimShare } from '../../base/async/byte-budget.js';
+import { type SharedEvictedKeys, shareEvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { shareLfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
 import type { SharedLeases } from '../../store/gc/leases.js';
@@ -30,6 +31,7 @@ export interface SharedNumbers {
   /** Undefined unless the server is a cache. */
   readonly leases: SharedLeases | undefined;
   readonly holds: SharedHolds;
+  readonly evictedKeys: SharedEvictedKeys;
   /** See `LfsFilter`. */
   readonly lfsFilter: Int32Array;
 }
@@ -47,7 +49,7 @@ export function reclaimShares(numbers: SharedNumbers, shares: BudgetShares): voi
   for (const name of Object.keys(shares) as (keyof BudgetShares)[]) reclaimShare(numbers[name], shares[name]);
 }
 
-export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
+export function newSharedNumbers(leases?: SharedLeases, evictedKeys = shareEvictedKeys()): SharedNumbers {
   return {
     ...newBudgetShares(),
     needsCredentials: number(),
@@ -59,6 +61,7 @@ export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
     pendingDeletes: number(),
     leases,
     holds: shareHolds(),
+    evictedKeys,
     lfsFilter: shareLfsFilter(),
   };
 }

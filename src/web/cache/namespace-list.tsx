@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { hitRate } from '../../base/monitoring/history.js';
-import { covers, withoutGateway } from '../../base/names/namespace.js';
+import { covers, hasGateway, withoutGateway } from '../../base/names/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import type { CacheNamespace } from '../../client/services/retention-client.js';
 import { Listing } from '../components/listing.js';
@@ -46,8 +46,8 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
     const { name, keys, bytes, hits, misses } = namespace;
     const rate = hitRate(hits, misses);
     // Only the row that sums the remaining namespaces has no gateway.
-    const hasGateway = name.includes('/');
-    const quota = quotas.findLast((each) => hasGateway && covers(each.namespace, withoutGateway(name)));
+    const isNamespace = hasGateway(name);
+    const quota = quotas.findLast((each) => isNamespace && covers(each.namespace, withoutGateway(name)));
     return (
       <>
         <td>{name}</td>
@@ -61,7 +61,7 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
         <td class="minor number">{quota ? texts.quotaOf(format.bytes(quota.quotaBytes!), quota.namespace) : '–'}</td>
         {may('admin') && (
           <td class="actions">
-            {hasGateway && (
+            {isNamespace && keys > 0 && (
               <button type="button" class="link" onClick={() => attempt(() => clear(namespace))}>
                 {texts.clear}
                 <span class="hidden"> {name}</span>

@@ -1,15 +1,19 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { create, toBinary } from '@bufbuild/protobuf';
+import { create, toBinary, toJsonString } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { ActionResultSchema } from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import {
+  ActionResultSchema,
+  GetActionResultRequestSchema,
+} from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
 import { password } from '../../support/accounts.js';
-import { runCairn } from '../../support/cairn-process.js';
+import { runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { serve } from '../../support/served.js';
@@ -213,3 +217,78 @@ it("names Bazel's results before it clears them, and knows the default instance 
       expect(await ok('cache', 'clear', '_bazel', '--yes')).toBe('deleted 1 key\n');
     }),
   ));
+
+it('explains and deletes keys as the tools print them, and audits a removal that finds nothing', () =>
+  withDirectory(async (directory) => {
+    const auditLog = join(directory, 'audit.log');
+    await withServer({ data: join(directory, 'data'), auditLog }, async ({ run, ok, put, get }) => {
+      const [hex, ccacheHex] = [sha256('action'), '7e1808443214c74254b635cf84653a56d7c675be'];
+      const ccache = '7e1811234567892abcdefghijklmnopqq';
+      const printed = [
+        [`main/ac/${hex}`, 'bazel/main', `${hex}/142`],
+        [`cache/web/pr/7/ac/${hex}`, 'http/web/pr/7', hex],
+        [`cache/web/pr/7/7e/${ccache.slice(2)}`, 'http/web/pr/7', ccache],
+        [`cache/web/ac/${ccacheHex}${ccacheHex.slice(0, 24)}`, 'http/web', ccacheHex],
+        [`cache/sccache/${hex[0]}/${hex[1]}/${hex[2]}/${hex}`, 'http/sccache', hex],
+      ] as const;
+      for (const [path, namespace, key] of printed) {
+        await put(path, 'value');
+        expect(await ok('cache', 'why', namespace, key)).toMatch(/^lookup +hit\nsize +5 B\nwritten .*\nlast use /m);
+        await ok('cache', 'rm', namespace, key);
+        expect(await get(path)).toBe(404);
+        expect(JSON.parse(await ok('cache', 'why', namespace, key, '--json'))).toMatchObject({ missCause: 'deleted' });
+      }
+      expect(await ok('cache', 'stats')).toMatch(/^ +0 +1 +0% +0% +100% +0% +0% +0 {2}bazel\/main$/m);
+      expect(await ok('cache', 'ls')).toMatch(/^0\t0 B\t0%\tbazel\/main$.*^0\t5 B\t-\t\(no key\)$/ms);
+      expect(await ok('du')).toMatch(/^5 B\t5 B\tkeyless\t/m);
+      expect((await run('cache', 'why', 'web/main', hex)).stderr).toContain('must start with its gateway');
+      expect((await run('cache', 'rm', 'http/web', 'absent')).code).not.toBe(0);
+    });
+    const outcomes = (await readFile(auditLog, 'utf8'))
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line).outcome);
+    expect(outcomes).toEqual(['ok', 'ok', 'ok', 'ok', 'ok', 'not_found']);
+  }));
+
+it('names the inner namespaces that a clear leaves alone', () =>
+  withDirectory((data) =>
+    withServer({ data }, async ({ run, put }) => {
+      await put(`web/main/ac/${sha256('action')}`, 'value');
+      const inner = 'its inner namespace "bazel/web/main"';
+      expect((await run('cache', 'clear', 'bazel/web', '--yes')).stderr).toContain(`has no keys, unlike ${inner}`);
+      await put(`web/ac/${sha256('action')}`, 'value');
+      expect((await run('cache', 'clear', 'bazel/web')).stderr).toContain(`and none of ${inner}`);
+    }),
+  ));
+
+it("has the namespace, the key and the cause of a miss in the call's log line", () =>
+  withDirectory(async (data) => {
+    const flags = ['--data', data, '--cache', '10MiB', '--workers', '1', '--log-level', 'debug'];
+    const server = await startCairnServer(flags, { ownProcess: true });
+    const { url, run, put, get } = clientOf(server.url);
+    try {
+      const hex = sha256('action');
+      await put(`main/ac/${hex}`, 'value');
+      await run('cache', 'rm', 'bazel/main', hex);
+      await get('cache/web/absent');
+      // Binary requests take the RPC fast path, and JSON the general handler.
+      const request = create(GetActionResultRequestSchema, { instanceName: 'main', actionDigest: { hash: hex } });
+      const bodies = {
+        proto: toBinary(GetActionResultRequestSchema, request),
+        json: toJsonString(GetActionResultRequestSchema, request),
+      };
+      for (const [type, body] of Object.entries(bodies)) {
+        const path = 'build.bazel.remote.execution.v2.ActionCache/GetActionResult';
+        await fetch(`${url}/${path}`, { method: 'POST', headers: { 'content-type': `application/${type}` }, body });
+      }
+      const misses = () =>
+        [...(server.stdout() + server.stderr()).matchAll(/"miss":(\{.*?\})/g)].map(([, miss]) => JSON.parse(miss!));
+      const result = { namespace: 'bazel/main', key: `ac/${hex}`, cause: 'deleted' };
+      await expect
+        .poll(misses)
+        .toEqual([{ namespace: 'http/web', key: 'absent', cause: 'never_stored' }, result, result]);
+    } finally {
+      await server.stop();
+    }
+  }));

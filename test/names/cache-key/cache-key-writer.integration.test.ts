@@ -174,7 +174,7 @@ it('drops stale key records after many deletions', async () => {
     keyRecords: store.keyRecords,
     clock,
     deletedCount: () => store.deletedCount,
-    dropStale: (found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), found),
+    dropStale: (...found) => dropStaleLocally(store.keyRecords, (blob) => store.has(blob), ...found),
   });
   stale.start(trusted);
   clock.advance(gcLimits.staleKeyRecordsPauseMilliseconds);

@@ -13,7 +13,7 @@ import { forCaller } from '../../auth/object-access.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import type { GatewayRouteDeps } from '../gateway-deps.js';
-import { countedLookup, deleteValue, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
+import { deleteValue, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 import { readHashed, writeHashed } from './hashed-blobs.js';
 import { hasNamedBlobs, mayNameBlobs } from './named-blobs.js';
 import { findProperties } from './webdav.js';
@@ -44,7 +44,7 @@ export function httpCacheRoutes(deps: GatewayRouteDeps): Route[] {
               });
             }
             authorizeKey(exchange.principal, 'read', name);
-            return countedLookup(deps, exchange, name.namespace, () => readHashed(visible, exchange, hash, name));
+            return readHashed(visible, exchange, hash, name);
           },
         },
         PUT: {

@@ -15,10 +15,11 @@ import { authorizeKey, keysToRead } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
 import { writtenBy } from '../../auth/writers.js';
-import { firstHit } from '../first-hit.js';
+import { firstHit, openForwarded } from '../first-hit.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { lookupOf } from '../keyed-values.js';
 import { readWhole } from '../read-whole.js';
+import { type LookupCall, recordLookup } from '../record-lookup.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { namedDigests } from './named-digests.js';
 import { readEncoded, readMessage } from './read-message.js';
@@ -45,20 +46,17 @@ export async function getActionResult(...lookup: Parameters<typeof findActionRes
 export async function findActionResult(
   deps: Omit<GatewayReading, 'uploads' | 'putValue'>,
   request: GetActionResultRequest,
-  call: Cancelable & { readonly principal: Principal },
+  call: Cancelable & LookupCall,
 ): Promise<Uint8Array | undefined> {
   const name = nameOf(request);
   const store = storeFor(forCaller(deps, call.principal), request.digestFunction);
   const keys = keysToRead(call.principal, name);
-  const hit = deps.forwarded && (await deps.forwarded.findHit(keys, lookupOf(call)));
-  let result: Uint8Array | undefined;
-  if (hit === undefined) {
-    result = await firstHit(deps, call.principal, keys, ({ blob }) => readComplete(deps.blobs, store, blob, call));
-  } else if (hit !== 'miss') {
-    result = await readWhole(hit.blobs, hit.cacheKey.blob).catch(missUnlessFault);
-  }
-  deps.countLookup(name.namespace, result !== undefined);
-  return result;
+  const hit = deps.forwarded && (await deps.forwarded.findHit(keys, { ...lookupOf(call), isCounted: true }));
+  const outcome = await (hit === undefined
+    ? firstHit(deps, call.principal, keys, ({ blob }) => readComplete(deps.blobs, store, blob, call))
+    : openForwarded(hit, ({ blobs, cacheKey }) => readWhole(blobs, cacheKey.blob).catch(missUnlessFault)));
+  recordLookup(deps, call, name, outcome, true);
+  return typeof outcome === 'string' ? undefined : outcome.opened;
 }
 
 /** Whether a lookup of this key would hit. */

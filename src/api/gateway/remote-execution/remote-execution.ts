@@ -15,7 +15,7 @@ import {
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { allows } from '../../auth/grants.js';
-import { principalOf, protectionOf } from '../../rpc/call/call-state.js';
+import { lookupCallOf, principalOf } from '../../rpc/call/call-state.js';
 import { rpcService } from '../../rpc/call/rpc-service.js';
 import type { Gateway, GatewayDeps } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
@@ -52,14 +52,7 @@ export const remoteExecution: Gateway = {
         capabilitiesOf(deps, allows(principalOf(context), 'cache', instanceName || defaultInstanceName)),
     }),
     rpcService(ActionCache, {
-      getActionResult: async (request, context) =>
-        decoded(
-          await getActionResult(deps, request, {
-            signal: context.signal,
-            protection: protectionOf(context),
-            principal: principalOf(context),
-          }),
-        ),
+      getActionResult: async (request, context) => decoded(await getActionResult(deps, request, lookupCallOf(context))),
       updateActionResult: async (request, context) =>
         decoded(await updateActionResult(deps, request, principalOf(context))),
     }),

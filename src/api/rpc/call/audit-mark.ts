@@ -10,6 +10,7 @@ import {
 } from '@bufbuild/protobuf';
 import type { CreateLinkResponse } from '../../../gen/cairn/v1/access_service_pb.js';
 import { PruneVersionsResponseSchema } from '../../../gen/cairn/v1/block_service_pb.js';
+import { DeleteCacheKeyResponseSchema } from '../../../gen/cairn/v1/retention_service_pb.js';
 import { PruneNamedTreeResponseSchema } from '../../../gen/cairn/v1/tree_service_pb.js';
 import { prunedDetails } from '../../audit/audit-entry.js';
 import { tokenId } from '../../audit/token-id.js';
@@ -24,6 +25,7 @@ export function auditMarkOf(method: DescMethod, request: Message, response?: Mes
     ...(response && pick(method.output, response, ofResponse)),
     ...(isMessage(response, PruneNamedTreeResponseSchema) && prunedDetails(response.trees)),
     ...(isMessage(response, PruneVersionsResponseSchema) && prunedDetails(response.versions)),
+    ...(isMessage(response, DeleteCacheKeyResponseSchema) && !response.deleted && { outcome: 'not_found' }),
     ...(event === 'link' && response && { link: linkCredential(response as CreateLinkResponse) }),
   };
   return { event, details };

@@ -17,7 +17,7 @@ export function callRecorder(
   return (isComplete, bytesIn, bytesOut) => {
     const code = call.code ?? (isComplete ? 'unknown' : 'canceled');
     const milliseconds = deps.clock.monotonic() - started;
-    const { id, account, caller, method, audit } = call;
-    deps.onCall({ id, peer, account, caller, protocol, method, code, bytesIn, bytesOut, milliseconds, audit });
+    const { id, account, caller, method, audit, miss } = call;
+    deps.onCall({ id, peer, account, caller, protocol, method, code, bytesIn, bytesOut, milliseconds, audit, miss });
   };
 }

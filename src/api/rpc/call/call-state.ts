@@ -6,7 +6,7 @@ import { protectionFor } from '../../auth/blob-protection.js';
 import type { Caller } from '../../auth/credentials.js';
 import { anonymousPrincipal, type Principal } from '../../auth/principal.js';
 import type { CallWatch } from '../../auth/revocation-watch.js';
-import type { AuditMark } from '../../common/call-log.js';
+import type { AuditMark, LoggedMiss } from '../../common/call-log.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
 
 export interface CallState {
@@ -25,6 +25,7 @@ export interface CallState {
   /** The rechecks of the caller's right. */
   watch?: CallWatch | undefined;
   audit?: AuditMark | undefined;
+  miss?: LoggedMiss | undefined;
 }
 
 /** Undefined for calls through an in-process router. */
@@ -38,6 +39,19 @@ export const principalKey: ContextKey<Principal> = createContextKey<Principal>(a
 
 export function principalOf({ values }: Pick<HandlerContext, 'values'>): Principal {
   return values.get(principalKey);
+}
+
+/** What the lookup of a cache key needs of its call. */
+export function lookupCallOf(context: HandlerContext) {
+  return {
+    signal: context.signal,
+    principal: principalOf(context),
+    protection: protectionOf(context),
+    markMiss(miss: LoggedMiss): void {
+      const call = context.values.get(callStateKey);
+      if (call) call.miss = miss;
+    },
+  };
 }
 
 /** For the lookups of a call. */

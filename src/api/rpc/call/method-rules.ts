@@ -170,6 +170,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
       change: 'deleteKeys',
       audit: ['delete', ['namespace']],
     },
+    explainCacheKey: { need: 'read:name' },
     deleteCacheKey: { need: 'delete:name', change: 'any', audit: ['delete', ['namespace', 'key']] },
     addPin: { need: 'write:name' },
     listPins: { need: 'read:name' },

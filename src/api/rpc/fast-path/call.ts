@@ -13,7 +13,7 @@ import { protectionFor } from '../../auth/blob-protection.js';
 import { nodeTokenHeader } from '../../auth/node-tokens.js';
 import { anonymousPrincipal, forRequest, type Principal } from '../../auth/principal.js';
 import { revokedCallMillisecondsMax } from '../../auth/revocation-watch.js';
-import type { AuditMark } from '../../common/call-log.js';
+import type { AuditMark, LoggedMiss } from '../../common/call-log.js';
 import type { ErrorContext } from '../../common/error-map.js';
 import { callerStalled } from '../../flow/cut-off.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
@@ -128,6 +128,10 @@ export class FastPathCall implements CallSignal {
 
   markForAudit(mark: AuditMark): void {
     this.#state.audit = mark;
+  }
+
+  markMiss(miss: LoggedMiss): void {
+    this.#state.miss = miss;
   }
 
   /** The dependencies of streaming buffers. */

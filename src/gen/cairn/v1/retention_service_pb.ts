@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/retention_service.proto.
  */
 export const file_cairn_v1_retention_service: GenFile = /*@__PURE__*/
-  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiZAoSSG9sZENvbnRlbnRSZXF1ZXN0Eg8KB2hvbGRfaWQYASABKAwSDgoEdHJlZRgCIAEoDEgAEhIKCG1hbmlmZXN0GAMgASgMSAASDgoEYmxvYhgEIAEoDEgAQgkKB2NvbnRlbnQiFQoTSG9sZENvbnRlbnRSZXNwb25zZSI9ChJFeHRlbmRMZWFzZVJlcXVlc3QSJwoHZGlnZXN0cxgBIAMoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdCJVChNFeHRlbmRMZWFzZVJlc3BvbnNlEicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSFQoNa2VwdF91bnRpbF9tcxgCIAEoAyKIAQoTQ29sbGVjdFBhcnRzUmVxdWVzdBIWCg50cnVzdF9tZXRhZGF0YRgBIAEoCBIaChJldmljdF91bmNsYXNzaWZpZWQYAiABKAgSEgoKc2F2ZV9zcGFjZRgDIAEoCBIUCgxmb3JnZXRfcGF0aHMYBCABKAgSEwoLYWNjZXB0X2xvc3MYBSABKAgijQIKFENvbGxlY3RQYXJ0c1Jlc3BvbnNlEhIKCmJsb2JfY291bnQYASABKAQSEgoKYmxvYl9ieXRlcxgCIAEoBBIMCgRkb25lGAMgASgIEjMKBXNwYWNlGAQgASgLMiQuY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVzcG9uc2UuU3BhY2UaiQEKBVNwYWNlEhMKC3NhdmVkX2J5dGVzGAEgASgEEhUKDWxvZ2ljYWxfYnl0ZXMYAiABKAQSFAoMc3RvcmVkX2J5dGVzGAMgASgEEhcKD2tlcHRfcGF0aF9ieXRlcxgEIAEoBBIRCglvYnN0YWNsZXMYBSADKAkSEgoKbm9kZV9jb3VudBgGIAEoDSIiChJFeHBsYWluQmxvYlJlcXVlc3QSDAoEaGFzaBgBIAEoDCKBAQoTRXhwbGFpbkJsb2JSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEgwKBGtlcHQYAiABKAgSEQoJbmVlZGVkX2J5GAMgASgJEhUKDWtlcHRfdW50aWxfbXMYBCABKAMSIQoEcm9vdBgFIAEoCzITLmNhaXJuLnYxLlJvb3RMYWJlbCJaCgNQaW4SDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMEiIKBGtpbmQYAyABKA4yFC5jYWlybi52MS5QaW5uZWRLaW5kEhMKC2FkZGVkX2F0X21zGAQgASgDIisKDUFkZFBpblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMIiwKDkFkZFBpblJlc3BvbnNlEhoKA3BpbhgBIAEoCzINLmNhaXJuLnYxLlBpbiJGCg9MaXN0UGluc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJdChBMaXN0UGluc1Jlc3BvbnNlEhsKBHBpbnMYASADKAsyDS5jYWlybi52MS5QaW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIi8KEVJlbW92ZVBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIUChJSZW1vdmVQaW5zUmVzcG9uc2UiIQoQTGlzdE5vdGVzUmVxdWVzdBINCgVhZnRlchgBIAEoDCJoChFMaXN0Tm90ZXNSZXNwb25zZRIvCgVub3RlcxgBIAMoCzIgLmNhaXJuLnYxLkxpc3ROb3Rlc1Jlc3BvbnNlLk5vdGUaIgoETm90ZRILCgNrZXkYASABKAwSDQoFdmFsdWUYAiABKAwiRAoRV3JpdGVOb3Rlc1JlcXVlc3QSLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlIhQKEldyaXRlTm90ZXNSZXNwb25zZSIWChRDaGVja01ldGFkYXRhUmVxdWVzdCIXChVDaGVja01ldGFkYXRhUmVzcG9uc2UiFQoTTWVhc3VyZU5hbWVzUmVxdWVzdCLkAgoUTWVhc3VyZU5hbWVzUmVzcG9uc2USMgoFbmFtZXMYASADKAsyIy5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lEhMKC3RvdGFsX2J5dGVzGAIgASgEGoICCgROYW1lEjYKBGtpbmQYASABKA4yKC5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lLktpbmQSDAoEbmFtZRgCIAEoCRISCgpibG9iX2J5dGVzGAMgASgEEhMKC2Fsb25lX2J5dGVzGAQgASgEEhEKCWlzX3VwbG9hZBgFIAEoCCJ4CgRLaW5kEhQKEEtJTkRfVU5TUEVDSUZJRUQQABINCglLSU5EX0ZJTEUQARINCglLSU5EX1RSRUUQAhIMCghLSU5EX1BJThADEg8KC0tJTkRfQkxPQ0tTEAQSDwoLS0lORF9TVFJFQU0QBRIMCghLSU5EX0xGUxAGIhoKGE1lYXN1cmVOYW1lc3BhY2VzUmVxdWVzdCKGAgoZTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZRJBCgpuYW1lc3BhY2VzGAEgAygLMi0uY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZS5OYW1lc3BhY2USEwoLdG90YWxfYnl0ZXMYAiABKAQSEwoLbGltaXRfYnl0ZXMYAyABKAQafAoJTmFtZXNwYWNlEgwKBG5hbWUYASABKAkSEQoJa2V5X2NvdW50GAIgASgEEhIKCmJsb2JfYnl0ZXMYAyABKAQSEwoLYWxvbmVfYnl0ZXMYBCABKAQSEQoJaGl0X2NvdW50GAUgASgEEhIKCm1pc3NfY291bnQYBiABKAQiKQoUTGlzdENhY2hlS2V5c1JlcXVlc3QSEQoJbmFtZXNwYWNlGAEgASgJIr4BChVMaXN0Q2FjaGVLZXlzUmVzcG9uc2USMQoEa2V5cxgBIAMoCzIjLmNhaXJuLnYxLkxpc3RDYWNoZUtleXNSZXNwb25zZS5LZXkacgoDS2V5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIVCg13cml0dGVuX2F0X21zGAMgASgDEiAKBndyaXRlchgEIAEoCzIQLmNhaXJuLnYxLldyaXRlciIqChVDbGVhck5hbWVzcGFjZVJlcXVlc3QSEQoJbmFtZXNwYWNlGAEgASgJIjkKFkNsZWFyTmFtZXNwYWNlUmVzcG9uc2USEQoJa2V5X2NvdW50GAEgASgEEgwKBGRvbmUYAiABKAgiNwoVRGVsZXRlQ2FjaGVLZXlSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCRILCgNrZXkYAiABKAkiKQoWRGVsZXRlQ2FjaGVLZXlSZXNwb25zZRIPCgdkZWxldGVkGAEgASgIIhgKFkdldEZpbmdlcnByaW50c1JlcXVlc3QiLgoXR2V0RmluZ2VycHJpbnRzUmVzcG9uc2USEwoLZmluZ2VycHJpbnQYASABKAkiFwoVR2V0Q2hhbmdlVG9rZW5SZXF1ZXN0IicKFkdldENoYW5nZVRva2VuUmVzcG9uc2USDQoFdG9rZW4YASABKAkqawoKUGlubmVkS2luZBIbChdQSU5ORURfS0lORF9VTlNQRUNJRklFRBAAEhQKEFBJTk5FRF9LSU5EX0JMT0IQARIUChBQSU5ORURfS0lORF9UUkVFEAISFAoQUElOTkVEX0tJTkRfRklMRRADMpkLChBSZXRlbnRpb25TZXJ2aWNlEkYKCUhvbGRQYXJ0cxIaLmNhaXJuLnYxLkhvbGRQYXJ0c1JlcXVlc3QaGy5jYWlybi52MS5Ib2xkUGFydHNSZXNwb25zZTABEkoKC0hvbGRDb250ZW50EhwuY2Fpcm4udjEuSG9sZENvbnRlbnRSZXF1ZXN0Gh0uY2Fpcm4udjEuSG9sZENvbnRlbnRSZXNwb25zZRJKCgtFeHRlbmRMZWFzZRIcLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVxdWVzdBodLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USTwoMQ29sbGVjdFBhcnRzEh0uY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVxdWVzdBoeLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1Jlc3BvbnNlMAESSgoLRXhwbGFpbkJsb2ISHC5jYWlybi52MS5FeHBsYWluQmxvYlJlcXVlc3QaHS5jYWlybi52MS5FeHBsYWluQmxvYlJlc3BvbnNlEk8KDE1lYXN1cmVOYW1lcxIdLmNhaXJuLnYxLk1lYXN1cmVOYW1lc1JlcXVlc3QaHi5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZTABEjsKBkFkZFBpbhIXLmNhaXJuLnYxLkFkZFBpblJlcXVlc3QaGC5jYWlybi52MS5BZGRQaW5SZXNwb25zZRJBCghMaXN0UGlucxIZLmNhaXJuLnYxLkxpc3RQaW5zUmVxdWVzdBoaLmNhaXJuLnYxLkxpc3RQaW5zUmVzcG9uc2USRwoKUmVtb3ZlUGlucxIbLmNhaXJuLnYxLlJlbW92ZVBpbnNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVtb3ZlUGluc1Jlc3BvbnNlEl4KEU1lYXN1cmVOYW1lc3BhY2VzEiIuY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXF1ZXN0GiMuY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZTABElIKDUxpc3RDYWNoZUtleXMSHi5jYWlybi52MS5MaXN0Q2FjaGVLZXlzUmVxdWVzdBofLmNhaXJuLnYxLkxpc3RDYWNoZUtleXNSZXNwb25zZTABElUKDkNsZWFyTmFtZXNwYWNlEh8uY2Fpcm4udjEuQ2xlYXJOYW1lc3BhY2VSZXF1ZXN0GiAuY2Fpcm4udjEuQ2xlYXJOYW1lc3BhY2VSZXNwb25zZTABElMKDkRlbGV0ZUNhY2hlS2V5Eh8uY2Fpcm4udjEuRGVsZXRlQ2FjaGVLZXlSZXF1ZXN0GiAuY2Fpcm4udjEuRGVsZXRlQ2FjaGVLZXlSZXNwb25zZRJECglMaXN0Tm90ZXMSGi5jYWlybi52MS5MaXN0Tm90ZXNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdE5vdGVzUmVzcG9uc2USRwoKV3JpdGVOb3RlcxIbLmNhaXJuLnYxLldyaXRlTm90ZXNSZXF1ZXN0GhwuY2Fpcm4udjEuV3JpdGVOb3Rlc1Jlc3BvbnNlElAKDUNoZWNrTWV0YWRhdGESHi5jYWlybi52MS5DaGVja01ldGFkYXRhUmVxdWVzdBofLmNhaXJuLnYxLkNoZWNrTWV0YWRhdGFSZXNwb25zZRJYCg9HZXRGaW5nZXJwcmludHMSIC5jYWlybi52MS5HZXRGaW5nZXJwcmludHNSZXF1ZXN0GiEuY2Fpcm4udjEuR2V0RmluZ2VycHJpbnRzUmVzcG9uc2UwARJTCg5HZXRDaGFuZ2VUb2tlbhIfLmNhaXJuLnYxLkdldENoYW5nZVRva2VuUmVxdWVzdBogLmNhaXJuLnYxLkdldENoYW5nZVRva2VuUmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_cairn_v1_root_label, file_cairn_v1_writer, file_zako_v1_digest_digest]);
+  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiZAoSSG9sZENvbnRlbnRSZXF1ZXN0Eg8KB2hvbGRfaWQYASABKAwSDgoEdHJlZRgCIAEoDEgAEhIKCG1hbmlmZXN0GAMgASgMSAASDgoEYmxvYhgEIAEoDEgAQgkKB2NvbnRlbnQiFQoTSG9sZENvbnRlbnRSZXNwb25zZSI9ChJFeHRlbmRMZWFzZVJlcXVlc3QSJwoHZGlnZXN0cxgBIAMoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdCJVChNFeHRlbmRMZWFzZVJlc3BvbnNlEicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSFQoNa2VwdF91bnRpbF9tcxgCIAEoAyKIAQoTQ29sbGVjdFBhcnRzUmVxdWVzdBIWCg50cnVzdF9tZXRhZGF0YRgBIAEoCBIaChJldmljdF91bmNsYXNzaWZpZWQYAiABKAgSEgoKc2F2ZV9zcGFjZRgDIAEoCBIUCgxmb3JnZXRfcGF0aHMYBCABKAgSEwoLYWNjZXB0X2xvc3MYBSABKAgijQIKFENvbGxlY3RQYXJ0c1Jlc3BvbnNlEhIKCmJsb2JfY291bnQYASABKAQSEgoKYmxvYl9ieXRlcxgCIAEoBBIMCgRkb25lGAMgASgIEjMKBXNwYWNlGAQgASgLMiQuY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVzcG9uc2UuU3BhY2UaiQEKBVNwYWNlEhMKC3NhdmVkX2J5dGVzGAEgASgEEhUKDWxvZ2ljYWxfYnl0ZXMYAiABKAQSFAoMc3RvcmVkX2J5dGVzGAMgASgEEhcKD2tlcHRfcGF0aF9ieXRlcxgEIAEoBBIRCglvYnN0YWNsZXMYBSADKAkSEgoKbm9kZV9jb3VudBgGIAEoDSIiChJFeHBsYWluQmxvYlJlcXVlc3QSDAoEaGFzaBgBIAEoDCKBAQoTRXhwbGFpbkJsb2JSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEgwKBGtlcHQYAiABKAgSEQoJbmVlZGVkX2J5GAMgASgJEhUKDWtlcHRfdW50aWxfbXMYBCABKAMSIQoEcm9vdBgFIAEoCzITLmNhaXJuLnYxLlJvb3RMYWJlbCJaCgNQaW4SDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMEiIKBGtpbmQYAyABKA4yFC5jYWlybi52MS5QaW5uZWRLaW5kEhMKC2FkZGVkX2F0X21zGAQgASgDIisKDUFkZFBpblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgRoYXNoGAIgASgMIiwKDkFkZFBpblJlc3BvbnNlEhoKA3BpbhgBIAEoCzINLmNhaXJuLnYxLlBpbiJGCg9MaXN0UGluc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJdChBMaXN0UGluc1Jlc3BvbnNlEhsKBHBpbnMYASADKAsyDS5jYWlybi52MS5QaW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIi8KEVJlbW92ZVBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIUChJSZW1vdmVQaW5zUmVzcG9uc2UiIQoQTGlzdE5vdGVzUmVxdWVzdBINCgVhZnRlchgBIAEoDCJoChFMaXN0Tm90ZXNSZXNwb25zZRIvCgVub3RlcxgBIAMoCzIgLmNhaXJuLnYxLkxpc3ROb3Rlc1Jlc3BvbnNlLk5vdGUaIgoETm90ZRILCgNrZXkYASABKAwSDQoFdmFsdWUYAiABKAwiRAoRV3JpdGVOb3Rlc1JlcXVlc3QSLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlIhQKEldyaXRlTm90ZXNSZXNwb25zZSIWChRDaGVja01ldGFkYXRhUmVxdWVzdCIXChVDaGVja01ldGFkYXRhUmVzcG9uc2UiFQoTTWVhc3VyZU5hbWVzUmVxdWVzdCLkAgoUTWVhc3VyZU5hbWVzUmVzcG9uc2USMgoFbmFtZXMYASADKAsyIy5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lEhMKC3RvdGFsX2J5dGVzGAIgASgEGoICCgROYW1lEjYKBGtpbmQYASABKA4yKC5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZS5OYW1lLktpbmQSDAoEbmFtZRgCIAEoCRISCgpibG9iX2J5dGVzGAMgASgEEhMKC2Fsb25lX2J5dGVzGAQgASgEEhEKCWlzX3VwbG9hZBgFIAEoCCJ4CgRLaW5kEhQKEEtJTkRfVU5TUEVDSUZJRUQQABINCglLSU5EX0ZJTEUQARINCglLSU5EX1RSRUUQAhIMCghLSU5EX1BJThADEg8KC0tJTkRfQkxPQ0tTEAQSDwoLS0lORF9TVFJFQU0QBRIMCghLSU5EX0xGUxAGIkgKGE1lYXN1cmVOYW1lc3BhY2VzUmVxdWVzdBITCgtzcGxpdF9pbm5lchgBIAEoCBIXCg9tZWFzdXJlX2tleWxlc3MYAiABKAgiwQMKGU1lYXN1cmVOYW1lc3BhY2VzUmVzcG9uc2USQQoKbmFtZXNwYWNlcxgBIAMoCzItLmNhaXJuLnYxLk1lYXN1cmVOYW1lc3BhY2VzUmVzcG9uc2UuTmFtZXNwYWNlEhMKC3RvdGFsX2J5dGVzGAIgASgEEhMKC2xpbWl0X2J5dGVzGAMgASgEEhUKDWtleWxlc3NfYnl0ZXMYBCABKAQanwIKCU5hbWVzcGFjZRIMCgRuYW1lGAEgASgJEhEKCWtleV9jb3VudBgCIAEoBBISCgpibG9iX2J5dGVzGAMgASgEEhMKC2Fsb25lX2J5dGVzGAQgASgEEhEKCWhpdF9jb3VudBgFIAEoBBISCgptaXNzX2NvdW50GAYgASgEElIKC21pc3NfY2F1c2VzGAcgAygLMj0uY2Fpcm4udjEuTWVhc3VyZU5hbWVzcGFjZXNSZXNwb25zZS5OYW1lc3BhY2UuTWlzc0NhdXNlc0VudHJ5EhoKEmZhbGxiYWNrX2hpdF9jb3VudBgIIAEoBBoxCg9NaXNzQ2F1c2VzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4ASIpChRMaXN0Q2FjaGVLZXlzUmVxdWVzdBIRCgluYW1lc3BhY2UYASABKAkivgEKFUxpc3RDYWNoZUtleXNSZXNwb25zZRIxCgRrZXlzGAEgAygLMiMuY2Fpcm4udjEuTGlzdENhY2hlS2V5c1Jlc3BvbnNlLktleRpyCgNLZXkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDXdyaXR0ZW5fYXRfbXMYAyABKAMSIAoGd3JpdGVyGAQgASgLMhAuY2Fpcm4udjEuV3JpdGVyIioKFUNsZWFyTmFtZXNwYWNlUmVxdWVzdBIRCgluYW1lc3BhY2UYASABKAkiOQoWQ2xlYXJOYW1lc3BhY2VSZXNwb25zZRIRCglrZXlfY291bnQYASABKAQSDAoEZG9uZRgCIAEoCCI4ChZFeHBsYWluQ2FjaGVLZXlSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCRILCgNrZXkYAiABKAkiggIKF0V4cGxhaW5DYWNoZUtleVJlc3BvbnNlEjMKBGtleXMYASADKAsyJS5jYWlybi52MS5FeHBsYWluQ2FjaGVLZXlSZXNwb25zZS5LZXkasQEKA0tleRIRCgluYW1lc3BhY2UYASABKAkSCwoDa2V5GAIgASgJEhIKCm1pc3NfY2F1c2UYAyABKAkSEgoKYmxvYl9ieXRlcxgEIAEoBBIVCg13cml0dGVuX2F0X21zGAUgASgDEiAKBndyaXRlchgGIAEoCzIQLmNhaXJuLnYxLldyaXRlchISCgp1c2VkX2F0X21zGAcgASgDEhUKDXJlbW92ZWRfYXRfbXMYCCABKAMiTQoVRGVsZXRlQ2FjaGVLZXlSZXF1ZXN0EhEKCW5hbWVzcGFjZRgBIAEoCRILCgNrZXkYAiABKAkSFAoMYW55X3NwZWxsaW5nGAMgASgIIikKFkRlbGV0ZUNhY2hlS2V5UmVzcG9uc2USDwoHZGVsZXRlZBgBIAEoCCIYChZHZXRGaW5nZXJwcmludHNSZXF1ZXN0Ii4KF0dldEZpbmdlcnByaW50c1Jlc3BvbnNlEhMKC2ZpbmdlcnByaW50GAEgASgJIhcKFUdldENoYW5nZVRva2VuUmVxdWVzdCInChZHZXRDaGFuZ2VUb2tlblJlc3BvbnNlEg0KBXRva2VuGAEgASgJKmsKClBpbm5lZEtpbmQSGwoXUElOTkVEX0tJTkRfVU5TUEVDSUZJRUQQABIUChBQSU5ORURfS0lORF9CTE9CEAESFAoQUElOTkVEX0tJTkRfVFJFRRACEhQKEFBJTk5FRF9LSU5EX0ZJTEUQAzLxCwoQUmV0ZW50aW9uU2VydmljZRJGCglIb2xkUGFydHMSGi5jYWlybi52MS5Ib2xkUGFydHNSZXF1ZXN0GhsuY2Fpcm4udjEuSG9sZFBhcnRzUmVzcG9uc2UwARJKCgtIb2xkQ29udGVudBIcLmNhaXJuLnYxLkhvbGRDb250ZW50UmVxdWVzdBodLmNhaXJuLnYxLkhvbGRDb250ZW50UmVzcG9uc2USSgoLRXh0ZW5kTGVhc2USHC5jYWlybi52MS5FeHRlbmRMZWFzZVJlcXVlc3QaHS5jYWlybi52MS5FeHRlbmRMZWFzZVJlc3BvbnNlEk8KDENvbGxlY3RQYXJ0cxIdLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1JlcXVlc3QaHi5jYWlybi52MS5Db2xsZWN0UGFydHNSZXNwb25zZTABEkoKC0V4cGxhaW5CbG9iEhwuY2Fpcm4udjEuRXhwbGFpbkJsb2JSZXF1ZXN0Gh0uY2Fpcm4udjEuRXhwbGFpbkJsb2JSZXNwb25zZRJPCgxNZWFzdXJlTmFtZXMSHS5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXF1ZXN0Gh4uY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UwARI7CgZBZGRQaW4SFy5jYWlybi52MS5BZGRQaW5SZXF1ZXN0GhguY2Fpcm4udjEuQWRkUGluUmVzcG9uc2USQQoITGlzdFBpbnMSGS5jYWlybi52MS5MaXN0UGluc1JlcXVlc3QaGi5jYWlybi52MS5MaXN0UGluc1Jlc3BvbnNlEkcKClJlbW92ZVBpbnMSGy5jYWlybi52MS5SZW1vdmVQaW5zUmVxdWVzdBocLmNhaXJuLnYxLlJlbW92ZVBpbnNSZXNwb25zZRJeChFNZWFzdXJlTmFtZXNwYWNlcxIiLmNhaXJuLnYxLk1lYXN1cmVOYW1lc3BhY2VzUmVxdWVzdBojLmNhaXJuLnYxLk1lYXN1cmVOYW1lc3BhY2VzUmVzcG9uc2UwARJSCg1MaXN0Q2FjaGVLZXlzEh4uY2Fpcm4udjEuTGlzdENhY2hlS2V5c1JlcXVlc3QaHy5jYWlybi52MS5MaXN0Q2FjaGVLZXlzUmVzcG9uc2UwARJVCg5DbGVhck5hbWVzcGFjZRIfLmNhaXJuLnYxLkNsZWFyTmFtZXNwYWNlUmVxdWVzdBogLmNhaXJuLnYxLkNsZWFyTmFtZXNwYWNlUmVzcG9uc2UwARJWCg9FeHBsYWluQ2FjaGVLZXkSIC5jYWlybi52MS5FeHBsYWluQ2FjaGVLZXlSZXF1ZXN0GiEuY2Fpcm4udjEuRXhwbGFpbkNhY2hlS2V5UmVzcG9uc2USUwoORGVsZXRlQ2FjaGVLZXkSHy5jYWlybi52MS5EZWxldGVDYWNoZUtleVJlcXVlc3QaIC5jYWlybi52MS5EZWxldGVDYWNoZUtleVJlc3BvbnNlEkQKCUxpc3ROb3RlcxIaLmNhaXJuLnYxLkxpc3ROb3Rlc1JlcXVlc3QaGy5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZRJHCgpXcml0ZU5vdGVzEhsuY2Fpcm4udjEuV3JpdGVOb3Rlc1JlcXVlc3QaHC5jYWlybi52MS5Xcml0ZU5vdGVzUmVzcG9uc2USUAoNQ2hlY2tNZXRhZGF0YRIeLmNhaXJuLnYxLkNoZWNrTWV0YWRhdGFSZXF1ZXN0Gh8uY2Fpcm4udjEuQ2hlY2tNZXRhZGF0YVJlc3BvbnNlElgKD0dldEZpbmdlcnByaW50cxIgLmNhaXJuLnYxLkdldEZpbmdlcnByaW50c1JlcXVlc3QaIS5jYWlybi52MS5HZXRGaW5nZXJwcmludHNSZXNwb25zZTABElMKDkdldENoYW5nZVRva2VuEh8uY2Fpcm4udjEuR2V0Q2hhbmdlVG9rZW5SZXF1ZXN0GiAuY2Fpcm4udjEuR2V0Q2hhbmdlVG9rZW5SZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_cairn_v1_root_label, file_cairn_v1_writer, file_zako_v1_digest_digest]);
 
 /**
  * @generated from message cairn.v1.HoldPartsRequest
@@ -798,6 +798,19 @@ export const MeasureNamesResponse_Name_KindSchema: GenEnum<MeasureNamesResponse_
  * @generated from message cairn.v1.MeasureNamespacesRequest
  */
 export type MeasureNamespacesRequest = Message<"cairn.v1.MeasureNamespacesRequest"> & {
+  /**
+   * Splits each namespace of the `http` gateway into the innermost ones that have settings. Since 0.9.0.
+   *
+   * @generated from field: bool split_inner = 1;
+   */
+  splitInner: boolean;
+
+  /**
+   * Also measures `keyless_bytes`, for which the server lists all blobs. Since 0.9.0.
+   *
+   * @generated from field: bool measure_keyless = 2;
+   */
+  measureKeyless: boolean;
 };
 
 /**
@@ -808,7 +821,7 @@ export const MeasureNamespacesRequestSchema: GenMessage<MeasureNamespacesRequest
   messageDesc(file_cairn_v1_retention_service, 25);
 
 /**
- * Namespaces are sorted by `blob_bytes`, largest first.
+ * Namespaces are sorted by `blob_bytes`, largest first. Since 0.9.0, one that has only lookups is listed too.
  *
  * @generated from message cairn.v1.MeasureNamespacesResponse
  */
@@ -831,6 +844,14 @@ export type MeasureNamespacesResponse = Message<"cairn.v1.MeasureNamespacesRespo
    * @generated from field: uint64 limit_bytes = 3;
    */
   limitBytes: bigint;
+
+  /**
+   * The size of the blobs of a cache that no key or name references. Only in the last message, with `measure_keyless`, and
+   * for a caller that may read everything.
+   *
+   * @generated from field: uint64 keyless_bytes = 4;
+   */
+  keylessBytes: bigint;
 };
 
 /**
@@ -873,7 +894,7 @@ export type MeasureNamespacesResponse_Namespace = Message<"cairn.v1.MeasureNames
   aloneBytes: bigint;
 
   /**
-   * The lookups on this server since it started.
+   * The lookups on this server and its tiers since it started. A hit in the namespace's fallback counts here.
    *
    * @generated from field: uint64 hit_count = 5;
    */
@@ -883,6 +904,20 @@ export type MeasureNamespacesResponse_Namespace = Message<"cairn.v1.MeasureNames
    * @generated from field: uint64 miss_count = 6;
    */
   missCount: bigint;
+
+  /**
+   * The misses by cause: see ExplainCacheKeyResponse. Since 0.9.0.
+   *
+   * @generated from field: map<string, uint64> miss_causes = 7;
+   */
+  missCauses: { [key: string]: bigint };
+
+  /**
+   * The hits of other namespaces that this one has served as their fallback. Since 0.9.0.
+   *
+   * @generated from field: uint64 fallback_hit_count = 8;
+   */
+  fallbackHitCount: bigint;
 };
 
 /**
@@ -1006,6 +1041,109 @@ export const ClearNamespaceResponseSchema: GenMessage<ClearNamespaceResponse> = 
   messageDesc(file_cairn_v1_retention_service, 30);
 
 /**
+ * @generated from message cairn.v1.ExplainCacheKeyRequest
+ */
+export type ExplainCacheKeyRequest = Message<"cairn.v1.ExplainCacheKeyRequest"> & {
+  /**
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+
+  /**
+   * As ListCacheKeys returns it, or as Bazel, ccache, sccache or Go prints it.
+   *
+   * @generated from field: string key = 2;
+   */
+  key: string;
+};
+
+/**
+ * Describes the message cairn.v1.ExplainCacheKeyRequest.
+ * Use `create(ExplainCacheKeyRequestSchema)` to create a new message.
+ */
+export const ExplainCacheKeyRequestSchema: GenMessage<ExplainCacheKeyRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 31);
+
+/**
+ * @generated from message cairn.v1.ExplainCacheKeyResponse
+ */
+export type ExplainCacheKeyResponse = Message<"cairn.v1.ExplainCacheKeyResponse"> & {
+  /**
+   * The key, and after a miss the same key in the namespace's fallback, if the caller may read that.
+   *
+   * @generated from field: repeated cairn.v1.ExplainCacheKeyResponse.Key keys = 1;
+   */
+  keys: ExplainCacheKeyResponse_Key[];
+};
+
+/**
+ * Describes the message cairn.v1.ExplainCacheKeyResponse.
+ * Use `create(ExplainCacheKeyResponseSchema)` to create a new message.
+ */
+export const ExplainCacheKeyResponseSchema: GenMessage<ExplainCacheKeyResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 32);
+
+/**
+ * Times are in Unix milliseconds, and 0 if they are unknown or do not apply.
+ *
+ * @generated from message cairn.v1.ExplainCacheKeyResponse.Key
+ */
+export type ExplainCacheKeyResponse_Key = Message<"cairn.v1.ExplainCacheKeyResponse.Key"> & {
+  /**
+   * @generated from field: string namespace = 1;
+   */
+  namespace: string;
+
+  /**
+   * @generated from field: string key = 2;
+   */
+  key: string;
+
+  /**
+   * Empty for a hit. Otherwise `never_stored`, `evicted`, `output_missing`, `quota`, `deleted` or `unknown`.
+   *
+   * @generated from field: string miss_cause = 3;
+   */
+  missCause: string;
+
+  /**
+   * For a hit: the size of the value, and of the outputs that it names.
+   *
+   * @generated from field: uint64 blob_bytes = 4;
+   */
+  blobBytes: bigint;
+
+  /**
+   * @generated from field: int64 written_at_ms = 5;
+   */
+  writtenAtMs: bigint;
+
+  /**
+   * @generated from field: cairn.v1.Writer writer = 6;
+   */
+  writer?: Writer | undefined;
+
+  /**
+   * The last use of the value, through any key.
+   *
+   * @generated from field: int64 used_at_ms = 7;
+   */
+  usedAtMs: bigint;
+
+  /**
+   * @generated from field: int64 removed_at_ms = 8;
+   */
+  removedAtMs: bigint;
+};
+
+/**
+ * Describes the message cairn.v1.ExplainCacheKeyResponse.Key.
+ * Use `create(ExplainCacheKeyResponse_KeySchema)` to create a new message.
+ */
+export const ExplainCacheKeyResponse_KeySchema: GenMessage<ExplainCacheKeyResponse_Key> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 32, 0);
+
+/**
  * @generated from message cairn.v1.DeleteCacheKeyRequest
  */
 export type DeleteCacheKeyRequest = Message<"cairn.v1.DeleteCacheKeyRequest"> & {
@@ -1018,6 +1156,13 @@ export type DeleteCacheKeyRequest = Message<"cairn.v1.DeleteCacheKeyRequest"> & 
    * @generated from field: string key = 2;
    */
   key: string;
+
+  /**
+   * Also takes the spellings that ExplainCacheKey does, and deletes the first key that exists. Since 0.9.0.
+   *
+   * @generated from field: bool any_spelling = 3;
+   */
+  anySpelling: boolean;
 };
 
 /**
@@ -1025,7 +1170,7 @@ export type DeleteCacheKeyRequest = Message<"cairn.v1.DeleteCacheKeyRequest"> & 
  * Use `create(DeleteCacheKeyRequestSchema)` to create a new message.
  */
 export const DeleteCacheKeyRequestSchema: GenMessage<DeleteCacheKeyRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 31);
+  messageDesc(file_cairn_v1_retention_service, 33);
 
 /**
  * @generated from message cairn.v1.DeleteCacheKeyResponse
@@ -1044,7 +1189,7 @@ export type DeleteCacheKeyResponse = Message<"cairn.v1.DeleteCacheKeyResponse"> 
  * Use `create(DeleteCacheKeyResponseSchema)` to create a new message.
  */
 export const DeleteCacheKeyResponseSchema: GenMessage<DeleteCacheKeyResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 32);
+  messageDesc(file_cairn_v1_retention_service, 34);
 
 /**
  * @generated from message cairn.v1.GetFingerprintsRequest
@@ -1057,7 +1202,7 @@ export type GetFingerprintsRequest = Message<"cairn.v1.GetFingerprintsRequest"> 
  * Use `create(GetFingerprintsRequestSchema)` to create a new message.
  */
 export const GetFingerprintsRequestSchema: GenMessage<GetFingerprintsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 33);
+  messageDesc(file_cairn_v1_retention_service, 35);
 
 /**
  * @generated from message cairn.v1.GetFingerprintsResponse
@@ -1076,7 +1221,7 @@ export type GetFingerprintsResponse = Message<"cairn.v1.GetFingerprintsResponse"
  * Use `create(GetFingerprintsResponseSchema)` to create a new message.
  */
 export const GetFingerprintsResponseSchema: GenMessage<GetFingerprintsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 34);
+  messageDesc(file_cairn_v1_retention_service, 36);
 
 /**
  * @generated from message cairn.v1.GetChangeTokenRequest
@@ -1089,7 +1234,7 @@ export type GetChangeTokenRequest = Message<"cairn.v1.GetChangeTokenRequest"> & 
  * Use `create(GetChangeTokenRequestSchema)` to create a new message.
  */
 export const GetChangeTokenRequestSchema: GenMessage<GetChangeTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 35);
+  messageDesc(file_cairn_v1_retention_service, 37);
 
 /**
  * @generated from message cairn.v1.GetChangeTokenResponse
@@ -1108,7 +1253,7 @@ export type GetChangeTokenResponse = Message<"cairn.v1.GetChangeTokenResponse"> 
  * Use `create(GetChangeTokenResponseSchema)` to create a new message.
  */
 export const GetChangeTokenResponseSchema: GenMessage<GetChangeTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 36);
+  messageDesc(file_cairn_v1_retention_service, 38);
 
 /**
  * @generated from enum cairn.v1.PinnedKind
@@ -1282,6 +1427,16 @@ export const RetentionService: GenService<{
     methodKind: "server_streaming";
     input: typeof ClearNamespaceRequestSchema;
     output: typeof ClearNamespaceResponseSchema;
+  },
+  /**
+   * Tells what a lookup of one cache key would find, or why it would miss. Counts as no use of the key. Since 0.9.0.
+   *
+   * @generated from rpc cairn.v1.RetentionService.ExplainCacheKey
+   */
+  explainCacheKey: {
+    methodKind: "unary";
+    input: typeof ExplainCacheKeyRequestSchema;
+    output: typeof ExplainCacheKeyResponseSchema;
   },
   /**
    * Deletes one cache key.

@@ -14,6 +14,7 @@ import {
   UpdateActionResultRequestSchema,
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { CacheKeyWriter } from '../../../../src/names/cache-key/cache-key-writer.js';
+import { EvictedKeys, shareEvictedKeys } from '../../../../src/names/cache-key/evicted-keys.js';
 import { Sha256Store, sha256Digest } from '../../../../src/names/cache-key/sha256-store.js';
 import { noWriteHooks } from '../../../support/no-hooks.js';
 import { seededRandom } from '../../../support/random.js';
@@ -41,6 +42,7 @@ it('evicts the oldest results without delay, and retains all outputs of a hit', 
       putValue: (name, value) => keyWriter.put(name, value),
       lfsAccess: { mayBeRecorded: () => false, readersOf: async () => [], async addUploader() {} },
       countLookup() {},
+      evictedKeys: new EvictedKeys(shareEvictedKeys(), { now: () => 1 }),
     };
     const random = seededRandom(1);
     const outputs: Uint8Array[][] = [];
@@ -57,6 +59,7 @@ it('evicts the oldest results without delay, and retains all outputs of a hit', 
     const lookUp = (step: number) =>
       getActionResult(deps, create(GetActionResultRequestSchema, actionOf(step)), {
         principal: unrestrictedPrincipal,
+        markMiss() {},
         signal: new AbortController().signal,
       }).then((result) => fromBinary(ActionResultSchema, result).outputFiles.length, errorCode);
 
