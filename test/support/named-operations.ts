@@ -115,7 +115,7 @@ export const aTree: Create = (root, name) =>
     .rpc(TreeService)
     .setNamedTree({ name, tree })
     .then(() => '');
-export const anEntry: Create = (root, name) =>
+const anEntry: Create = (root, name) =>
   root
     .rpc(CacheService)
     .saveEntry({ key: `${name}/key`, tree, treeSizeBytes: treeNode.length })
