@@ -136,6 +136,9 @@ export function libraryOperations(directory: string): NamedOperation[] {
     row('retention.deleteCacheKey', 'delete', aValue(turboPath), ({ retention }, name) =>
       retention.deleteCacheKey(turboKey(name).namespace, turboKey(name).key),
     ),
+    row('retention.explainCacheKey', 'read', aValue(turboPath), ({ retention }, name) =>
+      retention.explainCacheKey(turboKey(name).namespace, turboKey(name).key),
+    ),
     row('retention.explain', 'read', anOwnPin, ({ retention }, name) =>
       has(retention.explain(digestBlob(Buffer.from(name))), name),
     ),
