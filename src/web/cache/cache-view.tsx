@@ -70,7 +70,7 @@ function Totals({ namespaces, totalBytes, keylessBytes, limitBytes }: CacheUsage
         {texts.sinceStart}
       </Tile>
       <Tile name={texts.keys} value={format.number(sum('keys'))}>
-        {texts.inNamespaces(namespaces.length)}
+        {texts.inNamespaces(namespaces.filter(({ keys }) => keys > 0).length)}
       </Tile>
       <Tile name={size} value={format.bytes(totalBytes)}>
         {texts.sizeMeaning}
