@@ -9,8 +9,8 @@ import { CairnError } from '../../../base/errors.js';
 export interface Surroundings {
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly homeDirectory: string;
-  /** `undefined` where there is no such file. */
-  readonly readTextFile: (path: string) => Promise<string | undefined>;
+  /** `undefined` where there is no such file. `isDefault` says that no variable has named it. */
+  readonly readTextFile: (path: string, isDefault?: boolean) => Promise<string | undefined>;
 }
 
 type Section = Readonly<Record<string, string | undefined>>;
@@ -35,9 +35,10 @@ export async function readAwsSettings(surroundings: Surroundings): Promise<Loade
   const variables = Object.fromEntries(Object.entries(surroundings.variables).filter(([, value]) => value !== ''));
   const name = variables.AWS_PROFILE ?? 'default';
   let hasProfile = false;
-  const load = async (given: string) => {
+  const load = async (named: string | undefined, otherwise: string) => {
+    const given = named ?? otherwise;
     const path = given.startsWith('~/') ? join(homeDirectory, given.slice(2)) : given;
-    const text = normalize((await readTextFile(path)) ?? '');
+    const text = normalize((await readTextFile(path, named === undefined)) ?? '');
     // The SDK omits empty sections.
     hasProfile ||= text.split(/\s*\n/).some((line) => line === `[${name}]` || line === `[profile ${name}]`);
     // By itself, the SDK would cache the file forever, decode only UTF-8, and treat an unreadable file as empty.
@@ -46,8 +47,8 @@ export async function readAwsSettings(surroundings: Surroundings): Promise<Loade
   };
   const source = {
     profile: name,
-    configFilepath: await load(variables.AWS_CONFIG_FILE ?? '~/.aws/config'),
-    filepath: await load(variables.AWS_SHARED_CREDENTIALS_FILE ?? '~/.aws/credentials'),
+    configFilepath: await load(variables.AWS_CONFIG_FILE, '~/.aws/config'),
+    filepath: await load(variables.AWS_SHARED_CREDENTIALS_FILE, '~/.aws/credentials'),
   };
   const sections = await parseKnownFiles(source);
   if (variables.AWS_PROFILE !== undefined && !hasProfile && sections[name] === undefined) {
