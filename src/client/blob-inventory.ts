@@ -66,6 +66,8 @@ export interface BlobUsage {
   readonly deadBytes?: number;
   /** The part of `deadBytes` that stays until damaged blobs are stored again or deleted. Absent below 1 MiB. */
   readonly stuckBytes?: number;
+  /** The deleted and repacked objects that a bucket keeps for `--keep-deleted`. Absent if there are none. */
+  readonly keptBytes?: number;
 }
 
 export class BlobInventory {
@@ -125,7 +127,7 @@ export class BlobInventory {
 
   async usage({ signal }: CallOptions): Promise<BlobUsage> {
     const blobs = await this.service();
-    const { totalCount, totalBytes, storedBytes, deadBytes, stuckBytes } = await called(
+    const { totalCount, totalBytes, storedBytes, deadBytes, stuckBytes, keptBytes } = await called(
       blobs.list({ pageSize: 1 }, signal && { signal }),
       signal,
     );
@@ -135,6 +137,7 @@ export class BlobInventory {
       ...(storedBytes !== undefined && { storedBytes: Number(storedBytes) }),
       ...(deadBytes !== undefined && { deadBytes: Number(deadBytes) }),
       ...(stuckBytes !== undefined && { stuckBytes: Number(stuckBytes) }),
+      ...(keptBytes !== undefined && { keptBytes: Number(keptBytes) }),
     };
   }
 

@@ -237,6 +237,8 @@ export interface StoreUsage {
   readonly deadBytes?: number;
   /** The part of `deadBytes` that compaction cannot free, because its segments have damage. Absent likewise. */
   readonly stuckBytes?: number;
+  /** The deleted and repacked objects that a bucket keeps for `--keep-deleted`. Absent if there are none. */
+  readonly keptBytes?: number;
 }
 
 const reportedDeadBytesMin = mib;

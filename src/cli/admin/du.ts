@@ -44,7 +44,13 @@ async function du(context: CommandContext): Promise<void> {
   }
   // A caller with grants sees only its namespaces.
   if (!(await (await client.accounts()).self(signal)).operations.includes('read')) return;
-  const { bytes = 0, storedBytes = cache?.limitBytes && bytes, deadBytes, stuckBytes } = await client.usage({ signal });
+  const {
+    bytes = 0,
+    storedBytes = cache?.limitBytes && bytes,
+    deadBytes,
+    stuckBytes,
+    keptBytes,
+  } = await client.usage({ signal });
   if (deadBytes !== undefined) {
     show(context, {
       kind: 'dead',
@@ -53,6 +59,8 @@ async function du(context: CommandContext): Promise<void> {
       aloneBytes: deadBytes,
     });
   }
+  if (keptBytes !== undefined)
+    show(context, { kind: 'kept', name: 'objects that --keep-deleted keeps', bytes: keptBytes, aloneBytes: keptBytes });
   if (storedBytes === undefined) return;
   const text = `${formatBytes(bytes)}\t${formatBytes(storedBytes)}\tstore\tall blobs, and the space that they take`;
   output.line(json ? JSON.stringify({ kind: 'store', bytes, storedBytes }) : text);

@@ -27,7 +27,7 @@ async function scrub(context: CommandContext, { now = false }: ScrubFlags): Prom
   const scrub = await client.scrub();
   if (now) await checkAll(context, scrub);
   const found: DamagedBlob[] = [];
-  for await (const blob of scrub.damaged({ signal })) {
+  for await (const blob of scrub.damaged({ signal, withUnreadable: true })) {
     if (!json) output.line(describe(blob));
     found.push(blob);
   }
@@ -53,7 +53,8 @@ async function checkAll({ signal, startProgress }: CommandContext, scrub: ScrubC
   }
 }
 
-function describe({ digest, damaged, neededBy }: DamagedBlob): string {
+function describe({ digest, damaged, neededBy, isUnreadable }: DamagedBlob): string {
+  if (isUnreadable) return `${formatHash(digest.hash)} is unreadable${neededBy ? `; referenced by ${neededBy}` : ''}`;
   const ranges = damaged.map(({ start, end }) => `${start}-${end - 1}`).join(', ');
   const what = ranges === '' ? 'does not match its digest' : `damaged at bytes ${ranges} of ${digest.size}`;
   return `${formatHash(digest.hash)} ${what}; ${neededBy === undefined ? 'not referenced' : `referenced by ${neededBy}`}`;
@@ -79,15 +80,21 @@ function toLines({ checkedSince, checkedPercent, damaged, unreadable }: ScrubSta
 }
 
 function toJson({ checkedSince, ...state }: ScrubState, found: readonly DamagedBlob[]): object {
+  const unreadableBlobs = found.flatMap(({ digest: { hash, size }, neededBy, isUnreadable }) =>
+    isUnreadable ? { digest: formatHash(hash), size, neededBy } : [],
+  );
   return {
     checkedSince: checkedSince && formatTime(checkedSince),
     checkedPercent: state.checkedPercent,
     unreadable: state.unreadable,
-    damaged: found.map(({ digest, damaged, neededBy }) => ({
-      digest: formatHash(digest.hash),
-      size: digest.size,
-      ranges: damaged.map(({ start, end }) => `${start}:${end - start}`),
-      neededBy,
-    })),
+    ...(unreadableBlobs.length > 0 && { unreadableBlobs }),
+    damaged: found
+      .filter(({ isUnreadable }) => !isUnreadable)
+      .map(({ digest, damaged, neededBy }) => ({
+        digest: formatHash(digest.hash),
+        size: digest.size,
+        ranges: damaged.map(({ start, end }) => `${start}:${end - start}`),
+        neededBy,
+      })),
   };
 }

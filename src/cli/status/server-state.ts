@@ -53,6 +53,8 @@ interface Stored {
   /** What deleted blobs still take. Absent if that is nothing. */
   readonly dead_bytes?: number | undefined;
   readonly stuck_bytes?: number | undefined;
+  /** What the bucket keeps for `--keep-deleted`. Absent if that is nothing. */
+  readonly kept_bytes?: number | undefined;
   readonly damaged: number;
   readonly unreadable: number;
   /** Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket. */
@@ -199,6 +201,7 @@ function parseStored(metrics: string): Stored {
     stored_bytes: Number(textOf('cairn_store_stored_bytes') ?? numberOf('cairn_store_bytes')),
     dead_bytes: Number(textOf('cairn_store_dead_bytes')) || undefined,
     stuck_bytes: Number(textOf('cairn_store_stuck_bytes')) || undefined,
+    kept_bytes: Number(textOf('cairn_store_kept_bytes')) || undefined,
     damaged: numberOf('cairn_store_damaged_blobs'),
     unreadable: numberOf('cairn_store_unreadable_blobs'),
     ...(connected !== undefined && {

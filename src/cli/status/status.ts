@@ -70,7 +70,8 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
   }
   if (!(stored instanceof CairnError) && !isScoped(state)) {
     const taken = stored.stored_bytes === stored.bytes ? '' : ` in ${formatBytes(stored.stored_bytes)}`;
-    const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}${taken}`];
+    const place = stored.bucket === undefined && known !== undefined && known.nodes > 1 ? ' on this node' : '';
+    const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}${taken}${place}`];
     if (known !== undefined) {
       if (stored.upstream === undefined) parts.push(count(known.files, 'file', 'files'));
       const free = `${formatBytes(known.freeBytes)} free${known.nodes > 1 ? ' for replicas on all nodes' : ''}`;
@@ -78,6 +79,7 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
       parts.push(stored.bucket === undefined ? free : 'in an object store');
       if (stored.dead_bytes)
         parts.push(`${formatBytes(stored.dead_bytes)} of dead space, ${formatDeadSpaceFate(stored.stuck_bytes)}`);
+      if (stored.kept_bytes) parts.push(`${formatBytes(stored.kept_bytes)} more for --keep-deleted`);
     }
     lines.push(`stored  ${parts.join(', ')}`);
     if (stored.upstream !== undefined) {

@@ -35,6 +35,8 @@ export interface DamagedBlob {
   readonly neededBy: string | undefined;
   /** The parts of that description. Servers before 0.6.0 do not send them. */
   readonly root?: RootLabel | undefined;
+  /** Set only with `withUnreadable`: the bucket has refused to read the blob, which may be intact. */
+  readonly isUnreadable?: true;
 }
 
 export class ScrubClient {
@@ -64,11 +66,20 @@ export class ScrubClient {
   }
 
   /** Lists the blobs known to be damaged, in hash order. */
-  async *damaged({ signal }: CallOptions = {}): AsyncGenerator<DamagedBlob> {
-    const found = streamed((options) => this.#service.listDamagedBlobs({}, options), signal);
-    for await (const { digest, damaged, neededBy, root } of found) {
+  async *damaged({
+    signal,
+    withUnreadable = false,
+  }: CallOptions & { readonly withUnreadable?: boolean } = {}): AsyncGenerator<DamagedBlob> {
+    const found = streamed((options) => this.#service.listDamagedBlobs({ withUnreadable }, options), signal);
+    for await (const { digest, damaged, neededBy, root, isUnreadable } of found) {
       const ranges = damaged.map(({ start, length = 0n }) => ({ start: Number(start), end: Number(start + length) }));
-      yield { digest: decodeDigest(digest!), damaged: ranges, neededBy: neededBy === '' ? undefined : neededBy, root };
+      yield {
+        digest: decodeDigest(digest!),
+        damaged: ranges,
+        neededBy: neededBy === '' ? undefined : neededBy,
+        root,
+        ...(isUnreadable && { isUnreadable }),
+      };
     }
   }
 }

@@ -3,7 +3,7 @@
 
 import type { ServingState } from '../../api/common/serving-state.js';
 import type { MetricsDeps } from '../../api/metrics/metrics.js';
-import type { BlobHash } from '../../base/digest.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
 import type { History } from '../../base/monitoring/history.js';
 import type { LfsAccess } from '../../base/names/lfs-access.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
@@ -109,6 +109,8 @@ export interface Scrubbing {
   readonly scrubber: Pick<Scrubber, 'state' | 'checkedSince' | 'scrubNow' | 'start' | 'close'>;
   /** The store that is scrubbed. */
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
+  /** The blobs whose reads failed at their last check. Undefined on a disk, whose scrubber logs them. */
+  readonly listUnreadable?: (() => readonly Digest[]) | undefined;
 }
 
 export interface BackendDeps extends MainRuntime {

@@ -70,7 +70,11 @@ export function bucketBackend(deps: BackendDeps, opened: OpenedBucket, { rows, n
     mayHaveSession: isStateless(config) ? mayHaveSession : undefined,
     freeBytes: async () => bucketCapacityBytes,
     outboards: { directory: bucketDirectory(config.data), local: undefined },
-    openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),
+    openScrubber: async () => ({
+      scrubber: onDemandScrubber(store),
+      damaged: store,
+      listUnreadable: () => store.unreadable?.listed ?? [],
+    }),
     close: hold?.start(),
   };
 }
@@ -113,18 +117,13 @@ function evictableBucket(store: BucketStore, hold: EvictionHold | undefined): Ev
 
 /** The store runs scheduled scrubs itself, since they belong to its session. */
 function onDemandScrubber(store: BucketStore): Scrubbing['scrubber'] {
-  let unreadable = 0;
   return {
     get state() {
-      const { checkedSince } = store;
+      const [{ checkedSince }, unreadable] = [store, store.unreadable?.count ?? 0];
       return { checkedSince, checkedPart: checkedSince > 0 ? 1 : 0, damaged: store.damagedCount, unreadable };
     },
     checkedSince: () => store.checkedSince || undefined,
-    async scrubNow(options = {}) {
-      const scrubbed = await store.scrub(options);
-      unreadable = scrubbed.unreadable;
-      return scrubbed;
-    },
+    scrubNow: (options = {}) => store.scrub(options),
     start() {},
     async close() {},
   };

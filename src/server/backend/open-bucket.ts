@@ -1,6 +1,6 @@
 // Opens a bucket's store, and the metadata that holds its commit log. The data directory only caches blobs.
 
-import { readFile } from 'node:fs/promises';
+import { access, constants, readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { refuseBackups } from '../../backup/saved-metadata.js';
@@ -67,7 +67,7 @@ export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
   const bodySenders = new BodySenders();
   const opened =
     bucket.objects ?? (await openObjects(bucket.url, { ...deps, prepareBody: bodySenders.prepareBody }, true));
-  const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
+  const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock, deps.random);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
   return closingOnFailure(async (closers) => {
     closers.add(() => storeFile.release());
@@ -190,11 +190,20 @@ export async function openObjects(
 export const objectStoreEnvironment = {
   variables: process.env,
   homeDirectory: homedir(),
-  async readTextFile(path: string): Promise<string | undefined> {
+  async readTextFile(path: string, isDefault = false): Promise<string | undefined> {
     try {
       return decodeText(await readFile(path));
     } catch (cause) {
       if (systemCode(cause) === 'ENOENT') return undefined;
+      // A service may have no home that it can enter, as under systemd's ProtectHome.
+      if (
+        isDefault &&
+        (await access(homedir(), constants.X_OK).then(
+          () => false,
+          () => true,
+        ))
+      )
+        return undefined;
       throw new CairnError('invalid_argument', `${path} cannot be read`, { cause });
     }
   },

@@ -4,6 +4,7 @@
 import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
+import { type Random, uniqueName } from '../../base/random.js';
 import { count } from '../../base/text/quantities.js';
 import { mib } from '../../base/units.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
@@ -24,13 +25,14 @@ export interface WatchedBucket {
   readonly check: HealthCheck;
 }
 
-export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
+export function watchBucket(objects: ObjectStore, clock: Clock, random: Random): WatchedBucket {
   const failures = new Map<Access, CairnError>();
   let writtenAt = clock.monotonic();
   let probeBytes = 1;
   /** An object of the last delete that failed. The probe's own object alone would test neither a batch nor that folder. */
   let undeleted: readonly string[] = [];
   let probing: Promise<void> | undefined;
+  let probeId = '';
 
   async function watched<T>(access: Access, request: Promise<T>): Promise<T> {
     try {
@@ -45,6 +47,9 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
     try {
       await watched('writes', request);
       writtenAt = clock.monotonic();
+      if (sizeBytes < probeBytes) return;
+      failures.delete('writes');
+      probeBytes = 1;
     } catch (error) {
       // A bucket near its quota accepts small objects and rejects large ones, so the probe must be as large.
       probeBytes = Math.min(2 ** Math.ceil(Math.log2(Math.max(1, sizeBytes))), bucketProbeBytesMax);
@@ -53,8 +58,10 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
   }
 
   async function probe(): Promise<void> {
+    // Some stores limit the versions of a name. But where deletes fail, each new name would leave an object behind.
+    if (probeId === '' || !failures.has('deletes')) probeId = uniqueName(random).slice(0, 16);
     // Objects are immutable, so each size has its own name.
-    const name = `probes/${probeBytes}`;
+    const name = `probes/${probeBytes}-${probeId}`;
     const attempt = (access: Access, request: Promise<unknown>) =>
       watched(access, request).then(
         () => failures.delete(access),
@@ -65,7 +72,6 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
       attempt('reads', objects.get(name, { start: 0, end: 1 })),
       attempt('deletes', objects.delete([name, ...undeleted.map(siblingOf)])),
     ]);
-    if (!failures.has('writes')) probeBytes = 1;
   }
 
   return {

@@ -38,6 +38,7 @@ import { LiveSession, type LiveSessionDeps } from './live-session.js';
 import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
 import type { CheckOptions } from './maintenance/session-maintenance.js';
+import type { UnreadableList } from './maintenance/unreadable-blobs.js';
 import type { CacheReads } from './read-cache/object-cache.js';
 import { type BucketShare, shareBucket } from './workers/share-bucket.js';
 
@@ -216,7 +217,10 @@ export class BucketStore implements BlobStore {
   }
 
   usage(): Promise<StoreUsage> {
-    return this.#call(({ store }) => store.usage());
+    return this.#call(async ({ store, maintenance: { keptBytes } }) => ({
+      ...(await store.usage()),
+      ...(keptBytes > 0 && { keptBytes }),
+    }));
   }
 
   /** Shares the store with one worker. The share outlives sessions. */
@@ -239,6 +243,11 @@ export class BucketStore implements BlobStore {
   /** The start time of the last complete scrub by any node; 0 if there was none. */
   get checkedSince(): number {
     return this.#current?.checkedSince ?? 0;
+  }
+
+  /** What this server's scrubs have found in objects that the bucket refuses to read. */
+  get unreadable(): UnreadableList | undefined {
+    return this.#current?.maintenance.unreadable;
   }
 
   takeInventory(): Promise<Inventory> {

@@ -303,7 +303,7 @@ export class LiveSession {
       rows: this.#rows,
       twoPhaseDelete,
       deadObjects,
-      largeObjectOf: async (hash) => (await findLargeObject(cache, this.#rows, hash))?.name,
+      largeObjectOf: (hash) => findLargeObject(cache, this.#rows, hash),
     });
     // Maintenance stays within this session, while a client's handle may read its chunks in the next.
     const chunks: ChunkSource = { open: (hash) => this.store.openStored(hash) };

@@ -10,6 +10,7 @@ import {
   watchBucket,
 } from '../../../src/server/health/watched-bucket.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { seededRandom } from '../../support/random.js';
 
 const denied = new RefusedCall(
   { status: 403, reason: 'AccessDenied', message: 'no', region: undefined },
@@ -19,20 +20,20 @@ const denied = new RefusedCall(
 let clock: ManualClock;
 let bucket: WatchedBucket;
 let stored: Set<string>;
-let putsCount: number;
+let putNames: string[];
 /** The largest object that the bucket accepts, and whether it allows deletes. */
-let rules: { bytesMax: number; deletes: boolean; lockedFolder?: string };
+let rules: { bytesMax: number; deletes: boolean; lockedFolder?: string; refusesProbes?: true };
 
 beforeEach(() => {
   clock = new ManualClock();
   stored = new Set();
-  putsCount = 0;
+  putNames = [];
   rules = { bytesMax: Number.POSITIVE_INFINITY, deletes: true };
   const objects: Pick<ObjectStore, 'put' | 'get' | 'delete'> = {
     async put(name, [bytes], { signal } = {}) {
-      putsCount++;
+      putNames.push(name);
       if (signal?.aborted) throw new CairnError('canceled', 'canceled');
-      if (bytes!.length > rules.bytesMax) throw denied;
+      if (bytes!.length > rules.bytesMax || (rules.refusesProbes && name.startsWith('probes/'))) throw denied;
       stored.add(name);
     },
     get: async (name) => (stored.has(name) ? new Uint8Array(1) : undefined),
@@ -41,7 +42,7 @@ beforeEach(() => {
       for (const name of names) stored.delete(name);
     },
   };
-  bucket = watchBucket(objects as ObjectStore, clock);
+  bucket = watchBucket(objects as ObjectStore, clock, seededRandom(1));
 });
 
 const codes = async (isOnDemand = false) => (await bucket.check.read(isOnDemand)).map(({ code }) => code);
@@ -58,12 +59,34 @@ it('reports refused writes until a probe of their size succeeds, and leaves no p
   expect([...stored]).toEqual([]);
 });
 
+it('gives each probe a new name, but leaves only one object behind if deletes fail', async () => {
+  const probe = () => {
+    clock.advance(bucketProbeMilliseconds + 1);
+    return codes(true);
+  };
+  for (let count = 0; count < 3; count++) await probe();
+  expect(new Set(putNames).size).toBe(3);
+  rules.deletes = false;
+  for (let count = 0; count < 3; count++) await probe();
+  expect(stored.size).toBe(1);
+});
+
+it('takes a real write of the refused size for the recovery, although the probes fail', async () => {
+  rules.bytesMax = 100;
+  await expect(put(4096)).rejects.toBe(denied);
+  await put(10);
+  expect(await codes()).toEqual(['bucket_writes_fail']);
+  rules = { bytesMax: 10_000, deletes: true, refusesProbes: true };
+  await put(4096);
+  expect(await codes()).toEqual([]);
+});
+
 it('probes an idle bucket only for an operator', async () => {
   rules.deletes = false;
   expect(await codes(true)).toEqual([]);
   clock.advance(bucketProbeMilliseconds + 1);
   expect(await codes()).toEqual([]);
-  expect(putsCount).toBe(0);
+  expect(putNames.length).toBe(0);
   expect(await codes(true)).toEqual(['bucket_deletes_fail']);
 });
 
@@ -79,7 +102,7 @@ it('reports failed deletes until one succeeds in their folder', async () => {
 it('does not blame the bucket for a canceled write', async () => {
   await expect(put(1, AbortSignal.abort())).rejects.toMatchObject({ code: 'canceled' });
   expect(await codes()).toEqual([]);
-  expect(putsCount).toBe(1);
+  expect(putNames.length).toBe(1);
 });
 
 it('names the bucket to a client, but not its address', () => {

@@ -157,5 +157,6 @@ async function listBlobs({ store }: BlobServiceDeps, { pageSize, pageToken, afte
     ...(usage.storedBytes !== undefined && { storedBytes: BigInt(usage.storedBytes) }),
     ...(usage.deadBytes !== undefined && { deadBytes: BigInt(usage.deadBytes) }),
     ...(usage.stuckBytes !== undefined && { stuckBytes: BigInt(usage.stuckBytes) }),
+    ...(usage.keptBytes !== undefined && { keptBytes: BigInt(usage.keptBytes) }),
   };
 }

@@ -3,7 +3,8 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
-import type { BlobHash } from '../../../base/digest.js';
+import type { BlobHash, Digest } from '../../../base/digest.js';
+import { errorReason } from '../../../base/errors.js';
 import { taskLimits } from '../../../base/limits/task.js';
 import { formatRootLabel, type RootLabel } from '../../../base/names/root-label.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
@@ -18,6 +19,8 @@ export interface ScrubDeps {
   readonly scrubber: Pick<Scrubber, 'state' | 'checkedSince' | 'scrubNow'>;
   /** The undecorated store, so that these reads do not count as uses. */
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
+  /** The blobs whose reads failed at their last check. Undefined on a disk, whose scrubber logs them. */
+  readonly listUnreadable?: (() => readonly Digest[]) | undefined;
 }
 
 export interface ScrubServiceDeps extends ScrubDeps {
@@ -29,6 +32,15 @@ export interface ScrubServiceDeps extends ScrubDeps {
 
 export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubService> {
   const { scrubber, damaged, store, clock, retention } = deps;
+  const describe = async (digest: Digest, signal: AbortSignal) => {
+    throwIfCanceled(signal);
+    // The manifest or the tree that references the blob may be unreadable too.
+    const root = await retention?.referrersOf(digest.hash).catch((error: unknown) => {
+      if (errorReason(error) !== 'bucket_refused') throw error;
+      return undefined;
+    });
+    return { digest: toDigestMessage(digest), neededBy: root ? formatRootLabel(root) : '', root };
+  };
   return {
     getScrubState() {
       const { checkedSince, checkedPart, damaged, unreadable } = scrubber.state;
@@ -54,25 +66,23 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
         };
       }
     },
-    async *listDamagedBlobs(_request, { signal }) {
+    async *listDamagedBlobs({ withUnreadable }, { signal }) {
       let after: BlobHash | undefined;
       for (let left = scrubber.state.damaged; left > 0; ) {
         const limit = Math.min(left, taskLimits.scrubListCountMax);
         const found = await damaged.listDamaged({ after, limit });
         for (const digest of found) {
-          throwIfCanceled(signal);
           const ranges = await damagedRanges(damaged, digest);
-          const root = await retention?.referrersOf(digest.hash);
           yield {
-            digest: toDigestMessage(digest),
+            ...(await describe(digest, signal)),
             damaged: ranges.map(({ start, end }) => ({ start: BigInt(start), length: BigInt(end - start) })),
-            neededBy: root ? formatRootLabel(root) : '',
-            root,
           };
         }
         after = found.at(-1)?.hash;
         left = found.length < limit ? 0 : left - found.length;
       }
+      for (const digest of (withUnreadable && deps.listUnreadable?.()) || [])
+        yield { ...(await describe(digest, signal)), isUnreadable: true };
     },
   };
 }

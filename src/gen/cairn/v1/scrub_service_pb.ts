@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/scrub_service.proto.
  */
 export const file_cairn_v1_scrub_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9zY3J1Yl9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIWChRHZXRTY3J1YlN0YXRlUmVxdWVzdCJ7ChVHZXRTY3J1YlN0YXRlUmVzcG9uc2USGAoQY2hlY2tlZF9zaW5jZV9tcxgBIAEoAxIXCg9jaGVja2VkX3BlcmNlbnQYAiABKA0SFQoNZGFtYWdlZF9jb3VudBgDIAEoBBIYChB1bnJlYWRhYmxlX2NvdW50GAQgASgEIhMKEUNoZWNrQmxvYnNSZXF1ZXN0Il8KEkNoZWNrQmxvYnNSZXNwb25zZRISCgpibG9iX2NvdW50GAEgASgEEhIKCmJsb2JfYnl0ZXMYAiABKAQSEwoLdG90YWxfYnl0ZXMYAyABKAQSDAoEZG9uZRgEIAEoCCIZChdMaXN0RGFtYWdlZEJsb2JzUmVxdWVzdCKjAQoYTGlzdERhbWFnZWRCbG9ic1Jlc3BvbnNlEiYKBmRpZ2VzdBgBIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIpCgdkYW1hZ2VkGAIgAygLMhguemFrby52MS5yYW5nZS5CbG9iUmFuZ2USEQoJbmVlZGVkX2J5GAMgASgJEiEKBHJvb3QYBCABKAsyEy5jYWlybi52MS5Sb290TGFiZWwyiAIKDFNjcnViU2VydmljZRJQCg1HZXRTY3J1YlN0YXRlEh4uY2Fpcm4udjEuR2V0U2NydWJTdGF0ZVJlcXVlc3QaHy5jYWlybi52MS5HZXRTY3J1YlN0YXRlUmVzcG9uc2USSQoKQ2hlY2tCbG9icxIbLmNhaXJuLnYxLkNoZWNrQmxvYnNSZXF1ZXN0GhwuY2Fpcm4udjEuQ2hlY2tCbG9ic1Jlc3BvbnNlMAESWwoQTGlzdERhbWFnZWRCbG9icxIhLmNhaXJuLnYxLkxpc3REYW1hZ2VkQmxvYnNSZXF1ZXN0GiIuY2Fpcm4udjEuTGlzdERhbWFnZWRCbG9ic1Jlc3BvbnNlMAFCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_cairn_v1_root_label, file_zako_v1_digest_digest, file_zako_v1_range_range]);
+  fileDesc("ChxjYWlybi92MS9zY3J1Yl9zZXJ2aWNlLnByb3RvEghjYWlybi52MSIWChRHZXRTY3J1YlN0YXRlUmVxdWVzdCJ7ChVHZXRTY3J1YlN0YXRlUmVzcG9uc2USGAoQY2hlY2tlZF9zaW5jZV9tcxgBIAEoAxIXCg9jaGVja2VkX3BlcmNlbnQYAiABKA0SFQoNZGFtYWdlZF9jb3VudBgDIAEoBBIYChB1bnJlYWRhYmxlX2NvdW50GAQgASgEIhMKEUNoZWNrQmxvYnNSZXF1ZXN0Il8KEkNoZWNrQmxvYnNSZXNwb25zZRISCgpibG9iX2NvdW50GAEgASgEEhIKCmJsb2JfYnl0ZXMYAiABKAQSEwoLdG90YWxfYnl0ZXMYAyABKAQSDAoEZG9uZRgEIAEoCCIyChdMaXN0RGFtYWdlZEJsb2JzUmVxdWVzdBIXCg93aXRoX3VucmVhZGFibGUYASABKAgiugEKGExpc3REYW1hZ2VkQmxvYnNSZXNwb25zZRImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSKQoHZGFtYWdlZBgCIAMoCzIYLnpha28udjEucmFuZ2UuQmxvYlJhbmdlEhEKCW5lZWRlZF9ieRgDIAEoCRIhCgRyb290GAQgASgLMhMuY2Fpcm4udjEuUm9vdExhYmVsEhUKDWlzX3VucmVhZGFibGUYBSABKAgyiAIKDFNjcnViU2VydmljZRJQCg1HZXRTY3J1YlN0YXRlEh4uY2Fpcm4udjEuR2V0U2NydWJTdGF0ZVJlcXVlc3QaHy5jYWlybi52MS5HZXRTY3J1YlN0YXRlUmVzcG9uc2USSQoKQ2hlY2tCbG9icxIbLmNhaXJuLnYxLkNoZWNrQmxvYnNSZXF1ZXN0GhwuY2Fpcm4udjEuQ2hlY2tCbG9ic1Jlc3BvbnNlMAESWwoQTGlzdERhbWFnZWRCbG9icxIhLmNhaXJuLnYxLkxpc3REYW1hZ2VkQmxvYnNSZXF1ZXN0GiIuY2Fpcm4udjEuTGlzdERhbWFnZWRCbG9ic1Jlc3BvbnNlMAFCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z", [file_cairn_v1_root_label, file_zako_v1_digest_digest, file_zako_v1_range_range]);
 
 /**
  * @generated from message cairn.v1.GetScrubStateRequest
@@ -58,7 +58,7 @@ export type GetScrubStateResponse = Message<"cairn.v1.GetScrubStateResponse"> & 
   damagedCount: bigint;
 
   /**
-   * Blobs that the disk failed to read at their last check.
+   * Blobs that the disk or the bucket failed to read at their last check.
    *
    * @generated from field: uint64 unreadable_count = 4;
    */
@@ -125,6 +125,12 @@ export const CheckBlobsResponseSchema: GenMessage<CheckBlobsResponse> = /*@__PUR
  * @generated from message cairn.v1.ListDamagedBlobsRequest
  */
 export type ListDamagedBlobsRequest = Message<"cairn.v1.ListDamagedBlobsRequest"> & {
+  /**
+   * After the damaged blobs, also lists up to 10,000 that a bucket has refused to read in this server's last scrub. Since 0.9.0.
+   *
+   * @generated from field: bool with_unreadable = 1;
+   */
+  withUnreadable: boolean;
 };
 
 /**
@@ -163,6 +169,13 @@ export type ListDamagedBlobsResponse = Message<"cairn.v1.ListDamagedBlobsRespons
    * @generated from field: cairn.v1.RootLabel root = 4;
    */
   root?: RootLabel | undefined;
+
+  /**
+   * The bucket has refused to read the blob, which may be intact.
+   *
+   * @generated from field: bool is_unreadable = 5;
+   */
+  isUnreadable: boolean;
 };
 
 /**

@@ -10,8 +10,8 @@ import { bucketLimits } from '../../../base/limits/bucket.js';
 import { metadataLimits } from '../../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
-import { compareKeys, prefixRange, textKey } from '../../../meta/keys.js';
-import type { KeyRange, KeyValue, KvStore } from '../../../meta/kv.js';
+import { compareKeys, keyText, prefixRange, textKey } from '../../../meta/keys.js';
+import type { KeyRange, KeyValue, KvStore, RangePage } from '../../../meta/kv.js';
 import { keptKey, nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
 import { sessionOf } from '../format/log-names.js';
 import type { CommitLog } from '../log/commit-log.js';
@@ -24,9 +24,13 @@ export interface DeadObjectsDeps {
   readonly commitLog: Pick<CommitLog, 'maintains' | 'isCoordinator'>;
   readonly fence: Pick<GenerationFence, 'confirmDeletion' | 'isTrusted'>;
   readonly keepSeconds: number;
-  readonly clock: Pick<Clock, 'now'>;
+  readonly clock: Pick<Clock, 'now' | 'monotonic'>;
   readonly random: Random;
 }
+
+/** The kept bytes are summed at most this often, and so rarely that it takes at most this share of the time. */
+const keptSumMilliseconds = 10_000;
+const keptSumTimeShare = 1 / 200;
 
 interface Discarded {
   readonly names: readonly string[];
@@ -46,12 +50,28 @@ export function decodeReplaced({ value }: Pick<KeyValue, 'value'>): string[] {
 export class DeadObjects {
   #discarded: Discarded[] = [];
   #replacedCount = 0;
+  /** The sizes of dead objects that are not yet kept, as far as this process knows them. */
+  readonly #sizes = new Map<string, number>();
+  #kept = { bytes: 0, dueAt: Number.NEGATIVE_INFINITY };
 
   constructor(private readonly deps: DeadObjectsDeps) {}
 
   /** The objects that wait for deletion. Those that packs have replaced are counted as of the last `clean`. */
   get pendingCount(): number {
     return this.#discarded.reduce((sum, { names }) => sum + names.length, this.#replacedCount);
+  }
+
+  /** The blob data that all servers keep for `keepSeconds`, as of a recent `clean`. */
+  get keptBytes(): number {
+    return this.#kept.bytes;
+  }
+
+  /** For `keptBytes`. Call it for an object that is about to die. */
+  recordSize(name: string, bytes: number): void {
+    if (this.deps.keepSeconds === 0) return;
+    // Another server may have taken the oldest over.
+    if (this.#sizes.size >= bucketLimits.bucketGarbageCountMax) this.#sizes.delete(this.#sizes.keys().next().value!);
+    this.#sizes.set(name, bytes);
   }
 
   add(names: readonly string[], revision: number): void {
@@ -75,6 +95,7 @@ export class DeadObjects {
   async clean({ ofAll = false } = {}): Promise<void> {
     const { commitLog, keepSeconds, clock } = this.deps;
     await this.#cleanDead(ofAll, !ofAll && keepSeconds > 0);
+    if (keepSeconds > 0 && clock.monotonic() >= this.#kept.dueAt) await this.#sumKept();
     if (!ofAll && !commitLog.isCoordinator) return;
     const end = ofAll ? prefixRange(textKey(replacedPrefix)).end! : keptKey(Math.floor(clock.now()), '~');
     do {
@@ -114,10 +135,25 @@ export class DeadObjects {
     if (!fence.isTrusted) return false;
     const until = Math.ceil(clock.now()) + 1000 * keepSeconds;
     for (let at = 0; at < names.length; at += bucketLimits.objectDeleteBatchCountMax) {
-      const value = encodeReplaced(names.slice(at, at + bucketLimits.objectDeleteBatchCountMax));
-      await kv.txn({ success: [{ kind: 'put', key: keptKey(until, `-${uniqueName(random).slice(0, 16)}`), value }] });
+      const batch = names.slice(at, at + bucketLimits.objectDeleteBatchCountMax);
+      const bytes = batch.reduce((sum, name) => sum + (this.#sizes.get(name) ?? 0), 0);
+      const key = keptKey(until, `-${uniqueName(random).slice(0, 16)}+${bytes}`);
+      await kv.txn({ success: [{ kind: 'put', key, value: encodeReplaced(batch) }] });
+      for (const name of batch) this.#sizes.delete(name);
     }
     return true;
+  }
+
+  async #sumKept(): Promise<void> {
+    const { kv, clock } = this.deps;
+    const [began, range] = [clock.monotonic(), { start: keptKey(0), end: prefixRange(textKey(replacedPrefix)).end! }];
+    let bytes = 0;
+    for (let page: RangePage | undefined; page?.more !== false; ) {
+      page = await kv.range(range, { keysOnly: true, after: page?.items.at(-1)?.key });
+      for (const { key } of page.items) bytes += Number(keyText(key).split('+')[1] ?? 0);
+    }
+    const now = clock.monotonic();
+    this.#kept = { bytes, dueAt: now + Math.max(keptSumMilliseconds, (now - began) / keptSumTimeShare) };
   }
 
   async #readRows(range: KeyRange): Promise<readonly KeyValue[]> {

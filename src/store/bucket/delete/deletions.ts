@@ -8,6 +8,7 @@ import type { DeleteOptions } from '../../../base/store/blob-store.js';
 import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 import { unlessKeyRecord } from '../../cas/rows/table-slot.js';
 import type { DeleteTerms } from '../format/commit-log-rows.js';
+import { type LargeObject, largeObjectBytes } from '../format/large-object.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { ObjectRows } from '../log/object-rows.js';
 import type { DeadObjects } from './dead-objects.js';
@@ -21,7 +22,7 @@ export interface DeletionsDeps {
   readonly twoPhaseDelete: TwoPhaseDelete;
   readonly deadObjects: DeadObjects;
   /** See `findLargeObject`. */
-  readonly largeObjectOf: (hash: BlobHash) => Promise<string | undefined>;
+  readonly largeObjectOf: (hash: BlobHash) => Promise<LargeObject | undefined>;
 }
 
 /** Blobs that are prepared for deletion; see `SharedBlobs` in `store/gc/`. */
@@ -70,14 +71,18 @@ export class Deletions {
   async #commit(pending: OpenDelete, candidates: readonly BlobHash[]): Promise<BlobHash[]> {
     const { commitLog, deadObjects, largeObjectOf } = this.deps;
     /** By `hashKey`. Orphan collection finds any object whose lookup fails, once its session has ended. */
-    const largeObjects = new Map<string, string>();
+    const largeObjects = new Map<string, LargeObject>();
     for (const hash of candidates) {
       const object = await largeObjectOf(hash).catch(() => undefined);
       if (object !== undefined) largeObjects.set(hashKey(hash), object);
     }
     const deleted = await pending.commit(candidates);
     const objects = deleted.flatMap((hash) => largeObjects.get(hashKey(hash)) ?? []);
-    deadObjects.add(objects, commitLog.applied);
+    for (const object of objects) deadObjects.recordSize(object.name, largeObjectBytes(object));
+    deadObjects.add(
+      objects.map(({ name }) => name),
+      commitLog.applied,
+    );
     return deleted;
   }
 

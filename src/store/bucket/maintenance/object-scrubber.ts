@@ -5,7 +5,7 @@
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type BlobHash, formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { CairnError, errorCode, errorReason } from '../../../base/errors.js';
 import { taskLimits } from '../../../base/limits/task.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import { kib } from '../../../base/units.js';
@@ -23,9 +23,12 @@ import type { LogObject, ObjectRows, Placed } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
 import type { ObjectCache } from '../read-cache/object-cache.js';
 import { readUncached } from './read-uncached.js';
+import type { UnreadableBlobs } from './unreadable-blobs.js';
 
 /** For the rate limit of a scheduled scrub, each blob that it lists or checks counts as this many more bytes. */
 const bucketScrubBlobBytes = kib;
+
+const refused = Symbol('refused');
 
 export interface ObjectScrubberDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
@@ -34,6 +37,8 @@ export interface ObjectScrubberDeps {
   readonly reads: OpenReads;
   /** Marks the copy as damaged. Returns `unavailable` if the session has ended, leaving the damage unconfirmed. */
   readonly damaged: (hash: BlobHash, row: BlobRow, error: unknown) => Promise<CairnError>;
+  /** Undefined for a check that fails at the first object that the bucket refuses to read. */
+  readonly unreadable?: UnreadableBlobs | undefined;
   /** Undefined for a check that changes nothing. */
   readonly storeAgain?: BlobStore['write'] | undefined;
 }
@@ -64,7 +69,8 @@ export class ObjectScrubber {
           onProgress(total);
         }
       }
-      return total;
+      this.deps.unreadable?.update();
+      return { ...total, unreadable: this.deps.unreadable?.found.count ?? 0 };
     } finally {
       release();
     }
@@ -90,11 +96,26 @@ export class ObjectScrubber {
       await rows.catalog.preload(listed.map(({ hash }) => hash));
       for (const { hash } of listed) {
         await pacing.pause(bucketScrubBlobBytes);
-        await this.#checkLarge(hash, pacing);
+        await this.#unlessRefused(hash, this.#checkLarge(hash, pacing));
         yield hash;
         after = hash;
       }
-      if (listed.length < taskLimits.scrubListCountMax) return;
+      if (listed.length < taskLimits.scrubListCountMax) break;
+    }
+    this.deps.unreadable?.update();
+  }
+
+  /** Records whether the bucket has refused the read. Other failures, such as an outage, end the scrub. */
+  async #unlessRefused<T>(read: LogObject | BlobHash, reading: Promise<T>): Promise<T | typeof refused> {
+    const { unreadable } = this.deps;
+    try {
+      const result = await reading;
+      unreadable?.record(read, undefined);
+      return result;
+    } catch (error) {
+      if (unreadable === undefined || errorReason(error) !== 'bucket_refused') throw error;
+      unreadable.record(read, error);
+      return refused;
     }
   }
 
@@ -124,15 +145,19 @@ export class ObjectScrubber {
   ): AsyncGenerator<{ readonly row: BlobRow; readonly isDamaged: boolean }> {
     const { objects, rows, damaged } = this.deps;
     const errors: Promise<CairnError>[] = [];
-    const bytes = await objects.get(object.name, undefined, pacing);
+    const bytes = await this.#unlessRefused(object, objects.get(object.name, undefined, pacing));
+    if (bytes === refused) return;
     const contents = bytes && readContents(object.name, bytes);
     if (contents !== undefined) await rows.preload([contents]);
     for (const { hash, row } of contents === undefined ? this.#rowsInto(object) : entriesOf(contents, object, rows)) {
       if (row.damaged) {
-        if (contents && !pacing && (await this.#recover(object, bytes!, hash, row))) yield { row, isDamaged: false };
+        const recovering = contents && !pacing && this.#unlessRefused(hash, this.#recover(object, bytes!, hash, row));
+        if ((await recovering) === true) yield { row, isDamaged: false };
         continue;
       }
-      const failure = contents && (await this.#findDamage(object, bytes!, hash, row, pacing));
+      const checking = contents && this.#findDamage(object, bytes!, hash, row, pacing);
+      const failure = await (checking && row.large && !pacing ? this.#unlessRefused(hash, checking) : checking);
+      if (failure === refused) continue;
       const error =
         contents === undefined ? new CairnError('corrupt', `${object.name} is missing or damaged`) : failure;
       if (error !== undefined) {

@@ -14,7 +14,7 @@ import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { present, textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
-import { encodeReplaced } from '../delete/dead-objects.js';
+import { type DeadObjects, encodeReplaced } from '../delete/dead-objects.js';
 import { encodeObjectRow, headKey, objectKey, replacedKey } from '../format/commit-log-rows.js';
 import { logName } from '../format/log-names.js';
 import { Contents, type Entry, encodeLogObject, hintOf, isPlaced, type LogItem } from '../format/log-object.js';
@@ -39,6 +39,7 @@ export interface PackWriterDeps {
   readonly rows: ObjectRows;
   readonly changes: SessionChanges;
   readonly session: string;
+  readonly deadObjects: Pick<DeadObjects, 'recordSize'>;
   readonly store: Pick<SessionStore, 'damaged'>;
 }
 
@@ -111,6 +112,7 @@ export class PackWriter {
     if (items === undefined) return false;
     assert(!this.#omitsLiveRecord(sources, items), 'a pack has every live record of the objects that it replaces');
     const replaces = sources.map(({ object }) => object.name);
+    for (const { object } of sources) this.deps.deadObjects.recordSize(object.name, object.bytes);
     const name = logName(session, `p${++this.#count}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision, replaces }, items);
     const isStored = await inline.put(name, { bytes, contents });

@@ -31,6 +31,7 @@ import { Orphans } from './orphans.js';
 import { Packer, type PackerDeps } from './packer.js';
 import type { RunWriter } from './run-writer.js';
 import { ScrubSchedule } from './scrub-schedule.js';
+import { UnreadableBlobs, type UnreadableList } from './unreadable-blobs.js';
 import { withProgress } from './with-progress.js';
 
 /** Maintenance intervals that the coordinator waits after it has failed to write a run. */
@@ -71,6 +72,7 @@ export interface CheckOptions extends ScrubOptions {
 export class SessionMaintenance {
   readonly lost: LostObjects;
   readonly #scrubber: ObjectScrubber;
+  readonly #unreadable: UnreadableBlobs;
   readonly packer: Packer;
   readonly #orphans: Orphans;
   readonly #packing: Task;
@@ -94,8 +96,12 @@ export class SessionMaintenance {
       for (const task of [this.#packing, this.#recordlessScan]) task.progress();
     });
     this.packer = new Packer({ ...deps, objects: packed });
+    this.#unreadable = new UnreadableBlobs(rows, (err) =>
+      deps.report('error', 'the bucket refuses to read an object; `cairn scrub` lists its blobs', { err }),
+    );
     this.#scrubber = new ObjectScrubber({
       ...deps,
+      unreadable: this.#unreadable,
       damaged: (hash, row, error) => deps.store.damaged(hash, row, error),
       storeAgain: (source, options) => deps.store.write(source, options),
     });
@@ -135,6 +141,15 @@ export class SessionMaintenance {
       const scheduleDeps = { ...deps, scrubber: this.#scrubber, compareObjects: () => this.lost.check() };
       this.#scheduledScrub = new ScrubSchedule(scheduleDeps, 1000 * scrubIntervalSeconds).task;
     }
+  }
+
+  get unreadable(): UnreadableList {
+    return this.#unreadable.found;
+  }
+
+  /** See `DeadObjects`. */
+  get keptBytes(): number {
+    return this.deps.deadObjects.keptBytes;
   }
 
   /** Why the last attempt to write a sorted run failed, unless the cause was transient. */

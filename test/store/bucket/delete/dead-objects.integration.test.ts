@@ -57,3 +57,16 @@ it('erases them in a purge', () =>
     await (await nodes.start({ ...keeping, isGuest: true })).purge();
     expect(left()).toEqual([]);
   }));
+
+it('reports their size on every server, until they are deleted', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const { names } = await outdateBackup(nodes, clock);
+    const sizeOf = (all: readonly string[]) => all.reduce((sum, name) => sum + nodes.objects.get(name)!.length, 0);
+    const store = await nodes.start(keeping);
+    await sleep(clock, 15_000);
+    const { keptBytes } = await store.usage();
+    expect(keptBytes).toBeGreaterThanOrEqual(sizeOf(names));
+    expect(keptBytes).toBeLessThan(sizeOf([...nodes.objects.keys()]));
+    await sleep(clock, 1500 * keepDeletedSeconds);
+    expect(await store.usage()).not.toHaveProperty('keptBytes');
+  }));

@@ -1,6 +1,8 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { BlobHash } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { BucketNodes } from '../../../support/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { seededRandom } from '../../../support/random.js';
 
 it('finds damaged blobs, which then count as missing', async () => {
@@ -25,4 +27,29 @@ it('finds damaged blobs, which then count as missing', async () => {
   } finally {
     await nodes.close();
   }
+});
+
+it('continues after objects that the bucket refuses to read, and lists their blobs until it can', async () => {
+  const nodes = await BucketNodes.open();
+  onTestFinished(() => nodes.close());
+  const objects = new MemoryObjectStore(nodes.objects);
+  const store = await nodes.start({ objects });
+  const random = seededRandom(2);
+  const { digest: small } = await store.write(random.bytes(100_000));
+  const archived = [...nodes.objects.keys()].filter((name) => name.startsWith('log/'));
+  const { digest: large } = await store.write(random.bytes(2_000_000));
+  await store.write(random.bytes(200_000));
+  const get = objects.get.bind(objects);
+  const refusal = new CairnError('storage', '403 InvalidObjectState', { reason: 'bucket_refused' });
+  const refusing = vi
+    .spyOn(objects, 'get')
+    .mockImplementation((name, ...rest) =>
+      archived.includes(name) || name.startsWith('large/') ? Promise.reject(refusal) : get(name, ...rest),
+    );
+
+  expect(await store.scrub({})).toMatchObject({ blobs: 1, damaged: 0, unreadable: 2 });
+  expect(store.unreadable?.listed.map(({ size }) => size).sort()).toEqual([small.size, large.size]);
+  await expect(store.check({ onDamaged() {} })).rejects.toBe(refusal);
+  refusing.mockRestore();
+  expect(await store.scrub({})).toMatchObject({ blobs: 3, damaged: 0, unreadable: 0 });
 });
