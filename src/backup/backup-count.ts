@@ -9,6 +9,28 @@ import type { BackupRepository } from './repository.js';
 import { BackupSnapshot } from './snapshot.js';
 
 export const backupCountKey = 'retain/backups-count';
+/** The id of the cluster whose repository a recovered server may continue. */
+const predecessorKey = textKey('retain/restored-from');
+
+/** Lets a running server, into which the snapshot was restored, continue the repository with the snapshot's counter. */
+export async function succeedOwner(
+  server: Pick<KvStore, 'get' | 'txn'>,
+  repository: BackupRepository,
+  snapshot: BackupSnapshot,
+): Promise<void> {
+  const [restored, own] = [await countIn(snapshot.rows), await countIn(server)];
+  await server.txn({
+    success: [
+      { kind: 'put', key: predecessorKey, value: textKey((await repository.owner()) ?? restored.cluster) },
+      { kind: 'put', key: textKey(backupCountKey), value: textKey(String(Math.max(restored.count, own.count))) },
+    ],
+  });
+}
+
+export async function predecessorOf(server: Pick<KvStore, 'get'>): Promise<string | undefined> {
+  const row = await server.get(predecessorKey);
+  return row && keyText(row.value);
+}
 
 /** Increments the server's counter. Returns the newest snapshot's number if the server's state is older than it. */
 export async function countBackup(
@@ -26,7 +48,8 @@ export async function countBackup(
       .catch(ignore));
   const value = textKey(String(own.count + 1));
   await server.txn({ success: [{ kind: 'put', key: textKey(backupCountKey), value }] }).catch(ignore);
-  return stored?.cluster === own.cluster && stored.count > own.count ? newest.version : undefined;
+  const isOwn = stored && [own.cluster, await predecessorOf(server)].includes(stored.cluster);
+  return isOwn && stored.count > own.count ? newest.version : undefined;
 }
 
 async function countIn(kv: Pick<KvStore, 'get'>): Promise<{ cluster: string; count: number }> {

@@ -7,14 +7,19 @@ import type { DataKinds, StoreView } from '../store/gc/data-kind.js';
 const backupNamedCountMax = 10;
 
 /** Returns one error for each `staysWithServer` kind of which `from` has items that `to` lacks. */
-export async function findLeftOut(kinds: DataKinds, from: StoreView, to: StoreView): Promise<CairnError[]> {
+export async function findLeftOut(
+  kinds: DataKinds,
+  from: StoreView,
+  to: StoreView,
+  firstRemedy = '',
+): Promise<CairnError[]> {
   const errors: CairnError[] = [];
   for (const kind of kinds.all.filter(({ staysWithServer }) => staysWithServer)) {
     const missing = new Set<string>();
     for await (const name of kind.list(from)) missing.add(name);
     if (missing.size > 0) for await (const name of kind.list(to)) missing.delete(name);
     if (missing.size === 0) continue;
-    const advice = `add them on that server, or skip them with --without-${kind.name}s`;
+    const advice = `${firstRemedy}add them on that server, or skip them with --without-${kind.name}s`;
     const message = `a running server keeps its own ${kind.name}s, so these were left out: ${summarizeNames([...missing])}; ${advice}`;
     errors.push(new CairnError('failed_precondition', message));
   }

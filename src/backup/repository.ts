@@ -99,13 +99,18 @@ export class BackupRepository {
     }
   }
 
-  /** Binds the repository to `cluster`. Throws `failed_precondition` if it is bound to another one. */
-  async belongTo(cluster: string): Promise<void> {
+  /** The id of the cluster whose backups it holds. */
+  async owner(): Promise<string | undefined> {
+    const found = await this.deps.kv.get(ownerKey);
+    return found && (decodeJsonRow(found.value) as { readonly cluster: string }).cluster;
+  }
+
+  /** Binds the repository to `cluster`. Throws `failed_precondition` if it is bound to another one than that or `predecessor`. */
+  async belongTo(cluster: string, predecessor?: string): Promise<void> {
     const { kv } = this.deps;
-    const found = await kv.get(ownerKey);
-    const owner = found && (decodeJsonRow(found.value) as { readonly cluster: string }).cluster;
+    const owner = await this.owner();
     if (owner === cluster) return;
-    if (owner !== undefined) {
+    if (owner !== undefined && owner !== predecessor) {
       throw new CairnError(
         'failed_precondition',
         `it holds the backups of ${owner}, not of ${cluster}: choose another repository`,

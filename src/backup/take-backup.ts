@@ -17,6 +17,7 @@ import type { CopySource } from '../store/copy/copy-source.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { backedUpRows } from './backed-up-rows.js';
+import { predecessorOf } from './backup-count.js';
 import { BlobBatcher } from './blob-batcher.js';
 import { Fingerprint } from './fingerprint.js';
 import { summarizeNames } from './left-out.js';
@@ -61,7 +62,7 @@ export interface TakeBackupDeps {
 export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
   const { source, repository, clock, host, signal, onLoss } = deps;
   const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
-  await repository.belongTo(cluster);
+  await repository.belongTo(cluster, await predecessorOf(source.kv));
   await repository.begin();
   const damaged = await repository.verifySome(signal);
   // Damaged blobs may belong to older snapshots, and only a full backup copies those again.

@@ -137,6 +137,27 @@ export class AccountStore {
   }
 
   /**
+   * Adds those of a backup's accounts that do not exist, and returns their names. Throws `invalid_argument` for a record that is not
+   * an account's, before any change.
+   */
+  async restore(records: Readonly<Record<string, Uint8Array>>): Promise<string[]> {
+    const accounts = Object.entries(records).map(([name, value]) => {
+      try {
+        const { roles, grants, passwordHash, email } = decodeRecord(accountRecord, value);
+        return { name, roles, grants, passwordHash, email };
+      } catch (cause) {
+        throw new CairnError('invalid_argument', `the record of ${JSON.stringify(name)} is not an account`, { cause });
+      }
+    });
+    // The first account must be an admin.
+    accounts.sort((a, b) => Number(b.roles.includes('admin')) - Number(a.roles.includes('admin')));
+    const added: string[] = [];
+    for (const account of accounts)
+      if ((await this.get(account.name)) === undefined) added.push((await this.add(account)).name);
+    return added.sort();
+  }
+
+  /**
    * Removes an account with its logins, its tokens and their descendants. Throws `not_found`, or `failed_precondition`
    * for the last admin, unless it is the only account and `evenTheLast` is set.
    */

@@ -208,10 +208,14 @@ export async function withRepository<T>(
   }
 }
 
-async function backUp(
-  { client, clock, signal, startProgress, fail, log }: CommandContext,
-  repository: BackupRepository,
-) {
+async function backUp(context: CommandContext, repository: BackupRepository) {
+  const { client, clock, signal, startProgress, log } = context;
+  let isComplete = true;
+  const fail = (error: CairnError) => {
+    isComplete = false;
+    context.fail(error);
+  };
+  const { recordBackup } = await import('../../backup/last-backup.js');
   const { takeBackup } = await import('../../backup/take-backup.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
   const progress = startProgress('copying');
@@ -239,6 +243,8 @@ async function backUp(
       fail(new CairnError('corrupt', `cannot read from the repository: ${summarizeNames(unreadable)}`));
     else if (left.length > 0)
       log(`${count(left.length, 'blob', 'blobs')} of older backups cannot be repaired: see --check`);
+    // The backup stands even if the server refuses writes, as on a full disk.
+    if (isComplete) await recordBackup(source.kv, clock.now()).catch(() => {});
     return taken;
   } finally {
     progress.stop();

@@ -31,6 +31,7 @@ interface RestoreFlags {
   readonly at?: string;
   readonly missing?: boolean;
   readonly withoutAccounts?: boolean;
+  readonly withAccounts?: boolean;
 }
 
 interface NamesContext extends CommandContext {
@@ -58,10 +59,20 @@ export function addRestoreCommand(program: Command): void {
       '--missing',
       'with --at: copy the blobs and cache keys that a running server lacks, and leave its names as they are',
     )
+    .option(
+      '--with-accounts',
+      'after a disaster: also create the accounts that the running server lacks, and let it continue this repository',
+    )
     .option('--without-accounts', 'do not fail if the running server lacks accounts of the backup; it keeps its own')
     .action(
       withContext(async (context, place: string, names: string[], flags: RestoreFlags) => {
-        const { data, at, missing, withoutAccounts } = flags;
+        const { data, at, missing, withoutAccounts, withAccounts } = flags;
+        if (withAccounts && (withoutAccounts || missing || names.length > 0)) {
+          throw new CairnError(
+            'invalid_argument',
+            '--with-accounts restores everything: omit --without-accounts, --missing and the names',
+          );
+        }
         if (missing && at === undefined) {
           throw new CairnError(
             'invalid_argument',
@@ -85,10 +96,13 @@ export function addRestoreCommand(program: Command): void {
             await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to, 'blobs'));
           else if (data !== undefined) {
             await intoDirectory(data, (to) => restoreEverything(context, opened, snapshot, to));
-            await showAccounts(context, snapshot);
+            showAccounts(context, Object.keys(await accountsIn(snapshot)));
           } else {
+            // An older server must refuse before anything is copied.
+            if (withAccounts) await (await context.client.accounts()).restoreAccounts({});
             await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to));
-            if (!withoutAccounts) await reportLeftOut(context, snapshot);
+            if (withAccounts) await takeOver(context, opened, snapshot);
+            else if (!withoutAccounts) await reportLeftOut(context, snapshot);
           }
         });
       }),
@@ -111,19 +125,43 @@ async function restoreEverything(
   for (const loss of losses) fail(loss);
 }
 
+/** The rows of the snapshot's accounts, by name. */
+async function accountsIn({ rows }: BackupSnapshot): Promise<Record<string, Uint8Array>> {
+  const { rootRows } = await import('../../store/gc/root-rows.js');
+  const prefix = 'auth/account/';
+  const records: Record<string, Uint8Array> = {};
+  for await (const page of rootRows(rows, prefix))
+    for (const { key, value } of page) records[Buffer.from(key).toString().slice(prefix.length)] = value;
+  return records;
+}
+
 /** An account that was removed after the backup can log in again, which the operator must see. */
-async function showAccounts({ output, json }: CommandContext, { view }: BackupSnapshot): Promise<void> {
-  const { dataKinds } = await import('../../server/data-kinds.js');
-  const accounts: string[] = [];
-  for await (const name of dataKinds.all.find(({ name }) => name === 'account')!.list(view)) accounts.push(name);
+function showAccounts({ output, json }: CommandContext, accounts: readonly string[]): void {
   if (accounts.length === 0) return;
   output.line(json ? JSON.stringify({ accounts }) : `restored accounts, without their tokens: ${accounts.join(', ')}`);
+}
+
+/** The accounts come last, because a server that had none refuses this command afterwards. */
+async function takeOver(
+  context: CommandContext,
+  repository: BackupRepository,
+  snapshot: BackupSnapshot,
+): Promise<void> {
+  const { succeedOwner } = await import('../../backup/backup-count.js');
+  await succeedOwner(await context.client.metadata(), repository, snapshot);
+  showAccounts(context, await (await context.client.accounts()).restoreAccounts(await accountsIn(snapshot)));
 }
 
 async function reportLeftOut({ client, signal, fail }: CommandContext, snapshot: BackupSnapshot): Promise<void> {
   const { findLeftOut } = await import('../../backup/left-out.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
-  for (const error of await findLeftOut(dataKinds, snapshot.view, await viewOf(client, signal))) fail(error);
+  for (const error of await findLeftOut(
+    dataKinds,
+    snapshot.view,
+    await viewOf(client, signal),
+    'restore them with --with-accounts, ',
+  ))
+    fail(error);
 }
 
 async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<void>): Promise<void> {

@@ -245,6 +245,7 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
     Logout: { retry: false },
     GetUser: { retry: true },
     CreateUser: { retry: false },
+    RestoreUsers: { retry: false },
     ListUsers: { retry: true },
     DeleteUser: { retry: false },
     SetRoles: { retry: false },

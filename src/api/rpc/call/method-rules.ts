@@ -296,6 +296,7 @@ const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     logout: { need: 'public' },
     getUser: { need: 'account', tier: 'serves' },
     createUser: { need: 'admin', change: 'grant', audit: ['account', ['username', 'roles', 'grants']] },
+    restoreUsers: { need: 'admin', change: 'any', message: dataMessage, audit: ['account', [], ['usernames']] },
     listUsers: { need: 'admin' },
     deleteUser: { need: 'admin', change: 'any', audit: ['account', ['username']] },
     setRoles: { need: 'admin', change: 'grant', audit: ['account', ['username', 'roles']] },

@@ -74,6 +74,7 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
         grants: toWireGrants(grants),
       };
     },
+    restoreUsers: async ({ records }) => ({ usernames: await accounts.accountStore.restore(records) }),
     async createUser(request) {
       return { user: toUserMessage(await createUser(deps, request)) };
     },

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/account_service.proto.
  */
 export const file_cairn_v1_account_service: GenFile = /*@__PURE__*/
-  fileDesc("Ch5jYWlybi92MS9hY2NvdW50X3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIkMKBUdyYW50EhEKCW5hbWVzcGFjZRgBIAEoCRInCgpvcGVyYXRpb25zGAIgAygOMhMuY2Fpcm4udjEuT3BlcmF0aW9uIn4KBFVzZXISEAoIdXNlcm5hbWUYASABKAkSHQoFcm9sZXMYAiADKA4yDi5jYWlybi52MS5Sb2xlEg0KBWVtYWlsGAMgASgJEhUKDWNyZWF0ZWRfYXRfbXMYBCABKAMSHwoGZ3JhbnRzGAUgAygLMg8uY2Fpcm4udjEuR3JhbnQiMgoMTG9naW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEhAKCHBhc3N3b3JkGAIgASgJIm4KDUxvZ2luUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISFAoMYWNjZXNzX3Rva2VuGAIgASgJEhUKDXJlZnJlc2hfdG9rZW4YAyABKAkSEgoKZXhwaXJlc19pbhgEIAEoAyJECg9SZWdpc3RlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSEAoIcGFzc3dvcmQYAiABKAkSDQoFZW1haWwYAyABKAkicQoQUmVnaXN0ZXJSZXNwb25zZRIcCgR1c2VyGAEgASgLMg4uY2Fpcm4udjEuVXNlchIUCgxhY2Nlc3NfdG9rZW4YAiABKAkSFQoNcmVmcmVzaF90b2tlbhgDIAEoCRISCgpleHBpcmVzX2luGAQgASgDIiwKE1JlZnJlc2hUb2tlblJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSJXChRSZWZyZXNoVG9rZW5SZXNwb25zZRIUCgxhY2Nlc3NfdG9rZW4YASABKAkSFQoNcmVmcmVzaF90b2tlbhgCIAEoCRISCgpleHBpcmVzX2luGAMgASgDIiYKDUxvZ291dFJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSIQCg5Mb2dvdXRSZXNwb25zZSIQCg5HZXRVc2VyUmVxdWVzdCJ5Cg9HZXRVc2VyUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISJwoKb3BlcmF0aW9ucxgCIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbhIfCgZncmFudHMYAyADKAsyDy5jYWlybi52MS5HcmFudCKYAQoRQ3JlYXRlVXNlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSFQoIcGFzc3dvcmQYAiABKAlIAIgBARIdCgVyb2xlcxgDIAMoDjIOLmNhaXJuLnYxLlJvbGUSDQoFZW1haWwYBCABKAkSHwoGZ3JhbnRzGAUgAygLMg8uY2Fpcm4udjEuR3JhbnRCCwoJX3Bhc3N3b3JkIjIKEkNyZWF0ZVVzZXJSZXNwb25zZRIcCgR1c2VyGAEgASgLMg4uY2Fpcm4udjEuVXNlciI5ChBMaXN0VXNlcnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJImAKEUxpc3RVc2Vyc1Jlc3BvbnNlEh0KBXVzZXJzGAEgAygLMg4uY2Fpcm4udjEuVXNlchIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiQgoPU2V0Um9sZXNSZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEh0KBXJvbGVzGAIgAygOMg4uY2Fpcm4udjEuUm9sZSIwChBTZXRSb2xlc1Jlc3BvbnNlEhwKBHVzZXIYASABKAsyDi5jYWlybi52MS5Vc2VyIkMKD1NldEdyYW50UmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIeCgVncmFudBgCIAEoCzIPLmNhaXJuLnYxLkdyYW50IjAKEFNldEdyYW50UmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXIiJQoRRGVsZXRlVXNlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkiFAoSRGVsZXRlVXNlclJlc3BvbnNlIk4KElNldFBhc3N3b3JkUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCRIUCgxvbGRfcGFzc3dvcmQYAyABKAkiFQoTU2V0UGFzc3dvcmRSZXNwb25zZSLEAQoFVG9rZW4SCgoCaWQYASABKAkSDQoFbGFiZWwYAiABKAkSJwoKb3BlcmF0aW9ucxgDIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbhIVCg1jcmVhdGVkX2F0X21zGAQgASgDEhoKDWV4cGlyZXNfYXRfbXMYBSABKANIAIgBARIRCglwYXJlbnRfaWQYBiABKAkSHwoGZ3JhbnRzGAcgAygLMg8uY2Fpcm4udjEuR3JhbnRCEAoOX2V4cGlyZXNfYXRfbXMicgoSQ3JlYXRlVG9rZW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEg0KBWxhYmVsGAIgASgJEicKCm9wZXJhdGlvbnMYAyADKA4yEy5jYWlybi52MS5PcGVyYXRpb24SEgoKZXhwaXJlc19pbhgEIAEoAyJLChNDcmVhdGVUb2tlblJlc3BvbnNlEhQKDGFjY2Vzc190b2tlbhgBIAEoCRIeCgV0b2tlbhgCIAEoCzIPLmNhaXJuLnYxLlRva2VuInAKGENyZWF0ZVNjb3BlZFRva2VuUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRINCgVsYWJlbBgCIAEoCRIfCgZncmFudHMYAyADKAsyDy5jYWlybi52MS5HcmFudBISCgpleHBpcmVzX2luGAQgASgDIlEKGUNyZWF0ZVNjb3BlZFRva2VuUmVzcG9uc2USFAoMYWNjZXNzX3Rva2VuGAEgASgJEh4KBXRva2VuGAIgASgLMg8uY2Fpcm4udjEuVG9rZW4iTAoRTGlzdFRva2Vuc1JlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiYwoSTGlzdFRva2Vuc1Jlc3BvbnNlEh8KBnRva2VucxgBIAMoCzIPLmNhaXJuLnYxLlRva2VuEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyIyChJSZXZva2VUb2tlblJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSCgoCaWQYAiABKAkiFQoTUmV2b2tlVG9rZW5SZXNwb25zZSIyChdSb3RhdGVTaWduaW5nS2V5UmVxdWVzdBIXCg9vdmVybGFwX3NlY29uZHMYASABKAMiGgoYUm90YXRlU2lnbmluZ0tleVJlc3BvbnNlKl0KBFJvbGUSFAoQUk9MRV9VTlNQRUNJRklFRBAAEg8KC1JPTEVfUkVBREVSEAESDwoLUk9MRV9XUklURVIQAhIOCgpST0xFX0FETUlOEAMSDQoJUk9MRV9OT0RFEAQqowEKCU9wZXJhdGlvbhIZChVPUEVSQVRJT05fVU5TUEVDSUZJRUQQABISCg5PUEVSQVRJT05fUkVBRBABEhMKD09QRVJBVElPTl9XUklURRACEhQKEE9QRVJBVElPTl9ERUxFVEUQAxITCg9PUEVSQVRJT05fQURNSU4QBBISCg5PUEVSQVRJT05fTk9ERRAFEhMKD09QRVJBVElPTl9DQUNIRRAGMp0JCg5BY2NvdW50U2VydmljZRI4CgVMb2dpbhIWLmNhaXJuLnYxLkxvZ2luUmVxdWVzdBoXLmNhaXJuLnYxLkxvZ2luUmVzcG9uc2USQQoIUmVnaXN0ZXISGS5jYWlybi52MS5SZWdpc3RlclJlcXVlc3QaGi5jYWlybi52MS5SZWdpc3RlclJlc3BvbnNlEk0KDFJlZnJlc2hUb2tlbhIdLmNhaXJuLnYxLlJlZnJlc2hUb2tlblJlcXVlc3QaHi5jYWlybi52MS5SZWZyZXNoVG9rZW5SZXNwb25zZRI7CgZMb2dvdXQSFy5jYWlybi52MS5Mb2dvdXRSZXF1ZXN0GhguY2Fpcm4udjEuTG9nb3V0UmVzcG9uc2USPgoHR2V0VXNlchIYLmNhaXJuLnYxLkdldFVzZXJSZXF1ZXN0GhkuY2Fpcm4udjEuR2V0VXNlclJlc3BvbnNlEkcKCkNyZWF0ZVVzZXISGy5jYWlybi52MS5DcmVhdGVVc2VyUmVxdWVzdBocLmNhaXJuLnYxLkNyZWF0ZVVzZXJSZXNwb25zZRJECglMaXN0VXNlcnMSGi5jYWlybi52MS5MaXN0VXNlcnNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdFVzZXJzUmVzcG9uc2USQQoIU2V0Um9sZXMSGS5jYWlybi52MS5TZXRSb2xlc1JlcXVlc3QaGi5jYWlybi52MS5TZXRSb2xlc1Jlc3BvbnNlEkEKCFNldEdyYW50EhkuY2Fpcm4udjEuU2V0R3JhbnRSZXF1ZXN0GhouY2Fpcm4udjEuU2V0R3JhbnRSZXNwb25zZRJHCgpEZWxldGVVc2VyEhsuY2Fpcm4udjEuRGVsZXRlVXNlclJlcXVlc3QaHC5jYWlybi52MS5EZWxldGVVc2VyUmVzcG9uc2USSgoLU2V0UGFzc3dvcmQSHC5jYWlybi52MS5TZXRQYXNzd29yZFJlcXVlc3QaHS5jYWlybi52MS5TZXRQYXNzd29yZFJlc3BvbnNlEkoKC0NyZWF0ZVRva2VuEhwuY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh0uY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXNwb25zZRJcChFDcmVhdGVTY29wZWRUb2tlbhIiLmNhaXJuLnYxLkNyZWF0ZVNjb3BlZFRva2VuUmVxdWVzdBojLmNhaXJuLnYxLkNyZWF0ZVNjb3BlZFRva2VuUmVzcG9uc2USRwoKTGlzdFRva2VucxIbLmNhaXJuLnYxLkxpc3RUb2tlbnNSZXF1ZXN0GhwuY2Fpcm4udjEuTGlzdFRva2Vuc1Jlc3BvbnNlEkoKC1Jldm9rZVRva2VuEhwuY2Fpcm4udjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh0uY2Fpcm4udjEuUmV2b2tlVG9rZW5SZXNwb25zZRJZChBSb3RhdGVTaWduaW5nS2V5EiEuY2Fpcm4udjEuUm90YXRlU2lnbmluZ0tleVJlcXVlc3QaIi5jYWlybi52MS5Sb3RhdGVTaWduaW5nS2V5UmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z");
+  fileDesc("Ch5jYWlybi92MS9hY2NvdW50X3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIkMKBUdyYW50EhEKCW5hbWVzcGFjZRgBIAEoCRInCgpvcGVyYXRpb25zGAIgAygOMhMuY2Fpcm4udjEuT3BlcmF0aW9uIn4KBFVzZXISEAoIdXNlcm5hbWUYASABKAkSHQoFcm9sZXMYAiADKA4yDi5jYWlybi52MS5Sb2xlEg0KBWVtYWlsGAMgASgJEhUKDWNyZWF0ZWRfYXRfbXMYBCABKAMSHwoGZ3JhbnRzGAUgAygLMg8uY2Fpcm4udjEuR3JhbnQiMgoMTG9naW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEhAKCHBhc3N3b3JkGAIgASgJIm4KDUxvZ2luUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISFAoMYWNjZXNzX3Rva2VuGAIgASgJEhUKDXJlZnJlc2hfdG9rZW4YAyABKAkSEgoKZXhwaXJlc19pbhgEIAEoAyJECg9SZWdpc3RlclJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSEAoIcGFzc3dvcmQYAiABKAkSDQoFZW1haWwYAyABKAkicQoQUmVnaXN0ZXJSZXNwb25zZRIcCgR1c2VyGAEgASgLMg4uY2Fpcm4udjEuVXNlchIUCgxhY2Nlc3NfdG9rZW4YAiABKAkSFQoNcmVmcmVzaF90b2tlbhgDIAEoCRISCgpleHBpcmVzX2luGAQgASgDIiwKE1JlZnJlc2hUb2tlblJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSJXChRSZWZyZXNoVG9rZW5SZXNwb25zZRIUCgxhY2Nlc3NfdG9rZW4YASABKAkSFQoNcmVmcmVzaF90b2tlbhgCIAEoCRISCgpleHBpcmVzX2luGAMgASgDIiYKDUxvZ291dFJlcXVlc3QSFQoNcmVmcmVzaF90b2tlbhgBIAEoCSIQCg5Mb2dvdXRSZXNwb25zZSIQCg5HZXRVc2VyUmVxdWVzdCJ5Cg9HZXRVc2VyUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXISJwoKb3BlcmF0aW9ucxgCIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbhIfCgZncmFudHMYAyADKAsyDy5jYWlybi52MS5HcmFudCKCAQoTUmVzdG9yZVVzZXJzUmVxdWVzdBI7CgdyZWNvcmRzGAEgAygLMiouY2Fpcm4udjEuUmVzdG9yZVVzZXJzUmVxdWVzdC5SZWNvcmRzRW50cnkaLgoMUmVjb3Jkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoDDoCOAEiKQoUUmVzdG9yZVVzZXJzUmVzcG9uc2USEQoJdXNlcm5hbWVzGAEgAygJIpgBChFDcmVhdGVVc2VyUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIVCghwYXNzd29yZBgCIAEoCUgAiAEBEh0KBXJvbGVzGAMgAygOMg4uY2Fpcm4udjEuUm9sZRINCgVlbWFpbBgEIAEoCRIfCgZncmFudHMYBSADKAsyDy5jYWlybi52MS5HcmFudEILCglfcGFzc3dvcmQiMgoSQ3JlYXRlVXNlclJlc3BvbnNlEhwKBHVzZXIYASABKAsyDi5jYWlybi52MS5Vc2VyIjkKEExpc3RVc2Vyc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkiYAoRTGlzdFVzZXJzUmVzcG9uc2USHQoFdXNlcnMYASADKAsyDi5jYWlybi52MS5Vc2VyEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyJCCg9TZXRSb2xlc1JlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSHQoFcm9sZXMYAiADKA4yDi5jYWlybi52MS5Sb2xlIjAKEFNldFJvbGVzUmVzcG9uc2USHAoEdXNlchgBIAEoCzIOLmNhaXJuLnYxLlVzZXIiQwoPU2V0R3JhbnRSZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEh4KBWdyYW50GAIgASgLMg8uY2Fpcm4udjEuR3JhbnQiMAoQU2V0R3JhbnRSZXNwb25zZRIcCgR1c2VyGAEgASgLMg4uY2Fpcm4udjEuVXNlciIlChFEZWxldGVVc2VyUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCSIUChJEZWxldGVVc2VyUmVzcG9uc2UiTgoSU2V0UGFzc3dvcmRSZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEhAKCHBhc3N3b3JkGAIgASgJEhQKDG9sZF9wYXNzd29yZBgDIAEoCSIVChNTZXRQYXNzd29yZFJlc3BvbnNlIsQBCgVUb2tlbhIKCgJpZBgBIAEoCRINCgVsYWJlbBgCIAEoCRInCgpvcGVyYXRpb25zGAMgAygOMhMuY2Fpcm4udjEuT3BlcmF0aW9uEhUKDWNyZWF0ZWRfYXRfbXMYBCABKAMSGgoNZXhwaXJlc19hdF9tcxgFIAEoA0gAiAEBEhEKCXBhcmVudF9pZBgGIAEoCRIfCgZncmFudHMYByADKAsyDy5jYWlybi52MS5HcmFudEIQCg5fZXhwaXJlc19hdF9tcyJyChJDcmVhdGVUb2tlblJlcXVlc3QSEAoIdXNlcm5hbWUYASABKAkSDQoFbGFiZWwYAiABKAkSJwoKb3BlcmF0aW9ucxgDIAMoDjITLmNhaXJuLnYxLk9wZXJhdGlvbhISCgpleHBpcmVzX2luGAQgASgDIksKE0NyZWF0ZVRva2VuUmVzcG9uc2USFAoMYWNjZXNzX3Rva2VuGAEgASgJEh4KBXRva2VuGAIgASgLMg8uY2Fpcm4udjEuVG9rZW4icAoYQ3JlYXRlU2NvcGVkVG9rZW5SZXF1ZXN0EhAKCHVzZXJuYW1lGAEgASgJEg0KBWxhYmVsGAIgASgJEh8KBmdyYW50cxgDIAMoCzIPLmNhaXJuLnYxLkdyYW50EhIKCmV4cGlyZXNfaW4YBCABKAMiUQoZQ3JlYXRlU2NvcGVkVG9rZW5SZXNwb25zZRIUCgxhY2Nlc3NfdG9rZW4YASABKAkSHgoFdG9rZW4YAiABKAsyDy5jYWlybi52MS5Ub2tlbiJMChFMaXN0VG9rZW5zUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJjChJMaXN0VG9rZW5zUmVzcG9uc2USHwoGdG9rZW5zGAEgAygLMg8uY2Fpcm4udjEuVG9rZW4SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIjIKElJldm9rZVRva2VuUmVxdWVzdBIQCgh1c2VybmFtZRgBIAEoCRIKCgJpZBgCIAEoCSIVChNSZXZva2VUb2tlblJlc3BvbnNlIjIKF1JvdGF0ZVNpZ25pbmdLZXlSZXF1ZXN0EhcKD292ZXJsYXBfc2Vjb25kcxgBIAEoAyIaChhSb3RhdGVTaWduaW5nS2V5UmVzcG9uc2UqXQoEUm9sZRIUChBST0xFX1VOU1BFQ0lGSUVEEAASDwoLUk9MRV9SRUFERVIQARIPCgtST0xFX1dSSVRFUhACEg4KClJPTEVfQURNSU4QAxINCglST0xFX05PREUQBCqjAQoJT3BlcmF0aW9uEhkKFU9QRVJBVElPTl9VTlNQRUNJRklFRBAAEhIKDk9QRVJBVElPTl9SRUFEEAESEwoPT1BFUkFUSU9OX1dSSVRFEAISFAoQT1BFUkFUSU9OX0RFTEVURRADEhMKD09QRVJBVElPTl9BRE1JThAEEhIKDk9QRVJBVElPTl9OT0RFEAUSEwoPT1BFUkFUSU9OX0NBQ0hFEAYy7AkKDkFjY291bnRTZXJ2aWNlEjgKBUxvZ2luEhYuY2Fpcm4udjEuTG9naW5SZXF1ZXN0GhcuY2Fpcm4udjEuTG9naW5SZXNwb25zZRJBCghSZWdpc3RlchIZLmNhaXJuLnYxLlJlZ2lzdGVyUmVxdWVzdBoaLmNhaXJuLnYxLlJlZ2lzdGVyUmVzcG9uc2USTQoMUmVmcmVzaFRva2VuEh0uY2Fpcm4udjEuUmVmcmVzaFRva2VuUmVxdWVzdBoeLmNhaXJuLnYxLlJlZnJlc2hUb2tlblJlc3BvbnNlEjsKBkxvZ291dBIXLmNhaXJuLnYxLkxvZ291dFJlcXVlc3QaGC5jYWlybi52MS5Mb2dvdXRSZXNwb25zZRI+CgdHZXRVc2VyEhguY2Fpcm4udjEuR2V0VXNlclJlcXVlc3QaGS5jYWlybi52MS5HZXRVc2VyUmVzcG9uc2USRwoKQ3JlYXRlVXNlchIbLmNhaXJuLnYxLkNyZWF0ZVVzZXJSZXF1ZXN0GhwuY2Fpcm4udjEuQ3JlYXRlVXNlclJlc3BvbnNlEk0KDFJlc3RvcmVVc2VycxIdLmNhaXJuLnYxLlJlc3RvcmVVc2Vyc1JlcXVlc3QaHi5jYWlybi52MS5SZXN0b3JlVXNlcnNSZXNwb25zZRJECglMaXN0VXNlcnMSGi5jYWlybi52MS5MaXN0VXNlcnNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdFVzZXJzUmVzcG9uc2USQQoIU2V0Um9sZXMSGS5jYWlybi52MS5TZXRSb2xlc1JlcXVlc3QaGi5jYWlybi52MS5TZXRSb2xlc1Jlc3BvbnNlEkEKCFNldEdyYW50EhkuY2Fpcm4udjEuU2V0R3JhbnRSZXF1ZXN0GhouY2Fpcm4udjEuU2V0R3JhbnRSZXNwb25zZRJHCgpEZWxldGVVc2VyEhsuY2Fpcm4udjEuRGVsZXRlVXNlclJlcXVlc3QaHC5jYWlybi52MS5EZWxldGVVc2VyUmVzcG9uc2USSgoLU2V0UGFzc3dvcmQSHC5jYWlybi52MS5TZXRQYXNzd29yZFJlcXVlc3QaHS5jYWlybi52MS5TZXRQYXNzd29yZFJlc3BvbnNlEkoKC0NyZWF0ZVRva2VuEhwuY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXF1ZXN0Gh0uY2Fpcm4udjEuQ3JlYXRlVG9rZW5SZXNwb25zZRJcChFDcmVhdGVTY29wZWRUb2tlbhIiLmNhaXJuLnYxLkNyZWF0ZVNjb3BlZFRva2VuUmVxdWVzdBojLmNhaXJuLnYxLkNyZWF0ZVNjb3BlZFRva2VuUmVzcG9uc2USRwoKTGlzdFRva2VucxIbLmNhaXJuLnYxLkxpc3RUb2tlbnNSZXF1ZXN0GhwuY2Fpcm4udjEuTGlzdFRva2Vuc1Jlc3BvbnNlEkoKC1Jldm9rZVRva2VuEhwuY2Fpcm4udjEuUmV2b2tlVG9rZW5SZXF1ZXN0Gh0uY2Fpcm4udjEuUmV2b2tlVG9rZW5SZXNwb25zZRJZChBSb3RhdGVTaWduaW5nS2V5EiEuY2Fpcm4udjEuUm90YXRlU2lnbmluZ0tleVJlcXVlc3QaIi5jYWlybi52MS5Sb3RhdGVTaWduaW5nS2V5UmVzcG9uc2VCHlocY2Fpcm4vcHJvdG8vY2Fpcm4vdjE7Y2Fpcm52MWIGcHJvdG8z");
 
 /**
  * Allows operations on the names in one namespace, and on blobs by their full digests.
@@ -327,6 +327,44 @@ export const GetUserResponseSchema: GenMessage<GetUserResponse> = /*@__PURE__*/
   messageDesc(file_cairn_v1_account_service, 11);
 
 /**
+ * @generated from message cairn.v1.RestoreUsersRequest
+ */
+export type RestoreUsersRequest = Message<"cairn.v1.RestoreUsersRequest"> & {
+  /**
+   * By name: the value of the account's row, as MetaService.RangeKeys returns it with `with_accounts`.
+   *
+   * @generated from field: map<string, bytes> records = 1;
+   */
+  records: { [key: string]: Uint8Array };
+};
+
+/**
+ * Describes the message cairn.v1.RestoreUsersRequest.
+ * Use `create(RestoreUsersRequestSchema)` to create a new message.
+ */
+export const RestoreUsersRequestSchema: GenMessage<RestoreUsersRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_account_service, 12);
+
+/**
+ * @generated from message cairn.v1.RestoreUsersResponse
+ */
+export type RestoreUsersResponse = Message<"cairn.v1.RestoreUsersResponse"> & {
+  /**
+   * The accounts that this call has created.
+   *
+   * @generated from field: repeated string usernames = 1;
+   */
+  usernames: string[];
+};
+
+/**
+ * Describes the message cairn.v1.RestoreUsersResponse.
+ * Use `create(RestoreUsersResponseSchema)` to create a new message.
+ */
+export const RestoreUsersResponseSchema: GenMessage<RestoreUsersResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_account_service, 13);
+
+/**
  * @generated from message cairn.v1.CreateUserRequest
  */
 export type CreateUserRequest = Message<"cairn.v1.CreateUserRequest"> & {
@@ -365,7 +403,7 @@ export type CreateUserRequest = Message<"cairn.v1.CreateUserRequest"> & {
  * Use `create(CreateUserRequestSchema)` to create a new message.
  */
 export const CreateUserRequestSchema: GenMessage<CreateUserRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 12);
+  messageDesc(file_cairn_v1_account_service, 14);
 
 /**
  * @generated from message cairn.v1.CreateUserResponse
@@ -382,7 +420,7 @@ export type CreateUserResponse = Message<"cairn.v1.CreateUserResponse"> & {
  * Use `create(CreateUserResponseSchema)` to create a new message.
  */
 export const CreateUserResponseSchema: GenMessage<CreateUserResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 13);
+  messageDesc(file_cairn_v1_account_service, 15);
 
 /**
  * @generated from message cairn.v1.ListUsersRequest
@@ -406,7 +444,7 @@ export type ListUsersRequest = Message<"cairn.v1.ListUsersRequest"> & {
  * Use `create(ListUsersRequestSchema)` to create a new message.
  */
 export const ListUsersRequestSchema: GenMessage<ListUsersRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 14);
+  messageDesc(file_cairn_v1_account_service, 16);
 
 /**
  * @generated from message cairn.v1.ListUsersResponse
@@ -435,7 +473,7 @@ export type ListUsersResponse = Message<"cairn.v1.ListUsersResponse"> & {
  * Use `create(ListUsersResponseSchema)` to create a new message.
  */
 export const ListUsersResponseSchema: GenMessage<ListUsersResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 15);
+  messageDesc(file_cairn_v1_account_service, 17);
 
 /**
  * @generated from message cairn.v1.SetRolesRequest
@@ -459,7 +497,7 @@ export type SetRolesRequest = Message<"cairn.v1.SetRolesRequest"> & {
  * Use `create(SetRolesRequestSchema)` to create a new message.
  */
 export const SetRolesRequestSchema: GenMessage<SetRolesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 16);
+  messageDesc(file_cairn_v1_account_service, 18);
 
 /**
  * @generated from message cairn.v1.SetRolesResponse
@@ -476,7 +514,7 @@ export type SetRolesResponse = Message<"cairn.v1.SetRolesResponse"> & {
  * Use `create(SetRolesResponseSchema)` to create a new message.
  */
 export const SetRolesResponseSchema: GenMessage<SetRolesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 17);
+  messageDesc(file_cairn_v1_account_service, 19);
 
 /**
  * @generated from message cairn.v1.SetGrantRequest
@@ -498,7 +536,7 @@ export type SetGrantRequest = Message<"cairn.v1.SetGrantRequest"> & {
  * Use `create(SetGrantRequestSchema)` to create a new message.
  */
 export const SetGrantRequestSchema: GenMessage<SetGrantRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 18);
+  messageDesc(file_cairn_v1_account_service, 20);
 
 /**
  * @generated from message cairn.v1.SetGrantResponse
@@ -515,7 +553,7 @@ export type SetGrantResponse = Message<"cairn.v1.SetGrantResponse"> & {
  * Use `create(SetGrantResponseSchema)` to create a new message.
  */
 export const SetGrantResponseSchema: GenMessage<SetGrantResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 19);
+  messageDesc(file_cairn_v1_account_service, 21);
 
 /**
  * @generated from message cairn.v1.DeleteUserRequest
@@ -532,7 +570,7 @@ export type DeleteUserRequest = Message<"cairn.v1.DeleteUserRequest"> & {
  * Use `create(DeleteUserRequestSchema)` to create a new message.
  */
 export const DeleteUserRequestSchema: GenMessage<DeleteUserRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 20);
+  messageDesc(file_cairn_v1_account_service, 22);
 
 /**
  * @generated from message cairn.v1.DeleteUserResponse
@@ -545,7 +583,7 @@ export type DeleteUserResponse = Message<"cairn.v1.DeleteUserResponse"> & {
  * Use `create(DeleteUserResponseSchema)` to create a new message.
  */
 export const DeleteUserResponseSchema: GenMessage<DeleteUserResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 21);
+  messageDesc(file_cairn_v1_account_service, 23);
 
 /**
  * @generated from message cairn.v1.SetPasswordRequest
@@ -576,7 +614,7 @@ export type SetPasswordRequest = Message<"cairn.v1.SetPasswordRequest"> & {
  * Use `create(SetPasswordRequestSchema)` to create a new message.
  */
 export const SetPasswordRequestSchema: GenMessage<SetPasswordRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 22);
+  messageDesc(file_cairn_v1_account_service, 24);
 
 /**
  * @generated from message cairn.v1.SetPasswordResponse
@@ -589,7 +627,7 @@ export type SetPasswordResponse = Message<"cairn.v1.SetPasswordResponse"> & {
  * Use `create(SetPasswordResponseSchema)` to create a new message.
  */
 export const SetPasswordResponseSchema: GenMessage<SetPasswordResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 23);
+  messageDesc(file_cairn_v1_account_service, 25);
 
 /**
  * @generated from message cairn.v1.Token
@@ -644,7 +682,7 @@ export type Token = Message<"cairn.v1.Token"> & {
  * Use `create(TokenSchema)` to create a new message.
  */
 export const TokenSchema: GenMessage<Token> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 24);
+  messageDesc(file_cairn_v1_account_service, 26);
 
 /**
  * @generated from message cairn.v1.CreateTokenRequest
@@ -684,7 +722,7 @@ export type CreateTokenRequest = Message<"cairn.v1.CreateTokenRequest"> & {
  * Use `create(CreateTokenRequestSchema)` to create a new message.
  */
 export const CreateTokenRequestSchema: GenMessage<CreateTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 25);
+  messageDesc(file_cairn_v1_account_service, 27);
 
 /**
  * @generated from message cairn.v1.CreateTokenResponse
@@ -708,7 +746,7 @@ export type CreateTokenResponse = Message<"cairn.v1.CreateTokenResponse"> & {
  * Use `create(CreateTokenResponseSchema)` to create a new message.
  */
 export const CreateTokenResponseSchema: GenMessage<CreateTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 26);
+  messageDesc(file_cairn_v1_account_service, 28);
 
 /**
  * @generated from message cairn.v1.CreateScopedTokenRequest
@@ -744,7 +782,7 @@ export type CreateScopedTokenRequest = Message<"cairn.v1.CreateScopedTokenReques
  * Use `create(CreateScopedTokenRequestSchema)` to create a new message.
  */
 export const CreateScopedTokenRequestSchema: GenMessage<CreateScopedTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 27);
+  messageDesc(file_cairn_v1_account_service, 29);
 
 /**
  * @generated from message cairn.v1.CreateScopedTokenResponse
@@ -766,7 +804,7 @@ export type CreateScopedTokenResponse = Message<"cairn.v1.CreateScopedTokenRespo
  * Use `create(CreateScopedTokenResponseSchema)` to create a new message.
  */
 export const CreateScopedTokenResponseSchema: GenMessage<CreateScopedTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 28);
+  messageDesc(file_cairn_v1_account_service, 30);
 
 /**
  * @generated from message cairn.v1.ListTokensRequest
@@ -797,7 +835,7 @@ export type ListTokensRequest = Message<"cairn.v1.ListTokensRequest"> & {
  * Use `create(ListTokensRequestSchema)` to create a new message.
  */
 export const ListTokensRequestSchema: GenMessage<ListTokensRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 29);
+  messageDesc(file_cairn_v1_account_service, 31);
 
 /**
  * @generated from message cairn.v1.ListTokensResponse
@@ -826,7 +864,7 @@ export type ListTokensResponse = Message<"cairn.v1.ListTokensResponse"> & {
  * Use `create(ListTokensResponseSchema)` to create a new message.
  */
 export const ListTokensResponseSchema: GenMessage<ListTokensResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 30);
+  messageDesc(file_cairn_v1_account_service, 32);
 
 /**
  * @generated from message cairn.v1.RevokeTokenRequest
@@ -850,7 +888,7 @@ export type RevokeTokenRequest = Message<"cairn.v1.RevokeTokenRequest"> & {
  * Use `create(RevokeTokenRequestSchema)` to create a new message.
  */
 export const RevokeTokenRequestSchema: GenMessage<RevokeTokenRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 31);
+  messageDesc(file_cairn_v1_account_service, 33);
 
 /**
  * @generated from message cairn.v1.RevokeTokenResponse
@@ -863,7 +901,7 @@ export type RevokeTokenResponse = Message<"cairn.v1.RevokeTokenResponse"> & {
  * Use `create(RevokeTokenResponseSchema)` to create a new message.
  */
 export const RevokeTokenResponseSchema: GenMessage<RevokeTokenResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 32);
+  messageDesc(file_cairn_v1_account_service, 34);
 
 /**
  * @generated from message cairn.v1.RotateSigningKeyRequest
@@ -882,7 +920,7 @@ export type RotateSigningKeyRequest = Message<"cairn.v1.RotateSigningKeyRequest"
  * Use `create(RotateSigningKeyRequestSchema)` to create a new message.
  */
 export const RotateSigningKeyRequestSchema: GenMessage<RotateSigningKeyRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 33);
+  messageDesc(file_cairn_v1_account_service, 35);
 
 /**
  * @generated from message cairn.v1.RotateSigningKeyResponse
@@ -895,7 +933,7 @@ export type RotateSigningKeyResponse = Message<"cairn.v1.RotateSigningKeyRespons
  * Use `create(RotateSigningKeyResponseSchema)` to create a new message.
  */
 export const RotateSigningKeyResponseSchema: GenMessage<RotateSigningKeyResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_account_service, 34);
+  messageDesc(file_cairn_v1_account_service, 36);
 
 /**
  * @generated from enum cairn.v1.Role
@@ -1057,6 +1095,17 @@ export const AccountService: GenService<{
     methodKind: "unary";
     input: typeof CreateUserRequestSchema;
     output: typeof CreateUserResponseSchema;
+  },
+  /**
+   * Creates the accounts of a backup that the server lacks, with their roles, grants and passwords. Changes no account that
+   * exists. Admins only. Since 0.9.0.
+   *
+   * @generated from rpc cairn.v1.AccountService.RestoreUsers
+   */
+  restoreUsers: {
+    methodKind: "unary";
+    input: typeof RestoreUsersRequestSchema;
+    output: typeof RestoreUsersResponseSchema;
   },
   /**
    * Lists accounts by name. Admins only.
