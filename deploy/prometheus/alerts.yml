@@ -8,13 +8,27 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} is not responding"
-          description: Check `/healthz` and the log. A server that is waiting for its peers, or has accounts and no quorum, serves no metrics.
+          summary: "Prometheus cannot scrape {{ $labels.instance }}"
+          description: The server is down, or Prometheus lacks a valid token or the CA. The page Targets of Prometheus has the error.
 
-      # The next three alerts cover every condition in docs/reference/conditions.md. Each server also reports the
-      # conditions of the whole cluster, so the alerts are grouped by the affected node.
+      # The next five alerts cover every condition in docs/reference/conditions.md. A server that cannot check the token, because
+      # it is starting or has lost its metadata, still exports that condition, but without the label `node`.
+      - alert: CairnUnavailable
+        expr: >
+          max by (job, instance, part, code) (
+            cairn_health_condition{state="failing", part="metadata", code!="no_metadata"}
+            or cairn_health_condition{state="failing", code="starting"}
+          )
+          or on (job, instance) max by (job, instance, part, code) (cairn_health_condition{code="no_metadata"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is unavailable: {{ $labels.code }}"
+          description: "`/healthz` and the server's log show the cause. docs/reference/conditions.md explains the code."
+
+      # Each server also reports the conditions of the whole cluster, so these alerts are grouped by the affected node.
       - alert: CairnFailing
-        expr: max by (job, part, code, node) (cairn_health_condition{state="failing", code!="maintenance"}) > 0
+        expr: max by (job, part, code, node) (cairn_health_condition{state="failing", part!="metadata", code!~"maintenance|starting"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -37,6 +51,22 @@ groups:
           summary: "Health unknown: {{ $labels.code }} ({{ $labels.part }}{{ with $labels.node }}, {{ . }}{{ end }})"
           description: "`cairn status` shows the cause and the remedy."
 
+      - alert: CairnInMaintenance
+        expr: max by (job, node) (cairn_health_condition{code="maintenance"}) > 0
+        for: 12h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has been in maintenance for 12 hours"
+          description: If the work is over, run `cairn cluster maintenance NODE off`.
+
+      # For daily backups. A deployment that never had a backup lacks the metric, and raises no alert.
+      - alert: CairnBackupIsLate
+        expr: time() - max by (job) (cairn_backup_completed_timestamp_seconds) > 36 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "The last complete backup ended {{ $value | humanizeDuration }} ago"
+          description: Read the log of the backup's job, as with `journalctl -u cairn-backup`.
+
       - alert: CairnCallsFail
         expr: >
           sum by (instance) (rate(cairn_calls_total{code=~"internal|unknown|unavailable|data_loss|corrupt|storage|timeout"}[5m]))
@@ -56,6 +86,15 @@ groups:
         annotations:
           summary: "The bucket throttles or fails {{ $value | humanizePercentage }} of the requests of {{ $labels.instance }}"
           description: The server retries them, which slows its clients. Check the object store's limits and health.
+
+      # Large requests are slow on any bucket, so this looks at the fastest tenth.
+      - alert: CairnBucketIsSlow
+        expr: histogram_quantile(0.1, sum by (instance, le) (rate(cairn_bucket_request_duration_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nine of ten requests of {{ $labels.instance }} to its bucket take more than {{ $value | humanizeDuration }}"
+          description: Every write waits that long. Check the object store's load, and the network to it.
 
       - alert: CairnDatabaseRequestsFail
         expr: >

@@ -11,6 +11,7 @@ import { GrpcConnection, type KnownServer, type ResponseStream, type StreamedCal
 import type { SessionOptions } from './grpc/http2-session.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';
 import { addressOf } from './transport/address.js';
+import { peerCertificateProblem } from './transport/connection-failure.js';
 import { Link, totalTraffic } from './transport/link.js';
 
 /** Timeouts between nodes: connecting, and inactivity during a call. */
@@ -56,6 +57,9 @@ export function openPeerTransport(
       return span === undefined ? response : endingWith(response, span);
     } catch (error) {
       span?.end(error);
+      const problem = peerCertificateProblem(error);
+      if (problem !== undefined)
+        throw new CairnError('unavailable', `${address.host} ${problem.cause}: ${problem.remedy}`, { cause: error });
       if (errorCode(error) !== 'unauthenticated') throw error;
       // One node has not seen a new signing key yet, the clocks are skewed, or the nodes use different metadata.
       throw new CairnError(

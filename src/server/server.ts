@@ -159,7 +159,7 @@ export async function startServer(
     followIssuers: composition.followIssuers,
     reloadCertificates: async () => {
       await tls?.files.reload();
-      await composition.reloadPeerCertificates();
+      await composition.reloadCertificates();
       await started.workers?.reloadCertificates();
     },
     close() {

@@ -1,11 +1,13 @@
 // The routes for blobs, trees, health and metrics. The file API is in `v1/api-v1.ts`.
 
 import { parseHash } from '../../base/digest.js';
-import { errorCodeHeader } from '../../base/errors.js';
+import { errorCode, errorCodeHeader } from '../../base/errors.js';
 import { namespacesOf } from '../auth/grants.js';
 import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
 import { metricsWithin } from '../metrics/namespace-metrics.js';
+import { isScrape, outageMetrics, outageMetricsType } from '../metrics/outage-metrics.js';
+import type { Exchange } from './exchange.js';
 import { openBlobRange, plainView, readBlob } from './read-blob.js';
 import { type ReadSliceDeps, readSlice, sliceType } from './read-slice.js';
 import { type HttpResponse, jsonResponse } from './response.js';
@@ -131,6 +133,16 @@ export function routes(deps: RoutesDeps): Route[] {
       },
     },
   ];
+}
+
+/** Returns the response to a scrape that has failed for lack of metadata, and undefined for any other failure. */
+export function respondInOutage(metrics: Metrics, exchange: Exchange, error: unknown): HttpResponse | undefined {
+  if (errorCode(error) !== 'unavailable' || !isScrape(exchange.method, exchange.path, exchange.header('accept')))
+    return;
+  const conditions = metrics.probedConditions();
+  if (conditions.length === 0) return;
+  const headers = { 'content-type': outageMetricsType, 'cache-control': 'no-store' };
+  return { status: 200, headers, body: Buffer.from(outageMetrics(conditions)) };
 }
 
 function probeResponse(isUp: boolean, body: object): HttpResponse {

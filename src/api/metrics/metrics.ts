@@ -16,6 +16,7 @@ import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
 import { CallTallies, type EngineTallies, OperationTallies } from './counters.js';
 import { type CountLookup, innerPrefix, type Lookups, LookupTallies, lookupsIn } from './lookup-tallies.js';
 import { namespaceMetrics, quotaMetrics } from './namespace-metrics.js';
+import type { ProbedCondition } from './outage-metrics.js';
 import { taskMetrics } from './task-metrics.js';
 import { addUpstreamMetrics, type UpstreamCounts } from './upstream-metrics.js';
 
@@ -46,8 +47,13 @@ export interface MetricsDeps {
     isReadOnly(): boolean;
     /** Undefined without a data directory. */
     readonly freeBytes?: (() => Promise<number>) | undefined;
-    /** In Unix milliseconds. Undefined unless the server is a Raft node with mutual TLS. */
+    /** In Unix milliseconds. Undefined if the server has no such certificate. */
+    readonly certificateEnd?: (() => number) | undefined;
     readonly peerCertificateEnd?: (() => number) | undefined;
+    /** In Unix milliseconds. Resolves to undefined if the server never had a backup. */
+    lastBackupAt?(): Promise<number | undefined>;
+    /** The conditions that the probes show to everyone. */
+    probedConditions?(): readonly ProbedCondition[];
     spooledBytes(): number;
     ignoredTokens(): number;
     workerDeaths(): number;
@@ -79,6 +85,7 @@ export interface Metrics {
   readonly contentType: string;
   snapshot(): Promise<Snapshot>;
   render(): Promise<string>;
+  probedConditions(): readonly ProbedCondition[];
 }
 
 let processRegistry: Registry | undefined;
@@ -119,7 +126,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     });
   gauge('cairn_connections', 'Open client connections.', connections);
   if (once !== undefined) {
-    const { freeBytes, scrub, cacheReads, difference, peerCertificateEnd } = once;
+    const { freeBytes, scrub, cacheReads, difference, certificateEnd, peerCertificateEnd } = once;
     gauge('cairn_store_blobs', 'Number of blobs in the store.', async () => (await once.usage()).blobs);
     gauge(
       'cairn_store_bytes',
@@ -141,6 +148,11 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
       async () => (await once.usage()).stuckBytes ?? 0,
     );
     gauge(
+      'cairn_store_kept_bytes',
+      'Bytes of deleted and repacked objects that the bucket keeps for --keep-deleted.',
+      async () => (await once.usage()).keptBytes ?? 0,
+    );
+    gauge(
       'cairn_read_only',
       '1 while the server rejects writes, for example because its disk is full; otherwise 0.',
       () => Number(once.isReadOnly()),
@@ -151,8 +163,22 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     }
     const spooled = 'Disk space in bytes that is reserved for the temporary files of slow RPC messages.';
     gauge('cairn_message_spool_bytes', spooled, once.spooledBytes);
+    if (certificateEnd !== undefined) {
+      const expiry = 'Unix time at which the certificate of --tls-cert expires.';
+      gauge('cairn_tls_certificate_expiry_timestamp_seconds', expiry, () => certificateEnd() / 1000);
+    }
+    new Gauge({
+      name: 'cairn_backup_completed_timestamp_seconds',
+      help: 'Unix time at which the last complete backup of this deployment ended. Absent if it never had one.',
+      registers,
+      async collect() {
+        const time = await once.lastBackupAt?.();
+        if (time === undefined) this.remove();
+        else this.set(time / 1000);
+      },
+    });
     if (peerCertificateEnd !== undefined) {
-      const expiry = 'Unix time at which the certificate that this node presents to its Raft peers expires.';
+      const expiry = 'Unix time at which the certificate that this node presents to its peers expires.';
       gauge('cairn_peer_certificate_expiry_timestamp_seconds', expiry, () => peerCertificateEnd() / 1000);
     }
     if (scrub !== undefined) {
@@ -230,6 +256,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
       ]);
     },
     contentType: registry.contentType,
+    probedConditions: () => once?.probedConditions?.() ?? [],
     snapshot,
     async render() {
       const usage = once?.namespaces?.();

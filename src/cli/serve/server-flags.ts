@@ -290,9 +290,9 @@ export function addServerFlags(command: Command): void {
     parseZone,
   );
   option(
-    '--advertise <ip:port>',
-    'address at which other nodes and clients reach this server; in a cluster, never that of a load balancer (default: from --listen)',
-    parseEndpoint,
+    '--advertise <host:port>',
+    'address at which other nodes reach this server, and clients too if it is an IP address; in a cluster, never that of a load balancer (default: from --listen)',
+    parseAdvertised,
   );
   option(
     '--client-advertise <ip:port>',
@@ -310,7 +310,7 @@ export function addServerFlags(command: Command): void {
   );
   option(
     '--peers <list>',
-    'initial Raft members as NAME=HOST:PORT,..., including this node; after bootstrap, used to find members that have moved',
+    'initial Raft members as NAME=HOST:PORT,...; a node that is not listed joins through them; after bootstrap, used to find members that have moved',
     parseInitialMembers,
   );
   repeated('--join <address>', 'join the Raft group of the node at this peer address; repeatable', addressText);
@@ -320,7 +320,10 @@ export function addServerFlags(command: Command): void {
   );
   command.option('--peer-tls-cert <file>', 'certificate for mutual TLS between nodes (PEM, with OU=node)');
   command.option('--peer-tls-key <file>', 'private key for --peer-tls-cert');
-  command.option('--peer-tls-ca <file>', 'CA that signs the certificates of all nodes');
+  command.option(
+    '--peer-tls-ca <file>',
+    'CA that signs the certificates of all nodes; without Raft, it needs no --peer-tls-cert',
+  );
   command.option('--peer-insecure', 'allow a non-loopback peer address without TLS; --insecure implies it');
   repeated('--etcd <url>', `etcd endpoint; repeatable (default: ${defaults.etcd[0]})`, (text) => text);
   command.option('--etcd-user <name>', 'log in to etcd as this user');
@@ -475,15 +478,14 @@ function settingsAmong(flags: ServeFlags): Partial<ServerConfig> {
   return Object.fromEntries(Object.entries(flags).filter(([name]) => name in defaults));
 }
 
-function raftConfig(flags: RaftFlags): RaftConfig {
+function raftConfig(flags: RaftFlags & Partial<Pick<ServerConfig, 'meta'>>): RaftConfig {
   const { raft } = serverConfig();
   const { peerTlsCert: cert, peerTlsKey: key, peerTlsCa: ca } = flags;
   const given = [cert, key, ca].filter((file) => file !== undefined).length;
-  if (given === 1 || given === 2) {
-    throw new CairnError(
-      'invalid_argument',
-      'TLS between nodes needs --peer-tls-cert, --peer-tls-key and --peer-tls-ca',
-    );
+  const hasOnlyCa = given === 1 && ca !== undefined && flags.meta !== 'raft';
+  if ((given === 1 || given === 2) && !hasOnlyCa) {
+    const needed = 'TLS between nodes needs --peer-tls-cert, --peer-tls-key and --peer-tls-ca';
+    throw new CairnError('invalid_argument', flags.meta === 'raft' ? needed : `${needed}, or the CA alone`);
   }
   return {
     listen: flags.peerListen ?? raft.listen,
@@ -492,6 +494,7 @@ function raftConfig(flags: RaftFlags): RaftConfig {
     ...(flags.joinSecretFile !== undefined && { joinSecretFile: flags.joinSecretFile }),
     advertise: flags.peerAdvertise,
     tls: cert && key && ca ? { cert, key, ca } : undefined,
+    ...(hasOnlyCa && { ca }),
   };
 }
 
@@ -532,6 +535,11 @@ function positive(text: string): number {
   const count = parseCount(text, 'the count');
   if (count === 0) throw new CairnError('invalid_argument', 'it must be at least 1');
   return count;
+}
+
+function parseAdvertised(text: string): ServerConfig['advertise'] {
+  const { host, port } = parseListenAddress(text);
+  return { ip: host, port };
 }
 
 function parseEndpoint(text: string): ServerConfig['advertise'] {

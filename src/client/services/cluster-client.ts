@@ -111,10 +111,13 @@ export class ClusterClient {
   }
 
   /** Returns the responding node's health conditions and clock time. Servers before 0.3.0 report only readiness. */
-  async nodeHealth(signal?: AbortSignal): Promise<{ conditions: Condition[]; time?: number; nodeId?: string }> {
+  async nodeHealth(
+    signal?: AbortSignal,
+    { withoutConditions = false } = {},
+  ): Promise<{ conditions: Condition[]; time?: number; nodeId?: string }> {
     const options = signal && { signal };
     try {
-      const { conditions, timeMs, nodeId } = await called(this.#service.getNodeHealth({}, options));
+      const { conditions, timeMs, nodeId } = await called(this.#service.getNodeHealth({ withoutConditions }, options));
       return { conditions: conditions.map(decodeCondition), time: Number(timeMs), nodeId };
     } catch (error) {
       if (errorCode(error) !== 'unimplemented') throw error;

@@ -24,6 +24,11 @@ const unknownAuthority: Reason = {
     `the certificate of ${host} is signed by an unknown CA: pass the CA bundle with --ca, $CAIRN_CA or \`ca\``,
   isPermanent: true,
 };
+const expired: Reason = { describe: ({ host }) => `the certificate of ${host} has expired`, isPermanent: true };
+const otherName: Reason = {
+  describe: ({ host }) => `the certificate of ${host} does not match its host name: is the address correct?`,
+  isPermanent: true,
+};
 const wantsCertificate: Reason = {
   describe: ({ host }) => `${host} requires a client certificate: pass one with --cert and --key`,
   isPermanent: true,
@@ -60,11 +65,8 @@ const reasons: Readonly<Record<string, Reason>> = {
   UNABLE_TO_GET_ISSUER_CERT: unknownAuthority,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: unknownAuthority,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: unknownAuthority,
-  CERT_HAS_EXPIRED: { describe: ({ host }) => `the certificate of ${host} has expired`, isPermanent: true },
-  ERR_TLS_CERT_ALTNAME_INVALID: {
-    describe: ({ host }) => `the certificate of ${host} does not match its host name: is the address correct?`,
-    isPermanent: true,
-  },
+  CERT_HAS_EXPIRED: expired,
+  ERR_TLS_CERT_ALTNAME_INVALID: otherName,
   ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: wantsCertificate,
   ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE: wantsCertificate,
 };
@@ -98,6 +100,36 @@ export function isPermanent(failure: CairnError): boolean {
 
 export function hasUnknownAuthority(failure: Error): boolean {
   return reasonOf(failure.cause) === unknownAuthority;
+}
+
+/** The same failures between servers, which have other flags than a client. */
+const peerProblems = new Map<Reason | undefined, { readonly cause: string; readonly remedy: string }>([
+  [
+    unknownAuthority,
+    { cause: 'has a certificate from an unknown CA', remedy: 'give every server that CA with --peer-tls-ca' },
+  ],
+  [
+    otherName,
+    {
+      cause: 'has a certificate that lacks this host',
+      remedy: 'add the host to its subjectAltName, or give that server an --advertise that the certificate has',
+    },
+  ],
+  [expired, { cause: 'has an expired certificate', remedy: 'replace the files of its --tls-cert and --tls-key' }],
+  [
+    wantsCertificate,
+    {
+      cause: 'requires a client certificate',
+      remedy: 'give every server --peer-tls-cert, --peer-tls-key and --peer-tls-ca',
+    },
+  ],
+]);
+
+/** Undefined unless a certificate has caused the failure. The cause is a clause about the other server. */
+export function peerCertificateProblem(
+  failure: unknown,
+): { readonly cause: string; readonly remedy: string } | undefined {
+  return isError(failure) ? (peerProblems.get(reasonOf(failure)) ?? peerCertificateProblem(failure.cause)) : undefined;
 }
 
 /** Omits the query and the token of a link, which may be secrets. */

@@ -67,7 +67,7 @@ export class Bootstrap {
       this.#fail(
         groupId === ''
           ? `--peers is ${initialNames.join(', ') || 'empty'} on ${name}, but ${this.names.join(', ')} on this node: give every node the same list`
-          : `${name} is already in a group: start this node with --join ${member.address} instead of --peers`,
+          : `${name} is already in a group: start this node with --join ${member.address} instead of --peers, or with a --peers that does not list it`,
       );
       return;
     }

@@ -13,7 +13,7 @@ export interface FollowNodesDeps extends Pick<PeersDeps, 'clock' | 'token' | 'du
   readonly logger: Pick<ReturnType<typeof createLogger>, 'warn'>;
   readonly kv: Pick<KvStore, 'txn' | 'range' | 'watch'>;
   readonly random: Random;
-  readonly tls: ServerConfig['raft']['tls'];
+  readonly tls: Pick<ServerConfig['raft'], 'tls' | 'ca'>;
 }
 
 export interface NodeView {
@@ -40,7 +40,7 @@ export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
     token,
     tracer,
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
-    currentTls: tls && currentPeerTls(tls),
+    currentTls: currentPeerTls(tls),
   });
   nodes.onChange(() => peers.closeOutdated());
   return {

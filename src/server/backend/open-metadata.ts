@@ -33,7 +33,6 @@ import type { createLogger } from '../config/logger.js';
 import { type OpenedPeerTls, openPeerTls } from '../config/peer-tls.js';
 import { readPasswordFile } from '../config/read-pem.js';
 import { newTaskRunner } from '../config/runtime.js';
-import { peerCertificateCheck } from '../health/certificate-check.js';
 import type { Finding, HealthCheck } from '../health/health-monitor.js';
 import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
 import { type RaftThread, type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
@@ -263,11 +262,12 @@ async function openGroup(deps: MetadataDeps): Promise<OpenedEngine> {
 async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Promise<OpenedEngine> {
   const { logger, clock, makeSpace, setReadOnly = () => {}, onWaiting } = deps;
   const { data, nodeId, role, raft } = deps.config;
-  const { listen, initialMembers, join: addresses } = raft;
-  const self = initialMembers.find(({ name }) => name === nodeId);
-  if (initialMembers.length > 0 && self === undefined) {
-    throw new CairnError('invalid_argument', `node ${nodeId} is not listed in --peers`);
-  }
+  const self = raft.initialMembers.find(({ name }) => name === nodeId);
+  // A cluster then grows with the configuration file of its first nodes.
+  const [initialMembers, others] = self === undefined ? [[], raft.initialMembers] : [raft.initialMembers, []];
+  const [{ listen }, addresses] = [raft, [...new Set([...raft.join, ...others.map(({ address }) => address)])]];
+  if (others.length > 0 && !(await isRaftDirectory(data)))
+    logger.warn(`node ${nodeId} is not listed in --peers, so it waits for their group, and joins it`);
   const advertise = raft.advertise ?? self?.address;
   const options = {
     name: nodeId,
@@ -319,9 +319,6 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
     peerCertificates: tls?.files,
     directories: async () =>
       (await nodeFileSystem.list(state)).filter((name) => /^\d+$/.test(name)).map((name) => join(state, name)),
-    healthChecks: async ({ rows, serving }) => [
-      quorumCheck('raft', rows, serving, () => wrongDirectory),
-      ...(tls === undefined ? [] : [peerCertificateCheck(tls.files, clock)]),
-    ],
+    healthChecks: async ({ rows, serving }) => [quorumCheck('raft', rows, serving, () => wrongDirectory)],
   };
 }

@@ -38,7 +38,7 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
   const hasBlobs = engineOf(config).isShared && config.bucket === undefined;
   const token = new NodeToken({ ...deps, nodeId: config.nodeId });
   const { durability, raft } = config;
-  const following = { logger, kv, clock, random, durability, tracer, tls: raft.tls, token: () => token.text() };
+  const following = { logger, kv, clock, random, durability, tracer, tls: raft, token: () => token.text() };
   if (engineOf(config).isShared && config.bucket !== undefined) await refuseDuplicateNode(following, config.nodeId);
   let generation: StoreGeneration | undefined;
   if (hasBlobs && storeId !== undefined) {

@@ -34,7 +34,7 @@ export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {
 /** Rejects if the metadata cannot be read. */
 export async function openWorkerReplication(deps: WorkerReplicationDeps): Promise<WorkerReplication> {
   const { config, keyRecords, clock, serving } = deps;
-  const nodeView = await followNodes({ ...deps, durability: config.durability, tls: config.raft.tls });
+  const nodeView = await followNodes({ ...deps, durability: config.durability, tls: config.raft });
   const { map, staleMarks, stores, replicated, clients } = clusterStore({
     ...deps,
     nodeView,

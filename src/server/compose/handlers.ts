@@ -1,6 +1,7 @@
 // Builds the main thread's protocol handlers: RPC with its fast path, HTTP and LMOF for clients, and RPC for other nodes. They share
 // the memory budgets and one shutdown signal.
 
+import { isIP } from 'node:net';
 import type { Accounts } from '../../api/auth/accounts.js';
 import type { Links } from '../../api/auth/links.js';
 import { SignIn } from '../../api/auth/sign-in.js';
@@ -191,7 +192,8 @@ function rpcDepsOf(deps: HandlersDeps) {
     tokens,
     tokenHolders,
     budget,
-    advertise: config.clientAdvertise ?? config.advertise,
+    // The message has no field for a host name.
+    advertise: config.clientAdvertise ?? (isIP(config.advertise?.ip ?? '') === 0 ? undefined : config.advertise),
     recommendedConcurrency,
     admit: deps.tier?.guard.rpc(admit) ?? admit,
     isTier: deps.tier !== undefined,

@@ -63,6 +63,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor, deps.lookups));
   monitor.add(
     scrubCheck({
+      nodeId: config.nodeId,
       clock,
       isInBucket: isOnBucket,
       bucketIntervalSeconds: config.bucket?.scrubIntervalSeconds,
@@ -82,7 +83,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
     isOnBucket,
     areStateless: isStateless(config),
     map: () => (replication?.isReplicated ? replication.map : undefined),
-    healthOf: (nodeId, signal) => new ClusterClient(transportOver(peers.transportTo(nodeId))).nodeHealth(signal),
+    healthOf: (nodeId, ...call) => new ClusterClient(transportOver(peers.transportTo(nodeId))).nodeHealth(...call),
   });
 }
 

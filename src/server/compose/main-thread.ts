@@ -9,6 +9,7 @@ import { meteredCache } from '../../api/metrics/cache-metrics.js';
 import { EngineTallies } from '../../api/metrics/counters.js';
 import { createMetrics, type Metrics, type Snapshot } from '../../api/metrics/metrics.js';
 import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
+import { LastBackup } from '../../backup/last-backup.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
 import { Listeners } from '../../base/async/listeners.js';
@@ -42,6 +43,7 @@ import { openTier } from '../tier/open-tier.js';
 import { composeAccounts } from './accounts.js';
 import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner, startKeyCleaner } from './cache-keys.js';
 import { whenCacheMustRestart } from './cache-losses.js';
+import { watchCertificates } from './certificates.js';
 import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
@@ -81,7 +83,7 @@ export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'liste
   /** Polls the settings of the OIDC issuers from now on. The result reloads them immediately, and never rejects. */
   followIssuers(read: ReadIssuers): () => Promise<void>;
   /** Does nothing without peer certificates. Never rejects. */
-  reloadPeerCertificates(): Promise<void>;
+  reloadCertificates(): Promise<void>;
   /** Joins the cluster. Call it once the node is reachable at `url`. */
   join(url: string): Promise<void>;
   readonly serving: ServingState;
@@ -135,7 +137,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const writtenKeys = new Listeners<[Uint8Array]>();
   const metadata = countingNameChanges(storage.metadata, numbers, writtenKeys);
-  const { kv, peerCertificates } = metadata;
+  const { kv } = metadata;
   closers.add(() => storage.store.close());
   await tier?.startSaving();
   closers.add(() => tier?.stopSaving());
@@ -189,6 +191,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   };
 
   // Scrubbing, health and metrics.
+  const certificates = await watchCertificates(base);
+  const lastBackup = new LastBackup({ kv, clock });
   const scrub = await backend.openScrubber();
   closers.add(() => scrub.scrubber.close());
   monitor.add(accessCheck(ownAccounts.issuers, auditLog));
@@ -222,7 +226,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       spooledBytes: () => Atomics.load(numbers.spoolKib, 0) * kib,
       ignoredTokens: () => tokens.ignoredCount,
       workerDeaths: deps.workerDeaths,
-      peerCertificateEnd: peerCertificates && (() => peerCertificates.validity.to),
+      ...certificates.metrics,
+      lastBackupAt: () => lastBackup.read(),
+      probedConditions: () => monitor.probed,
       others: workerSnapshots,
     },
   });
@@ -368,7 +374,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       monitor.add(issuersReloadCheck(reload));
       return () => reload.runNow();
     },
-    reloadPeerCertificates: async () => peerCertificates?.reload(),
+    reloadCertificates: certificates.reload,
     async join(url) {
       await retention.beforeJoin();
       await cluster.join(url, [

@@ -10,6 +10,7 @@ import { gradleDiscards } from '../../api/gateway/http-cache/gradle-discards.js'
 import { type HttpDeps, httpHandler } from '../../api/http/http-handler.js';
 import { type LinkRoutesDeps, linkRoutes } from '../../api/http/link-routes.js';
 import { type NamedFileDeps, namedFileRoute } from '../../api/http/named-file-route.js';
+import { respondInOutage } from '../../api/http/routes.js';
 import { createCors } from '../../api/listener/cors.js';
 import {
   type ClientHandlers,
@@ -59,6 +60,7 @@ export function clientHandlers(thread: ThreadDeps & BlobDeps, deps: ClientDeps):
   const { authorizer, metrics, keys, services, forwardsWrites, apiRoutes = [] } = deps;
   const gateways = enabledGateways(config.gateways);
   const httpDeps = { ...thread, ...deps, random: keys.random };
+  const discard = gradleDiscards({ clock, logger, onDiscarded: metrics.observeDiscard });
   const methods = [
     ...ownMethods(thread),
     ...fileReadMethods(deps),
@@ -75,7 +77,7 @@ export function clientHandlers(thread: ThreadDeps & BlobDeps, deps: ClientDeps):
     http: httpHandler({
       ...httpDeps,
       explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
-      respondToFailed: gradleDiscards({ clock, logger, onDiscarded: metrics.observeDiscard }),
+      respondToFailed: (...failure) => discard(...failure) ?? respondInOutage(metrics, ...failure),
       apiRoutes: [...apiRoutes, namedFileRoute(httpDeps), ...linkRoutes(httpDeps), ...gateways.routes(keys)],
     }),
   };

@@ -41,7 +41,7 @@ export interface TlsFiles {
 export interface RaftConfig {
   /** The address of the peer listener. */
   readonly listen: PeerAddress;
-  /** The members that bootstrap a group, including this node; if empty, this node alone. Ignored once the group exists. */
+  /** The members that bootstrap a group; if empty, this node alone. A node that is not among them joins their group. */
   readonly initialMembers: readonly { readonly name: string; readonly address: string }[];
   /** Addresses of members of an existing group, to join it instead of bootstrapping one. */
   readonly join: readonly string[];
@@ -51,6 +51,8 @@ export interface RaftConfig {
   readonly advertise: string | undefined;
   /** Mutual TLS between nodes. If undefined, they use plaintext. */
   readonly tls: PeerTlsFiles | undefined;
+  /** Without `tls`: the file of the CA by which a server with etcd or PostgreSQL verifies the others' certificates. */
+  readonly ca?: string | undefined;
 }
 
 export interface PeerAddress {
@@ -172,7 +174,10 @@ export interface ServerConfig {
   readonly recommendedConcurrency: number;
   /** Whether blob transfers require a token from GetTransportDetails. */
   readonly transportTokens: 'optional' | 'required';
-  /** The IP literal and port at which other nodes and clients reach this server. In a cluster, it must lead to no other node. */
+  /**
+   * Where other nodes and clients reach this server. In a cluster, it must lead to no other node. `ip` may be a host name, which only
+   * the nodes use.
+   */
   readonly advertise: { readonly ip: string; readonly port: number } | undefined;
   /** The address that clients are given for blob transfers. Defaults to `advertise`, then to the one that they connected to. */
   readonly clientAdvertise: ServerConfig['advertise'];

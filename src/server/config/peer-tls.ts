@@ -39,16 +39,19 @@ export async function openPeerTls(
  * For the connections of replication, in any thread. The result reads the files for each new connection, and keeps the
  * previous certificates while they are unusable. `openPeerTls` logs that.
  */
-export function currentPeerTls({ cert, key, ca }: NonNullable<RaftConfig['tls']>): () => PeerTls {
-  const read = () => ({ cert: readPem(cert), key: readPem(key), ca: readPem(ca) });
+export function currentPeerTls({ tls, ca }: Pick<RaftConfig, 'tls' | 'ca'>): (() => Partial<PeerTls>) | undefined {
+  const caFile = tls?.ca ?? ca;
+  if (caFile === undefined) return undefined;
+  const read = () => ({ ca: readPem(caFile), ...(tls && { cert: readPem(tls.cert), key: readPem(tls.key) }) });
   let current = read();
   return () => {
     try {
       const changed = read();
+      const { cert, key } = changed;
       // These throw for a file that is empty or half replaced. Without a CA, Node would trust the public ones.
-      const isPair = new X509Certificate(changed.cert).checkPrivateKey(createPrivateKey(changed.key));
       new X509Certificate(changed.ca);
-      const losesUnit = isForNodes(current.cert) && !isForNodes(changed.cert);
+      const isPair = cert === undefined || new X509Certificate(cert).checkPrivateKey(createPrivateKey(key!));
+      const losesUnit = cert !== undefined && isForNodes(current.cert!) && !isForNodes(cert);
       if (isPair && !losesUnit) current = changed;
     } catch {}
     return current;

@@ -3,12 +3,14 @@
 // is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
+import { resultWithin } from '../../base/async/result-within.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCode, errorReason } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
 import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/monitoring/health.js';
 import { wrongNode } from '../../base/network/recipient.js';
 import { shellWord } from '../../base/text/shell-word.js';
+import { peerCertificateProblem } from '../../client/transport/connection-failure.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import { coordinatorIn } from '../../cluster/coordinator-election.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
@@ -32,11 +34,13 @@ import { stopObstacles } from './stop-obstacles.js';
 const healthPeersConcurrencyMax = 32;
 /** The timeout for a node that is offline, and so will probably not respond. One that runs may wait for its checks. */
 const healthOfflinePeerMillisecondsMax = healthLimits.healthWaitMillisecondsMax + 500;
+/** The shortest pause between two rounds of calls for the metrics. */
+export const linkCheckMilliseconds = 10_000;
 
 export interface ClusterHealthDeps {
   readonly nodeId: string;
   readonly monitor: Pick<HealthMonitor, 'parts' | 'conditions'>;
-  readonly clock: Pick<Clock, 'after' | 'now'>;
+  readonly clock: Pick<Clock, 'after' | 'now' | 'monotonic'>;
   readonly rows: Pick<FollowedRows, 'get' | 'isCurrent'>;
   readonly nodes: Pick<Nodes, 'list' | 'find'>;
   readonly members: Pick<Members, 'list'> | undefined;
@@ -50,6 +54,7 @@ export interface ClusterHealthDeps {
   healthOf(
     nodeId: string,
     signal: AbortSignal,
+    options: { readonly withoutConditions: boolean },
   ): Promise<{ readonly conditions: readonly Condition[]; readonly time?: number; readonly nodeId?: string }>;
 }
 
@@ -85,13 +90,18 @@ function otherNode(url: string, { message }: Error): Condition {
   };
 }
 
+const unansweredCodes = new Set(['other_cluster', 'wrong_node', 'peer_tls_fails']);
+
 /** Whether the node itself has responded, and not another server in its place. */
 function hasResponded(responses: Responses, nodeId: string): boolean {
-  return responses.get(nodeId)?.every(({ code }) => code !== 'other_cluster' && code !== 'wrong_node') === true;
+  return responses.get(nodeId)?.every(({ code }) => !unansweredCodes.has(code)) === true;
 }
 
 export class ClusterHealth implements ClusterHealthSource {
   #round: Promise<Responses> | undefined;
+  /** By node: what the last call to it has shown, apart from its own conditions. Undefined if it did not respond. */
+  readonly #links = new Map<string, readonly Condition[] | undefined>();
+  #linkCheck: { readonly at: number; readonly done: Promise<unknown> } | undefined;
 
   constructor(private readonly deps: ClusterHealthDeps) {}
 
@@ -103,12 +113,32 @@ export class ClusterHealth implements ClusterHealthSource {
     return this.#reportOf(...(await Promise.all([this.#query(), this.#diagnoseOffline()])));
   }
 
-  /** Queries no other node and probes no bucket. For metrics, which are scraped from every node. */
+  /**
+   * For the metrics, which are scraped from every node. It has what calls show of the other nodes, but not their own conditions. It
+   * probes no bucket, and does not wait for a node that is silent.
+   */
   async localReport(): Promise<HealthReport> {
-    const { nodeId, nodes, monitor } = this.deps;
-    const online = nodes.list().filter(({ isOnline }) => isOnline);
-    const responses = new Map<string, readonly Condition[]>(online.map((node) => [node.nodeId, []]));
-    return this.#reportOf(responses.set(nodeId, await monitor.conditions(false)));
+    const { nodeId, nodes, monitor, clock } = this.deps;
+    if (this.#linkCheck === undefined || clock.monotonic() - this.#linkCheck.at >= linkCheckMilliseconds) {
+      for (const known of this.#links.keys()) if (nodes.find(known) === undefined) this.#links.delete(known);
+      const done = this.#queryNodes(this.#others(), healthLimits.healthPeerMillisecondsMax, true);
+      this.#linkCheck = { at: clock.monotonic(), done };
+    }
+    const checked = resultWithin(clock, healthLimits.healthWaitMillisecondsMax, this.#linkCheck.done);
+    const [own] = await Promise.all([monitor.conditions(false), checked]);
+    const [ofOnline, ofOffline] = [
+      new Map([[nodeId, own as readonly Condition[]]]),
+      new Map<string, readonly Condition[]>(),
+    ];
+    for (const { nodeId: other, isOnline } of this.#others()) {
+      const found = isOnline && !this.#links.has(other) ? [] : this.#links.get(other);
+      if (found !== undefined) (isOnline ? ofOnline : ofOffline).set(other, found);
+    }
+    return this.#reportOf(ofOnline, ofOffline);
+  }
+
+  #others(): ClusterNode[] {
+    return this.deps.nodes.list().filter(({ nodeId }) => nodeId !== this.deps.nodeId);
   }
 
   async stopObstacles(nodeId: string): Promise<string[]> {
@@ -182,74 +212,80 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async #queryAll(): Promise<Responses> {
-    const { nodeId, nodes, rows, monitor, clock } = this.deps;
-    const responses = new Map<string, readonly Condition[]>([[nodeId, []]]);
+    const { nodeId, rows, monitor } = this.deps;
     // An offline node would only make every report wait for the timeout.
-    const waiting = nodes.list().filter((node) => node.nodeId !== nodeId && (node.isOnline || !rows.isCurrent));
-    const timeout = new AbortController();
-    const cancel = clock.after(healthLimits.healthPeerMillisecondsMax, () => timeout.abort());
-    const queryEach = async () => {
-      for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
-        const conditions = await this.#queryNode(node, timeout.signal);
-        if (conditions !== undefined)
-          responses.set(
-            node.nodeId,
-            conditions.map((each) => ({ ...each, node: node.nodeId })),
-          );
-      }
-    };
-    const queries = Array.from({ length: Math.min(waiting.length, healthPeersConcurrencyMax) }, queryEach);
-    const [own] = await Promise.all([monitor.conditions(true), ...queries]);
-    cancel();
-    return responses.set(nodeId, own);
+    const asked = this.#others().filter(({ isOnline }) => isOnline || !rows.isCurrent);
+    const [own, others] = await Promise.all([
+      monitor.conditions(true),
+      this.#queryNodes(asked, healthLimits.healthPeerMillisecondsMax),
+    ]);
+    return new Map([[nodeId, own], ...others]);
   }
 
   /** A running server counts as offline if its disk, link or clock fails, or if it is in another cluster. The operator must learn which. */
-  async #diagnoseOffline(): Promise<Responses> {
-    const { nodeId, nodes, clock } = this.deps;
-    const offline = nodes.list().filter((node) => node.nodeId !== nodeId && !node.isOnline);
+  #diagnoseOffline(): Promise<Responses> {
+    const offline = this.#others().filter(({ isOnline }) => !isOnline);
+    return this.#queryNodes(offline, healthOfflinePeerMillisecondsMax);
+  }
+
+  async #queryNodes(
+    nodes: readonly ClusterNode[],
+    milliseconds: number,
+    withoutConditions = false,
+  ): Promise<Responses> {
+    const [waiting, responses] = [[...nodes], new Map<string, readonly Condition[]>()];
     const timeout = new AbortController();
-    const cancel = clock.after(healthOfflinePeerMillisecondsMax, () => timeout.abort());
-    const queries = offline.slice(0, healthPeersConcurrencyMax).map(async (node) => {
-      const conditions = await this.#queryNode(node, timeout.signal);
-      return conditions ? [[node.nodeId, conditions.map((each) => ({ ...each, node: node.nodeId }))] as const] : [];
-    });
-    return new Map((await Promise.all(queries).finally(cancel)).flat());
+    const cancel = this.deps.clock.after(milliseconds, () => timeout.abort());
+    const queryEach = async () => {
+      for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
+        const { nodeId } = node;
+        const about = (conditions: readonly Condition[]) => conditions.map((each) => ({ ...each, node: nodeId }));
+        const found = await this.#queryNode(node, timeout.signal, withoutConditions);
+        this.#links.set(nodeId, found && about(found.ofLink));
+        if (found !== undefined) responses.set(nodeId, about([...(found.own ?? []), ...found.ofLink]));
+      }
+    };
+    await Promise.all(Array.from({ length: Math.min(waiting.length, healthPeersConcurrencyMax) }, queryEach));
+    cancel();
+    return responses;
   }
 
   /** Undefined if the node does not respond. */
   async #queryNode(
     node: Pick<ClusterNode, 'nodeId' | 'url'>,
     signal: AbortSignal,
-  ): Promise<readonly Condition[] | undefined> {
+    withoutConditions: boolean,
+  ): Promise<{ readonly own?: readonly Condition[]; readonly ofLink: readonly Condition[] } | undefined> {
     const { nodeId, clock, healthOf, isInOtherGroup } = this.deps;
-    const skew = {
-      part: 'nodes',
-      code: 'clock_skew',
-      state: 'degraded',
-      advice: 'synchronize the clocks, for example with NTP',
-    } as const;
+    const degraded = { part: 'nodes', state: 'degraded' } as const;
+    const skew = { ...degraded, code: 'clock_skew', advice: 'synchronize the clocks, for example with NTP' };
     try {
-      const { conditions, time = clock.now(), nodeId: responder } = await healthOf(node.nodeId, signal);
+      const response = await healthOf(node.nodeId, signal, { withoutConditions });
+      const { conditions: own, time = clock.now(), nodeId: responder } = response;
       // A node of release 0.8.0 or earlier responds to a call for any recipient.
       if (responder && responder !== node.nodeId) throw wrongNode(node.nodeId, responder);
       const difference = Math.abs(time - clock.now());
-      if (difference <= healthLimits.clockSkewMillisecondsMax) return conditions;
-      return [
-        ...conditions,
-        { ...skew, message: `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}` },
-      ];
+      if (difference <= healthLimits.clockSkewMillisecondsMax) return { own, ofLink: [] };
+      const message = `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}`;
+      return { own, ofLink: [{ ...skew, message }] };
     } catch (error) {
-      if (errorReason(error) === 'wrong_node') return [otherNode(node.url, error as Error)];
+      if (errorReason(error) === 'wrong_node') return { ofLink: [otherNode(node.url, error as Error)] };
+      const problem = peerCertificateProblem(error);
+      if (problem !== undefined) {
+        const message = `${nodeId} cannot call it, because ${node.url} ${problem.cause}`;
+        return {
+          ofLink: [{ ...degraded, code: 'peer_tls_fails', message, advice: problem.remedy, refusesWrites: true }],
+        };
+      }
       const { cause } = error as Error;
       if (errorCode(cause) !== 'unauthenticated') {
         // A server that has stopped its metadata cannot check a token, but its peer port still names its group.
         const isForeign = !signal.aborted && (await isInOtherGroup?.(node.nodeId).catch(() => false));
-        return isForeign ? [otherCluster(node.nodeId)] : undefined;
+        return isForeign ? { ofLink: [otherCluster(node.nodeId)] } : undefined;
       }
-      if ((cause as Error).message.endsWith(invalidTokenMessage)) return [otherCluster(node.nodeId)];
+      if ((cause as Error).message.endsWith(invalidTokenMessage)) return { ofLink: [otherCluster(node.nodeId)] };
       const message = `it rejects the requests of ${nodeId}, probably because their clocks differ by half an hour or more`;
-      return [{ ...skew, message, refusesWrites: true }];
+      return { ofLink: [{ ...skew, message, refusesWrites: true }] };
     }
   }
 }

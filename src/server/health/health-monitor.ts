@@ -25,7 +25,7 @@ export interface HealthCheck {
 
 export interface HealthMonitorDeps {
   readonly nodeId: string;
-  readonly serving: Pick<ServingState, 'setReadOnly' | 'setReadObstacle'>;
+  readonly serving: Pick<ServingState, 'setReadOnly' | 'setReadObstacle' | 'reason' | 'readObstacle'>;
   readonly clock: Clock;
 }
 
@@ -44,6 +44,13 @@ export class HealthMonitor {
 
   get parts(): HealthPart[] {
     return this.#sources.map(({ check }) => check.part);
+  }
+
+  /** The conditions that `/healthz` and `/readyz` name. */
+  get probed(): Pick<Condition, 'part' | 'code'>[] {
+    const { reason, readObstacle } = this.deps.serving;
+    const all = this.#sources.flatMap(({ check: { part }, findings }) => findings.map(({ code }) => ({ part, code })));
+    return [...new Set([reason, readObstacle])].flatMap((named) => all.find(({ code }) => code === named) ?? []);
   }
 
   add(check: HealthCheck): void {

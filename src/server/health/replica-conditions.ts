@@ -69,7 +69,7 @@ export function nodeConditions(view: ClusterView): Condition[] {
             ? addressAdvice
             : view.areStateless
               ? 'if it has stopped, wait: it leaves the list within a minute; otherwise check its --advertise and the network'
-              : `start it, or check the network to it if it is running; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\``,
+              : `start it, or check the network to it if it is running; if the node or its disk is permanently lost, run \`cairn cluster replace ${name}\` before you add another node`,
       });
     }
     if (state === 'maintenance') {

@@ -1,10 +1,11 @@
 // Temporary listeners for a server that is slow to start, because it is waiting for its peers or replaying a long log.
-// They serve the liveness probe and report what the server is waiting for; every other request gets 503. A quick start
+// They serve the liveness probe and one metric, and report what the server is waiting for; every other request gets 503. A quick start
 // never opens them, so clients of a restarting server see a refused connection, after which they can safely try another
 // address.
 
 import type { RequestListener } from '../../api/common/request-listener.js';
 import { createProtocolListener, type ProtocolListener } from '../../api/listener/protocol-listener.js';
+import { isScrape, outageMetrics, outageMetricsType } from '../../api/metrics/outage-metrics.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCodeHeader } from '../../base/errors.js';
@@ -62,6 +63,11 @@ export class StartupListeners {
     for (const { host, port } of config.listen.filter(({ port }) => port !== 0)) {
       const originCheck = originChecksFor(config)(host);
       const handler: RequestListener = (request, response) => {
+        if (isScrape(request.method, request.url, request.headers.accept)) {
+          response.writeHead(200, { 'content-type': outageMetricsType, 'cache-control': 'no-store' });
+          response.end(outageMetrics([{ part: 'server', code: 'starting' }]));
+          return;
+        }
         const [status, body] = this.#responseTo(request.url, originCheck(request) === undefined);
         const headers = { 'content-type': 'application/json', 'cache-control': 'no-store' };
         response.writeHead(status, status === 200 ? headers : { ...headers, [errorCodeHeader]: 'unavailable' });

@@ -1,5 +1,5 @@
-// Account administration on a data directory that no server has open. This is how the first admin is created, and how a
-// locked-out admin regains access. Write access to the directory is the only authorization.
+// Account administration on a data directory that no server has open, or directly in etcd or PostgreSQL. This is how the first
+// admin is created, and how a locked-out admin regains access. Write access to the metadata is the only authorization.
 
 import type { Account, LongLivedToken } from '../../api/auth/account-store.js';
 import { type Accounts, openAccounts } from '../../api/auth/accounts.js';
@@ -25,17 +25,19 @@ import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
 import { accountsMarkFile, recordAccountsRemoved } from '../../store/trust/accounts-mark.js';
 import { isRaftDirectory, openMetadata } from '../backend/open-metadata.js';
-import { serverConfig } from '../config/config.js';
+import { type ServerConfig, serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
 
 /**
  * Runs `work` on the accounts of a directory. Throws `failed_precondition` if a server has it open, if it is not a
- * store, or if it belongs to a Raft group; `not_found` if it has no metadata and `make` is false.
+ * store, or if it belongs to a Raft group; `not_found` if it has no metadata and `make` is false. If `config` names
+ * etcd or PostgreSQL, uses that and not the directory.
  */
 export async function withOfflineAccounts<T>(
-  { data, make }: { readonly data: string; readonly make: boolean },
+  { data, make, config }: { readonly data: string; readonly make: boolean; readonly config?: ServerConfig },
   work: (admin: AccountAdmin) => Promise<T>,
 ): Promise<T> {
+  if (config?.meta === 'etcd' || config?.meta === 'postgres') return withAccounts(config, work);
   if (await isRaftDirectory(data)) {
     throw new CairnError(
       'failed_precondition',
@@ -50,14 +52,13 @@ export async function withOfflineAccounts<T>(
     throw withMessage(error, `${(error as Error).message}; while a server runs, log in to it and omit --data`);
   });
   try {
-    return await withAccounts(data, work);
+    return await withAccounts(serverConfig({ data }), work);
   } finally {
     await directory.release();
   }
 }
 
-async function withAccounts<T>(data: string, work: (admin: AccountAdmin) => Promise<T>): Promise<T> {
-  const config = serverConfig({ data });
+async function withAccounts<T>(config: ServerConfig, work: (admin: AccountAdmin) => Promise<T>): Promise<T> {
   const logger = createLogger(config.logLevel);
   const metadata = await openMetadata({ config, logger, clock: systemClock });
   try {
@@ -66,8 +67,10 @@ async function withAccounts<T>(data: string, work: (admin: AccountAdmin) => Prom
     try {
       const existed = accounts.exist();
       const result = await work(new OfflineAccounts(accounts));
-      if (!(await accounts.accountStore.isEmpty())) await accountsMarkFile(data).set();
-      else if (existed) await recordAccountsRemoved(metadata.kv);
+      const isEmpty = await accounts.accountStore.isEmpty();
+      if (isEmpty && existed) await recordAccountsRemoved(metadata.kv);
+      // With shared metadata, the servers set their own marks.
+      if (!isEmpty && config.meta === 'level') await accountsMarkFile(config.data).set();
       return result;
     } finally {
       await accounts.close();

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createSecureServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
@@ -24,7 +25,7 @@ it('replication presents the latest usable certificate on each new connection', 
     token: async () => '',
     clock: systemClock,
     durability: 'disk',
-    currentTls: currentPeerTls({ ...files, ca: authority.ca }),
+    currentTls: currentPeerTls({ tls: { ...files, ca: authority.ca } }),
   });
   onTestFinished(() => {
     peers.close();
@@ -65,4 +66,30 @@ it('the peer port keeps its certificate if the renewed one is not for nodes', as
     await tls.files.reload();
     expect(renewalsCount).toBe(count);
   }
+});
+
+it('a CA alone verifies another server, and the error without one names the flag', async () => {
+  const { cert, key } = authority.server;
+  const server = createSecureServer({ cert: readFileSync(cert), key: readFileSync(key) }, (_request, response) => {
+    response
+      .writeHead(200, { 'content-type': 'application/grpc', 'grpc-status': '5', 'grpc-message': 'reached' })
+      .end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  const call = (ca: string | undefined) => {
+    const peers = new Peers({
+      urlOf: () => `https://localhost:${(server.address() as AddressInfo).port}`,
+      token: async () => '',
+      clock: systemClock,
+      durability: 'disk',
+      currentTls: currentPeerTls({ tls: undefined, ca }),
+    });
+    return peers
+      .storeOf('other')
+      .usage()
+      .finally(() => peers.close());
+  };
+  await expect(call(authority.ca)).rejects.toThrow('reached');
+  await expect(call(undefined)).rejects.toThrow(/unknown CA.*--peer-tls-ca/);
 });

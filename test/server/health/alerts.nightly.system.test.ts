@@ -40,17 +40,70 @@ describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
         const labels = `ALERTS{alertname="${alert}",alertstate="firing",job="cairn",instance="a",severity="warning"}`;
         firing.push({ labels, value: 1 });
       }
-      const test = {
-        interval: '1m',
-        input_series: series,
-        promql_expr_test: [{ expr: 'ALERTS', eval_time: '19m', exp_samples: firing }],
-      };
-      const file = join(directory, 'test.yml');
-      // JSON is YAML.
-      await writeFile(
-        file,
-        JSON.stringify({ rule_files: [join(projectRoot, 'deploy/prometheus/alerts.yml')], tests: [test] }),
-      );
-      expect((await promisify(execFile)(promtool, ['test', 'rules', file])).stdout).toContain('SUCCESS');
+      await expectAlerts(promtool, directory, series, { 19: firing });
+    }));
+
+  it('keeps one alert that names the cause of an outage, also when the server can no longer check the token', () =>
+    withDirectory((directory) => {
+      const condition = (code: string, more = '') =>
+        `cairn_health_condition{job="cairn",instance="a",state="failing",part="metadata",code="${code}"${more}}`;
+      const series = [
+        { series: condition('postgres_unreachable', ',node="n"'), values: '1 1 1 stale' },
+        { series: condition('postgres_unreachable'), values: '_ _ _ 1x5' },
+        { series: condition('no_metadata'), values: '_ _ _ 1x5' },
+      ];
+      const firing = [
+        alert('CairnUnavailable', 'critical', 'job="cairn",instance="a",part="metadata",code="postgres_unreachable"'),
+      ];
+      return expectAlerts(promtool, directory, series, { 1: firing, 2: firing, 3: firing, 4: firing, 8: firing });
+    }));
+
+  it('fires for a slow bucket and a late backup, but not for large requests or a recent backup', () =>
+    withDirectory((directory) => {
+      const latency = (instance: string, perMinute: Readonly<Record<string, number>>) =>
+        Object.entries(perMinute).map(([le, count]) => ({
+          series: `cairn_bucket_request_duration_seconds_bucket{job="cairn",instance="${instance}",le="${le}"}`,
+          values: `0+${count}x20`,
+        }));
+      const backup = (job: string, hoursAgo: number) => ({
+        series: `cairn_backup_completed_timestamp_seconds{job="${job}",instance="a"}`,
+        values: `${-3600 * hoursAgo}+0x20`,
+      });
+      const series = [
+        ...latency('slow', { 1: 0, 5: 100, '+Inf': 100 }),
+        ...latency('large', { 1: 30, 5: 100, '+Inf': 100 }),
+        ...[backup('late', 37), backup('recent', 25)],
+      ];
+      const firing = [
+        alert('CairnBucketIsSlow', 'warning', 'instance="slow"'),
+        alert('CairnBackupIsLate', 'warning', 'job="late"'),
+      ];
+      return expectAlerts(promtool, directory, series, { 19: firing });
     }));
 });
+
+function alert(name: string, severity: string, labels: string) {
+  return { labels: `ALERTS{alertname="${name}",alertstate="firing",severity="${severity}",${labels}}`, value: 1 };
+}
+
+/** `firing` has the alerts by minute. */
+async function expectAlerts(
+  promtool: string,
+  directory: string,
+  series: readonly object[],
+  firing: Readonly<Record<number, object[]>>,
+) {
+  const queries = Object.entries(firing).map(([minute, samples]) => ({
+    expr: 'ALERTS{alertstate="firing"}',
+    eval_time: `${minute}m`,
+    exp_samples: samples,
+  }));
+  const test = { interval: '1m', input_series: series, promql_expr_test: queries };
+  const file = join(directory, 'test.yml');
+  // JSON is YAML.
+  await writeFile(
+    file,
+    JSON.stringify({ rule_files: [join(projectRoot, 'deploy/prometheus/alerts.yml')], tests: [test] }),
+  );
+  expect((await promisify(execFile)(promtool, ['test', 'rules', file])).stdout).toContain('SUCCESS');
+}

@@ -1,7 +1,12 @@
 import { readFileSync } from 'node:fs';
+import { get } from 'node:https';
+import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
-import { peerCertificateCheck } from '../../../src/server/health/certificate-check.js';
+import { systemClock } from '../../../src/base/clock.js';
+import { serverConfig } from '../../../src/server/config/config.js';
+import { certificateCheck } from '../../../src/server/health/certificate-check.js';
+import { startServer } from '../../../src/server/server.js';
 import { runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { useAuthority } from '../../support/certificates.js';
 import { freePorts } from '../../support/free-ports.js';
@@ -18,8 +23,25 @@ it.each([
   { lifetime: 825, left: 0, want: ['peer_certificate_expired failing'] },
 ])('reports $want with $left of $lifetime days left', async ({ lifetime, left, want }) => {
   const validity = { from: 0, to: lifetime * day, toText: 'some day' };
-  const found = await peerCertificateCheck({ validity }, { now: () => (lifetime - left) * day }).read(false);
+  const found = await certificateCheck('peers', { validity }, { now: () => (lifetime - left) * day }).read(false);
   expect(found.map(({ code, state }) => `${code} ${state}`)).toEqual(want);
+});
+
+it('a server with workers reports the expiry of its --tls-cert, and stays ready', async () => {
+  const { cert, key } = authority.issue('localhost', { days: 1 });
+  const config = { data: await testDirectory(), workers: 1, tls: { cert, key, clientCa: undefined } };
+  const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
+  const clock = { ...systemClock, now: () => Date.now() + 0.9 * day };
+  const server = await startServer(serverConfig({ ...config, listen, logLevel: 'silent' }), undefined, clock);
+  onTestFinished(() => server.close());
+  const read = (path: string) =>
+    new Promise<string>((resolve) =>
+      get(server.listeners[0]!.url + path, { ca: authority.trusted }, (body) => resolve(text(body))),
+    );
+  const metrics = await read('/metrics');
+  expect(metrics).toContain('code="certificate_expires",state="degraded"');
+  expect(metrics).toMatch(/^cairn_tls_certificate_expiry_timestamp_seconds \d{10}$/m);
+  expect(await read('/healthz')).toContain('"serving"');
 });
 
 it('a node reports its expired peer certificate, and presents the renewed one without a restart', async () => {

@@ -103,7 +103,7 @@ describe('conditions', () => {
   it('quotes a name that a shell would split', () => {
     const [node] = viewOf({}).nodes;
     const [condition] = nodeConditions({ ...viewOf({}), nodes: [{ ...node!, nodeId: "it's $1" }] });
-    expect(condition!.advice).toContain("`cairn cluster replace 'it'\\''s $1'`");
+    expect(condition!.advice).toContain("`cairn cluster replace 'it'\\''s $1'` before you add");
   });
 });
 

@@ -1,6 +1,7 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { createLogger } from '../../../src/server/config/logger.js';
 import { StartupListeners, startingListenMilliseconds } from '../../../src/server/health/startup-listeners.js';
+import { freePorts } from '../../support/free-ports.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 it('names a missing certificate during a slow start, without a stack', async () => {
@@ -16,4 +17,17 @@ it('names a missing certificate during a slow start, without a stack', async () 
   clock.advance(startingListenMilliseconds);
   await listeners.close();
   expect(warn.mock.calls).toEqual([[{ reason: expect.stringContaining('absent.pem') }, expect.any(String)]]);
+});
+
+it('tells a scraper that the server is starting, and refuses the metrics to other callers', async () => {
+  const [clock, [port]] = [new ManualClock(), await freePorts(1)];
+  const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: port! }];
+  const config = { listen, tls: undefined, allowedHosts: [], corsOrigins: [] };
+  const listeners = new StartupListeners({ config, clock, logger: createLogger('silent') });
+  onTestFinished(() => listeners.close());
+  listeners.openLater();
+  clock.advance(startingListenMilliseconds);
+  const read = (accept: string) => fetch(`http://127.0.0.1:${port}/metrics`, { headers: { accept } });
+  await expect.poll(async () => (await read('text/plain;version=0.0.4')).text()).toContain('code="starting"');
+  expect((await read('*/*')).status).toBe(503);
 });

@@ -102,8 +102,8 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
         health: toHealthMessage(health),
       };
     },
-    async getNodeHealth() {
-      const conditions = (await deps.health.localConditions()).map(toConditionMessage);
+    async getNodeHealth({ withoutConditions }) {
+      const conditions = withoutConditions ? [] : (await deps.health.localConditions()).map(toConditionMessage);
       return { conditions, nodeId: deps.nodeId, timeMs: BigInt(deps.clock.now()) };
     },
     async checkStop(request) {
