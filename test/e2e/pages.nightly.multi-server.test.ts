@@ -377,8 +377,8 @@ describeWith('the examples of the manual', 'curl', curl, () => {
       const startMachine = (n: number) => start(`cd workstation\n${step('cairn serve', n)}`);
 
       await mkdir(workstation);
-      await shell(step('openssl req'));
-      for (const n of machines) {
+      await shell(step('openssl req').replace('in 1 2 3', 'in 1 2 3 4 5'));
+      for (const n of [...machines, 4, 5]) {
         await shell(
           `mkdir ../etc-${n} && cp ca.crt node-${n}.crt node-${n}.key ../etc-${n}\n${step('peer-listen', n)}`,
         );
@@ -400,6 +400,13 @@ describeWith('the examples of the manual', 'curl', curl, () => {
         nodes.push(await startMachine(1));
         await client('until cairn status; do sleep 1; done');
         expect((await client(`cairn cluster locate ${digest}`)).match(/\bpresent$/gm)).toHaveLength(3);
+
+        nodes.push(...(await Promise.all([4, 5].map(startMachine))));
+        await expect.poll(async () => (await client('cairn cluster members')).match(/\tvoter$/gm)).toHaveLength(5);
+        await nodes.pop()!.stop();
+        nodes.push(await startMachine(5));
+        await client('until cairn status; do sleep 1; done');
+        expect((await client('cairn cluster nodes')).match(/^node-\d\tonline\t/gm)).toHaveLength(5);
       } finally {
         await Promise.all(nodes.map((node) => node.stop()));
       }

@@ -26,14 +26,24 @@ export const ownNetworks: 'possible' | undefined =
     ? 'possible'
     : undefined;
 
-/** Reruns a file's chaos test in its own namespaces, where `isInOwnNetwork` is true. Resolves with the exit code. */
-export function runInOwnNetwork(file: string, { seed, seconds, signal }: Chaos): Promise<number | null> {
+/** Reruns a file's chaos test, or the whole file, in its own namespaces, where `isInOwnNetwork` is true. Resolves with the exit code. */
+export function runInOwnNetwork(
+  file: string,
+  { signal, ...chaos }: Chaos | Pick<Chaos, 'signal'>,
+): Promise<number | null> {
+  const seeded = 'seed' in chaos && { CAIRN_SEED: `${chaos.seed}`, CAIRN_SECONDS: `${chaos.seconds}` };
   return withDirectory(async (temporary) => {
     const vitest = join(projectRoot, 'node_modules/vitest/vitest.mjs');
-    const args = [process.execPath, vitest, 'run', relative(projectRoot, file), '--tags-filter=random'];
+    const args = [
+      process.execPath,
+      vitest,
+      'run',
+      relative(projectRoot, file),
+      ...(seeded ? ['--tags-filter=random'] : []),
+    ];
     const child = spawn('unshare', inOwnNetwork('exec "$0" "$@"', args), {
       cwd: projectRoot,
-      env: { ...process.env, [variable]: '1', TMPDIR: temporary, CAIRN_SEED: `${seed}`, CAIRN_SECONDS: `${seconds}` },
+      env: { ...process.env, [variable]: '1', TMPDIR: temporary, ...seeded },
       stdio: ['ignore', 'pipe', 'inherit'],
       signal,
       // Everything inside dies with it.
