@@ -149,6 +149,7 @@ async function takeOver(
 ): Promise<void> {
   const { succeedOwner } = await import('../../backup/backup-count.js');
   await succeedOwner(await context.client.metadata(), repository, snapshot);
+  context.log('a backup of this server into the repository takes it over from the old server: in a drill, take none');
   showAccounts(context, await (await context.client.accounts()).restoreAccounts(await accountsIn(snapshot)));
 }
 

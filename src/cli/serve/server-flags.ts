@@ -296,7 +296,7 @@ export function addServerFlags(command: Command): void {
   );
   option(
     '--client-advertise <ip:port>',
-    'address given only to clients for blob transfers, such as that of a load balancer (default: --advertise, then the address that they connected to)',
+    'address given only to clients for blob transfers, such as that of a load balancer (default: --advertise if it is an IP address, then the address that they connected to)',
     parseEndpoint,
   );
   option(

@@ -110,7 +110,7 @@ export interface Scrubbing {
   /** The store that is scrubbed. */
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
   /** The blobs whose reads failed at their last check. Undefined on a disk, whose scrubber logs them. */
-  readonly listUnreadable?: (() => readonly Digest[]) | undefined;
+  readonly listUnreadable?: (() => Promise<readonly Digest[]>) | undefined;
 }
 
 export interface BackendDeps extends MainRuntime {

@@ -73,7 +73,7 @@ export function bucketBackend(deps: BackendDeps, opened: OpenedBucket, { rows, n
     openScrubber: async () => ({
       scrubber: onDemandScrubber(store),
       damaged: store,
-      listUnreadable: () => store.unreadable?.listed ?? [],
+      listUnreadable: async () => (await store.readUnreadable()).listed,
     }),
     close: hold?.start(),
   };
@@ -119,7 +119,7 @@ function evictableBucket(store: BucketStore, hold: EvictionHold | undefined): Ev
 function onDemandScrubber(store: BucketStore): Scrubbing['scrubber'] {
   return {
     get state() {
-      const [{ checkedSince }, unreadable] = [store, store.unreadable?.count ?? 0];
+      const { checkedSince, unreadableCount: unreadable } = store;
       return { checkedSince, checkedPart: checkedSince > 0 ? 1 : 0, damaged: store.damagedCount, unreadable };
     },
     checkedSince: () => store.checkedSince || undefined,

@@ -266,6 +266,8 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
   // A cluster then grows with the configuration file of its first nodes.
   const [initialMembers, others] = self === undefined ? [[], raft.initialMembers] : [raft.initialMembers, []];
   const [{ listen }, addresses] = [raft, [...new Set([...raft.join, ...others.map(({ address }) => address)])]];
+  if (others.length > 0 && (await hasLocal(data)))
+    throw new CairnError('invalid_argument', `node ${nodeId} has metadata of its own, but is not listed in --peers`);
   if (others.length > 0 && !(await isRaftDirectory(data)))
     logger.warn(`node ${nodeId} is not listed in --peers, so it waits for their group, and joins it`);
   const advertise = raft.advertise ?? self?.address;

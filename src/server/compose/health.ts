@@ -63,7 +63,6 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor, deps.lookups));
   monitor.add(
     scrubCheck({
-      nodeId: config.nodeId,
       clock,
       isInBucket: isOnBucket,
       bucketIntervalSeconds: config.bucket?.scrubIntervalSeconds,

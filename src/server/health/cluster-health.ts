@@ -2,6 +2,7 @@
 // many missed heartbeats, and never a full disk, so a report queries every node for its own conditions. While this node
 // is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
+import { hasSizeLimit } from '../config/shared-settings.js';
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import type { Clock } from '../../base/clock.js';
@@ -118,10 +119,12 @@ export class ClusterHealth implements ClusterHealthSource {
    * probes no bucket, and does not wait for a node that is silent.
    */
   async localReport(): Promise<HealthReport> {
-    const { nodeId, nodes, monitor, clock } = this.deps;
+    const { nodeId, nodes, monitor, clock, isOnBucket } = this.deps;
+    // A server before 0.9.0 would probe the bucket for each call.
+    const isAsked = (node: ClusterNode) => !isOnBucket || hasSizeLimit(node) !== undefined;
     if (this.#linkCheck === undefined || clock.monotonic() - this.#linkCheck.at >= linkCheckMilliseconds) {
       for (const known of this.#links.keys()) if (nodes.find(known) === undefined) this.#links.delete(known);
-      const done = this.#queryNodes(this.#others(), healthLimits.healthPeerMillisecondsMax, true);
+      const done = this.#queryNodes(this.#others().filter(isAsked), healthLimits.healthPeerMillisecondsMax, true);
       this.#linkCheck = { at: clock.monotonic(), done };
     }
     const checked = resultWithin(clock, healthLimits.healthWaitMillisecondsMax, this.#linkCheck.done);
@@ -130,8 +133,10 @@ export class ClusterHealth implements ClusterHealthSource {
       new Map([[nodeId, own as readonly Condition[]]]),
       new Map<string, readonly Condition[]>(),
     ];
-    for (const { nodeId: other, isOnline } of this.#others()) {
-      const found = isOnline && !this.#links.has(other) ? [] : this.#links.get(other);
+    for (const node of this.#others()) {
+      const { nodeId: other, isOnline } = node;
+      const presumed = isOnline ? [] : undefined;
+      const found = isAsked(node) && this.#links.has(other) ? this.#links.get(other) : presumed;
       if (found !== undefined) (isOnline ? ofOnline : ofOffline).set(other, found);
     }
     return this.#reportOf(ofOnline, ofOffline);

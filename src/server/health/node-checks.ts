@@ -221,7 +221,6 @@ export function comparisonCheck(replica: { readonly isCompared: boolean }): Heal
 }
 
 export function scrubCheck(deps: {
-  readonly nodeId?: string;
   readonly clock: Pick<Clock, 'now'>;
   readonly isInBucket: boolean;
   /** Undefined for a bucket that is scrubbed only on demand. */
@@ -249,14 +248,7 @@ export function scrubCheck(deps: {
       if (unreadable > 0) {
         const message = `${count(unreadable, 'blob', 'blobs')} could not be read`;
         const advice = `read the server's log, repair the ${isInBucket ? 'bucket' : 'disk'}, and run \`cairn scrub --now\``;
-        // Unlike damage in a bucket, only the server that has scrubbed knows of them.
-        found.push({
-          code: 'unreadable_blobs',
-          state: 'degraded',
-          message,
-          advice,
-          ...(deps.nodeId && { node: deps.nodeId }),
-        });
+        found.push({ code: 'unreadable_blobs', state: 'degraded', message, advice });
       }
       if (checkedSince > 0 && clock.now() - checkedSince > 2 * intervalMilliseconds) {
         const message = 'some blobs have not been scrubbed for twice the scrub interval';

@@ -66,7 +66,7 @@ async function withAccounts<T>(config: ServerConfig, work: (admin: AccountAdmin)
     const accounts = await openAccounts(deps);
     try {
       const existed = accounts.exist();
-      const result = await work(new OfflineAccounts(accounts));
+      const result = await work(new OfflineAccounts(accounts, config.meta === 'level'));
       const isEmpty = await accounts.accountStore.isEmpty();
       if (isEmpty && existed) await recordAccountsRemoved(metadata.kv);
       // With shared metadata, the servers set their own marks.
@@ -81,7 +81,11 @@ async function withAccounts<T>(config: ServerConfig, work: (admin: AccountAdmin)
 }
 
 class OfflineAccounts implements AccountAdmin {
-  constructor(private readonly deps: Accounts) {}
+  /** `isAlone` says that no server runs, so the last admin may go. */
+  constructor(
+    private readonly deps: Accounts,
+    private readonly isAlone: boolean,
+  ) {}
 
   async addAccount({ name, roles, grants, password, email = '' }: NewAccount): Promise<AccountInfo> {
     const passwordHash = password === undefined ? undefined : await this.#hash(password);
@@ -106,7 +110,7 @@ class OfflineAccounts implements AccountAdmin {
   }
 
   removeAccount(name: string): Promise<void> {
-    return this.deps.accountStore.remove(name, { evenTheLast: true });
+    return this.deps.accountStore.remove(name, { evenTheLast: this.isAlone });
   }
 
   async setPassword(name: string | undefined, password: string): Promise<void> {

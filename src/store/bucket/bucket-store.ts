@@ -245,9 +245,14 @@ export class BucketStore implements BlobStore {
     return this.#current?.checkedSince ?? 0;
   }
 
-  /** What this server's scrubs have found in objects that the bucket refuses to read. */
-  get unreadable(): UnreadableList | undefined {
-    return this.#current?.maintenance.unreadable;
+  /** The blobs that the bucket has refused to read in the last scrub by any node. */
+  get unreadableCount(): number {
+    return this.#current?.maintenance.unreadableCount ?? 0;
+  }
+
+  /** Also brings `unreadableCount` up to date. */
+  readUnreadable(): Promise<UnreadableList> {
+    return this.#call(({ maintenance }) => maintenance.readUnreadable());
   }
 
   takeInventory(): Promise<Inventory> {

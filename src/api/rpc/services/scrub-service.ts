@@ -20,7 +20,7 @@ export interface ScrubDeps {
   /** The undecorated store, so that these reads do not count as uses. */
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
   /** The blobs whose reads failed at their last check. Undefined on a disk, whose scrubber logs them. */
-  readonly listUnreadable?: (() => readonly Digest[]) | undefined;
+  readonly listUnreadable?: (() => Promise<readonly Digest[]>) | undefined;
 }
 
 export interface ScrubServiceDeps extends ScrubDeps {
@@ -42,7 +42,9 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
     return { digest: toDigestMessage(digest), neededBy: root ? formatRootLabel(root) : '', root };
   };
   return {
-    getScrubState() {
+    async getScrubState() {
+      // Behind a load balancer, another server may have just ended the scrub. Without the metadata, the last count stands.
+      await deps.listUnreadable?.().catch(() => {});
       const { checkedSince, checkedPart, damaged, unreadable } = scrubber.state;
       return {
         checkedSinceMs: BigInt(checkedSince),
@@ -81,7 +83,7 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
         after = found.at(-1)?.hash;
         left = found.length < limit ? 0 : left - found.length;
       }
-      for (const digest of (withUnreadable && deps.listUnreadable?.()) || [])
+      for (const digest of (withUnreadable && (await deps.listUnreadable?.())) || [])
         yield { ...(await describe(digest, signal)), isUnreadable: true };
     },
   };

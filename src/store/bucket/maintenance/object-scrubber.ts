@@ -5,7 +5,7 @@
 
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { type BlobHash, formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
-import { CairnError, errorCode, errorReason } from '../../../base/errors.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
 import { taskLimits } from '../../../base/limits/task.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import { kib } from '../../../base/units.js';
@@ -23,12 +23,10 @@ import type { LogObject, ObjectRows, Placed } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
 import type { ObjectCache } from '../read-cache/object-cache.js';
 import { readUncached } from './read-uncached.js';
-import type { UnreadableBlobs } from './unreadable-blobs.js';
+import { type Refusals, refused } from './unreadable-blobs.js';
 
 /** For the rate limit of a scheduled scrub, each blob that it lists or checks counts as this many more bytes. */
 const bucketScrubBlobBytes = kib;
-
-const refused = Symbol('refused');
 
 export interface ObjectScrubberDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
@@ -38,7 +36,7 @@ export interface ObjectScrubberDeps {
   /** Marks the copy as damaged. Returns `unavailable` if the session has ended, leaving the damage unconfirmed. */
   readonly damaged: (hash: BlobHash, row: BlobRow, error: unknown) => Promise<CairnError>;
   /** Undefined for a check that fails at the first object that the bucket refuses to read. */
-  readonly unreadable?: UnreadableBlobs | undefined;
+  readonly refusals?: Refusals | undefined;
   /** Undefined for a check that changes nothing. */
   readonly storeAgain?: BlobStore['write'] | undefined;
 }
@@ -69,8 +67,7 @@ export class ObjectScrubber {
           onProgress(total);
         }
       }
-      this.deps.unreadable?.update();
-      return { ...total, unreadable: this.deps.unreadable?.found.count ?? 0 };
+      return total;
     } finally {
       release();
     }
@@ -100,23 +97,12 @@ export class ObjectScrubber {
         yield hash;
         after = hash;
       }
-      if (listed.length < taskLimits.scrubListCountMax) break;
+      if (listed.length < taskLimits.scrubListCountMax) return;
     }
-    this.deps.unreadable?.update();
   }
 
-  /** Records whether the bucket has refused the read. Other failures, such as an outage, end the scrub. */
-  async #unlessRefused<T>(read: LogObject | BlobHash, reading: Promise<T>): Promise<T | typeof refused> {
-    const { unreadable } = this.deps;
-    try {
-      const result = await reading;
-      unreadable?.record(read, undefined);
-      return result;
-    } catch (error) {
-      if (unreadable === undefined || errorReason(error) !== 'bucket_refused') throw error;
-      unreadable.record(read, error);
-      return refused;
-    }
+  #unlessRefused<T>(read: LogObject | BlobHash, reading: Promise<T>): Promise<T | typeof refused> {
+    return this.deps.refusals?.record(read, reading) ?? reading;
   }
 
   async #checkLarge(hash: BlobHash, pacing: Pacing): Promise<void> {
@@ -155,8 +141,7 @@ export class ObjectScrubber {
         if ((await recovering) === true) yield { row, isDamaged: false };
         continue;
       }
-      const checking = contents && this.#findDamage(object, bytes!, hash, row, pacing);
-      const failure = await (checking && row.large && !pacing ? this.#unlessRefused(hash, checking) : checking);
+      const failure = contents && (await this.#unlessRefused(hash, this.#findDamage(object, bytes!, hash, row, pacing)));
       if (failure === refused) continue;
       const error =
         contents === undefined ? new CairnError('corrupt', `${object.name} is missing or damaged`) : failure;

@@ -1,6 +1,7 @@
 // Scheduled scrubbing of a bucket. The coordinator starts a pass when the last one is an interval old, and limits its
 // rate. It saves the pass's cursor in the metadata, so that whichever server is the coordinator next resumes it.
 
+import type { Refusals } from './unreadable-blobs.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { taskLimits } from '../../../base/limits/task.js';
@@ -26,7 +27,7 @@ export interface ScrubScheduleDeps {
   readonly changes: Pick<SessionChanges, 'make'>;
   readonly commitLog: Pick<CommitLog, 'isCoordinator' | 'checkedSince' | 'catchUp'>;
   readonly fence: Pick<GenerationFence, 'isCurrent'>;
-  readonly scrubber: Pick<ObjectScrubber, 'scrubFrom'>;
+  beginScrub(): { readonly scrubber: Pick<ObjectScrubber, 'scrubFrom'>; readonly refusals: Refusals };
   readonly runWriter: Pick<RunWriter, 'scrub'> | undefined;
   /** Compares the bucket's objects with the metadata. */
   readonly compareObjects: () => Promise<unknown>;
@@ -62,7 +63,8 @@ export class ScrubSchedule {
   }
 
   async #runPass(): Promise<void> {
-    const { changes, commitLog, scrubber, runWriter, compareObjects, clock } = this.deps;
+    const { changes, commitLog, runWriter, compareObjects, clock } = this.deps;
+    const { scrubber, refusals } = this.deps.beginScrub();
     let pass = await this.#resume();
     let saved = { pass, at: clock.monotonic() };
     const save = async () => {
@@ -73,7 +75,8 @@ export class ScrubSchedule {
     await commitLog.catchUp();
     try {
       for await (const cursor of scrubber.scrubFrom(pass.cursor, this.#pacing(pass.began))) {
-        pass = { began: pass.began, cursor };
+        // A resumed pass must meet the refused objects again, because only its end records them.
+        if (refusals.isEmpty) pass = { began: pass.began, cursor };
         if (clock.monotonic() - saved.at >= taskLimits.scrubSaveMilliseconds) await save();
       }
     } finally {
@@ -85,6 +88,7 @@ export class ScrubSchedule {
       success: [
         { kind: 'put', key: checkedKey, value: encodeNumber(Math.max(pass.began, commitLog.checkedSince)) },
         { kind: 'delete', range: { start: scrubPassKey } },
+        refusals.result(Math.max(pass.began, commitLog.checkedSince)),
       ],
     });
   }

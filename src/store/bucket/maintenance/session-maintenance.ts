@@ -31,7 +31,7 @@ import { Orphans } from './orphans.js';
 import { Packer, type PackerDeps } from './packer.js';
 import type { RunWriter } from './run-writer.js';
 import { ScrubSchedule } from './scrub-schedule.js';
-import { UnreadableBlobs, type UnreadableList } from './unreadable-blobs.js';
+import { noUnreadable, Refusals, readUnreadable, type UnreadableList } from './unreadable-blobs.js';
 import { withProgress } from './with-progress.js';
 
 /** Maintenance intervals that the coordinator waits after it has failed to write a run. */
@@ -71,8 +71,6 @@ export interface CheckOptions extends ScrubOptions {
 
 export class SessionMaintenance {
   readonly lost: LostObjects;
-  readonly #scrubber: ObjectScrubber;
-  readonly #unreadable: UnreadableBlobs;
   readonly packer: Packer;
   readonly #orphans: Orphans;
   readonly #packing: Task;
@@ -83,6 +81,8 @@ export class SessionMaintenance {
   /** The ended sessions that an orphan scan was scheduled for. */
   #endedCount = 0;
   #runFailure: Error | undefined;
+  /** The list of the scrub that began at `checkedSince`. */
+  #unreadable = { checkedSince: 0, list: noUnreadable };
 
   constructor(private readonly deps: SessionMaintenanceDeps) {
     const { tasks, fence, rows, intervalMilliseconds, scrubIntervalSeconds } = deps;
@@ -96,15 +96,6 @@ export class SessionMaintenance {
       for (const task of [this.#packing, this.#recordlessScan]) task.progress();
     });
     this.packer = new Packer({ ...deps, objects: packed });
-    this.#unreadable = new UnreadableBlobs(rows, (err) =>
-      deps.report('error', 'the bucket refuses to read an object; `cairn scrub` lists its blobs', { err }),
-    );
-    this.#scrubber = new ObjectScrubber({
-      ...deps,
-      unreadable: this.#unreadable,
-      damaged: (hash, row, error) => deps.store.damaged(hash, row, error),
-      storeAgain: (source, options) => deps.store.write(source, options),
-    });
     this.#packing = tasks.add({
       name: 'bucket-packing',
       intervalMilliseconds,
@@ -138,13 +129,32 @@ export class SessionMaintenance {
       },
     });
     if (scrubIntervalSeconds !== undefined) {
-      const scheduleDeps = { ...deps, scrubber: this.#scrubber, compareObjects: () => this.lost.check() };
+      const scheduleDeps = { ...deps, beginScrub: () => this.#beginScrub(), compareObjects: () => this.lost.check() };
       this.#scheduledScrub = new ScrubSchedule(scheduleDeps, 1000 * scrubIntervalSeconds).task;
     }
   }
 
-  get unreadable(): UnreadableList {
-    return this.#unreadable.found;
+  #beginScrub(): { readonly scrubber: ObjectScrubber; readonly refusals: Refusals } {
+    const { deps } = this;
+    const refusals = new Refusals(deps);
+    const scrubber = new ObjectScrubber({
+      ...deps,
+      refusals,
+      damaged: (hash, row, error) => deps.store.damaged(hash, row, error),
+      storeAgain: (source, options) => deps.store.write(source, options),
+    });
+    return { scrubber, refusals };
+  }
+
+  /** Of the last scrub by any node, within a maintenance interval of its end. */
+  get unreadableCount(): number {
+    return this.#unreadable.list.count;
+  }
+
+  async readUnreadable(): Promise<UnreadableList> {
+    const { checkedSince } = this.deps.commitLog;
+    this.#unreadable = { checkedSince, list: await readUnreadable(this.deps.kv, checkedSince) };
+    return this.#unreadable.list;
   }
 
   /** See `DeadObjects`. */
@@ -229,6 +239,7 @@ export class SessionMaintenance {
       if (commitLog.isCoordinator) encodings.onMissedChanges();
       this.#orphanScan.wake(bucketFirstOrphanScanMilliseconds);
     }
+    if (this.#unreadable.checkedSince !== commitLog.checkedSince) await this.readUnreadable();
     if (fence.isCurrent && this.lost.isOutdated) await this.lost.check();
   }
 
@@ -301,12 +312,13 @@ export class SessionMaintenance {
     this.deps.fence.refuseSuperseded();
     await this.deps.rows.catalog.requireAll();
     const began = clock.now();
-    const scrubbed = await this.#scrubber.scrub(options);
+    const { scrubber, refusals } = this.#beginScrub();
+    const scrubbed = await scrubber.scrub(options);
     await this.deps.runWriter?.scrub({ pause: async () => throwIfCanceled(options.signal) });
     await this.lost.check();
     await this.deps.commitLog.catchUp();
-    await kv.txn({ success: [{ kind: 'put', key: checkedKey, value: encodeNumber(began) }] });
-    return scrubbed;
+    await kv.txn({ success: [{ kind: 'put', key: checkedKey, value: encodeNumber(began) }, refusals.result(began)] });
+    return { ...scrubbed, unreadable: (await this.readUnreadable()).count };
   }
 
   /** Lists the objects that only the bucket or only the metadata has. */

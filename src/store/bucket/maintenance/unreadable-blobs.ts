@@ -1,51 +1,85 @@
 // The blobs in objects that the bucket refuses to read, as in an archive tier or under a disabled key. They may be intact, so they
-// are not marked as damaged. Only the server that has scrubbed them knows them, until its session ends.
+// are not marked as damaged. A scrub continues after them, and leaves their list in the metadata for all servers.
 
-import { type BlobHash, type Digest, hashKey, toDigest } from '../../../base/digest.js';
+import { type BlobHash, type Digest, hashHex, hashKey, parseHash, toDigest } from '../../../base/digest.js';
+import { errorReason } from '../../../base/errors.js';
+import type { ObjectStore } from '../../../lib/object-store/object-store.js';
+import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
+import { textKey } from '../../../meta/keys.js';
+import type { KvStore, Operation } from '../../../meta/kv.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 
 /** Further blobs are only counted. */
-const listedCountMax = 10_000;
+const listedCountMax = 1000;
+const key = textKey('bucket/unreadable');
+
+export const refused = Symbol('refused');
 
 export interface UnreadableList {
   readonly count: number;
   readonly listed: readonly Digest[];
 }
 
-export class UnreadableBlobs {
-  /** As of the end of the last scrub. */
-  found: UnreadableList = { count: 0, listed: [] };
-  /** The log objects, by number, and the blobs whose large objects were refused, by `hashKey`. */
+interface Row {
+  readonly began: number;
+  readonly count: number;
+  readonly blobs: readonly (readonly [hash: string, size: number])[];
+}
+
+export const noUnreadable: UnreadableList = { count: 0, listed: [] };
+
+/** Ignores a list from before `checkedSince`, which the scrub of an older release has left behind. */
+export async function readUnreadable(kv: Pick<KvStore, 'get'>, checkedSince: number): Promise<UnreadableList> {
+  const item = await kv.get(key);
+  const row = item && (decodeJsonRow(item.value) as Row);
+  if (row === undefined || row.began < checkedSince) return noUnreadable;
+  return { count: row.count, listed: row.blobs.map(([hash, size]) => toDigest(parseHash(hash), size)) };
+}
+
+export interface RefusalsDeps {
+  readonly objects: Pick<ObjectStore, 'get'>;
+  readonly rows: Pick<ObjectRows, 'catalog'>;
+  report(level: 'error', message: string, fields: { readonly err: unknown }): void;
+}
+
+/** The refusals of one scrub. */
+export class Refusals {
+  /** The log objects by number, and the blobs with large objects by `hashKey`. */
   readonly #objects = new Set<number>();
   readonly #large = new Set<string>();
 
-  constructor(
-    private readonly rows: Pick<ObjectRows, 'catalog'>,
-    private readonly onFirst: (error: unknown) => void,
-  ) {}
+  constructor(private readonly deps: RefusalsDeps) {}
 
-  /** Records the outcome of reading a log object, or a blob's large object. `refusal` is undefined if the read succeeded. */
-  record(read: LogObject | BlobHash, refusal: unknown): void {
-    const isClean = this.#objects.size + this.#large.size === 0;
-    if (isClean && refusal === undefined) return;
-    if (isClean) this.onFirst(refusal);
-    const action = refusal === undefined ? 'delete' : 'add';
-    if (read instanceof Uint8Array) this.#large[action](hashKey(read));
-    else this.#objects[action](read.number);
+  get isEmpty(): boolean {
+    return this.#objects.size + this.#large.size === 0;
   }
 
-  /** Call it at the end of a scrub. One pass over the index serves all refused objects. */
-  update(): void {
-    const listed: Digest[] = [];
+  /** Awaits the read of a log object or of a blob's large object. Any failure but a refusal of that object ends the scrub. */
+  async record<T>(read: LogObject | BlobHash, reading: Promise<T>): Promise<T | typeof refused> {
+    try {
+      return await reading;
+    } catch (err) {
+      if (errorReason(err) !== 'bucket_refused') throw err;
+      // With wrong credentials, the bucket also refuses to say that an object is absent.
+      await this.deps.objects.get('probes/absent');
+      if (this.isEmpty) this.deps.report('error', 'the bucket refuses an object; `cairn scrub` lists its blobs', { err });
+      if (read instanceof Uint8Array) this.#large.add(hashKey(read));
+      else this.#objects.add(read.number);
+      return refused;
+    }
+  }
+
+  /** The change that belongs in the transaction that ends the scrub. One pass over the index serves all refused objects. */
+  result(began: number): Operation {
+    const blobs: [string, number][] = [];
     let count = 0;
-    if (this.#objects.size + this.#large.size > 0) {
-      this.rows.catalog.table.forEach((hash, row) => {
+    if (!this.isEmpty) {
+      this.deps.rows.catalog.table.forEach((hash, row) => {
         const isRefused = this.#objects.has(row.segment) || (row.large && this.#large.has(hashKey(hash)));
-        if (isRefused && !row.damaged && !row.keyRecord && ++count <= listedCountMax)
-          listed.push(toDigest(hash.slice() as BlobHash, row.size));
+        if (isRefused && !row.damaged && !row.keyRecord && ++count <= listedCountMax) blobs.push([hashHex(hash), row.size]);
       });
     }
-    if (count === 0) for (const set of [this.#objects, this.#large]) set.clear();
-    this.found = { count, listed };
+    if (count === 0) return { kind: 'delete', range: { start: key } };
+    return { kind: 'put', key, value: encodeJsonRow({ version: 1, began, count, blobs }) };
   }
 }

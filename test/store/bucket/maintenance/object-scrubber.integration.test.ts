@@ -48,8 +48,12 @@ it('continues after objects that the bucket refuses to read, and lists their blo
     );
 
   expect(await store.scrub({})).toMatchObject({ blobs: 1, damaged: 0, unreadable: 2 });
-  expect(store.unreadable?.listed.map(({ size }) => size).sort()).toEqual([small.size, large.size]);
+  const other = await nodes.start();
+  expect((await other.readUnreadable()).listed.map(({ size }) => size).sort()).toEqual([small.size, large.size]);
   await expect(store.check({ onDamaged() {} })).rejects.toBe(refusal);
+  // Wrong credentials say nothing about the objects.
+  refusing.mockRejectedValue(refusal);
+  await expect(store.scrub({})).rejects.toBe(refusal);
   refusing.mockRestore();
   expect(await store.scrub({})).toMatchObject({ blobs: 3, damaged: 0, unreadable: 0 });
 });
