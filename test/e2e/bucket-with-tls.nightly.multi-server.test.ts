@@ -51,7 +51,10 @@ async function startDatabase(directory: string) {
   await database.start();
   await expose(5432, 5433);
   const psql = (text: string, user = 'admin') => {
-    const statements = text.trim().split('\n').flatMap((line) => ['-c', line]);
+    const statements = text
+      .trim()
+      .split('\n')
+      .flatMap((line) => ['-c', line]);
     return run(join(programs, 'psql'), [database.url.replace('cairn', user), '-v', 'ON_ERROR_STOP=1', ...statements]);
   };
   // The page needs the name of the test's superuser.

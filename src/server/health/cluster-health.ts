@@ -2,7 +2,6 @@
 // many missed heartbeats, and never a full disk, so a report queries every node for its own conditions. While this node
 // is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
-import { hasSizeLimit } from '../config/shared-settings.js';
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import type { Clock } from '../../base/clock.js';
@@ -20,6 +19,7 @@ import { settingsIn } from '../../cluster/settings.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Members } from '../../meta/raft/members.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
+import { hasSizeLimit } from '../config/shared-settings.js';
 import type { HealthMonitor } from './health-monitor.js';
 import {
   addressAdvice,

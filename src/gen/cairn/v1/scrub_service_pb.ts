@@ -126,7 +126,7 @@ export const CheckBlobsResponseSchema: GenMessage<CheckBlobsResponse> = /*@__PUR
  */
 export type ListDamagedBlobsRequest = Message<"cairn.v1.ListDamagedBlobsRequest"> & {
   /**
-   * After the damaged blobs, also lists up to 10,000 that a bucket has refused to read in this server's last scrub. Since 0.9.0.
+   * After the damaged blobs, also lists up to 1,000 that a bucket has refused to read in the last scrub. Since 0.9.0.
    *
    * @generated from field: bool with_unreadable = 1;
    */

@@ -141,7 +141,8 @@ export class ObjectScrubber {
         if ((await recovering) === true) yield { row, isDamaged: false };
         continue;
       }
-      const failure = contents && (await this.#unlessRefused(hash, this.#findDamage(object, bytes!, hash, row, pacing)));
+      const failure =
+        contents && (await this.#unlessRefused(hash, this.#findDamage(object, bytes!, hash, row, pacing)));
       if (failure === refused) continue;
       const error =
         contents === undefined ? new CairnError('corrupt', `${object.name} is missing or damaged`) : failure;

@@ -1,7 +1,6 @@
 // Scheduled scrubbing of a bucket. The coordinator starts a pass when the last one is an interval old, and limits its
 // rate. It saves the pass's cursor in the metadata, so that whichever server is the coordinator next resumes it.
 
-import type { Refusals } from './unreadable-blobs.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { taskLimits } from '../../../base/limits/task.js';
@@ -21,6 +20,7 @@ import type { GenerationFence } from '../log/generation-fence.js';
 import type { SessionChanges } from '../log/session-changes.js';
 import type { ObjectScrubber, Pacing } from './object-scrubber.js';
 import type { RunWriter } from './run-writer.js';
+import type { Refusals } from './unreadable-blobs.js';
 
 export interface ScrubScheduleDeps {
   readonly kv: Pick<KvStore, 'range'>;

@@ -62,7 +62,8 @@ export class Refusals {
       if (errorReason(err) !== 'bucket_refused') throw err;
       // With wrong credentials, the bucket also refuses to say that an object is absent.
       await this.deps.objects.get('probes/absent');
-      if (this.isEmpty) this.deps.report('error', 'the bucket refuses an object; `cairn scrub` lists its blobs', { err });
+      if (this.isEmpty)
+        this.deps.report('error', 'the bucket refuses an object; `cairn scrub` lists its blobs', { err });
       if (read instanceof Uint8Array) this.#large.add(hashKey(read));
       else this.#objects.add(read.number);
       return refused;
@@ -76,7 +77,8 @@ export class Refusals {
     if (!this.isEmpty) {
       this.deps.rows.catalog.table.forEach((hash, row) => {
         const isRefused = this.#objects.has(row.segment) || (row.large && this.#large.has(hashKey(hash)));
-        if (isRefused && !row.damaged && !row.keyRecord && ++count <= listedCountMax) blobs.push([hashHex(hash), row.size]);
+        if (isRefused && !row.damaged && !row.keyRecord && ++count <= listedCountMax)
+          blobs.push([hashHex(hash), row.size]);
       });
     }
     if (count === 0) return { kind: 'delete', range: { start: key } };
