@@ -72,6 +72,9 @@ function writeOnceRefusals(world: World, state: State, slot: Slot): ErrorCode[] 
   return isWriteOnce(world, slot) && versionsIn(state, slot).length > 0 ? conditionCodes : [];
 }
 
+/** No name has it. */
+const foreignVersion: Version = { content: contentOf({}), listed: { number: 9999, digest: '1'.repeat(64) } };
+
 /** Without `given`, it draws a content. A blob goes to the slot of its digest, and is often an edit of that of `near`. */
 export function write(world: World, near: Slot, given?: Content): Call {
   const { random } = world;
@@ -80,9 +83,11 @@ export function write(world: World, near: Slot, given?: Content): Call {
   const content = given ?? kind.newContent(world.contents, base?.content, random);
   const slot = kind.family === 'blob' ? world.slot(kind, blake3Of(bytesOf(content))) : near;
   const [routeName, route] = random.pick(Object.entries(kind.writes));
-  const condition = route.conditions && random.chance(0.25) ? random.pick(route.conditions) : undefined;
+  const condition = route.conditions && random.chance(0.35) ? random.pick(route.conditions) : undefined;
   const expected =
-    condition === 'ifLatest' && base !== undefined ? random.pick([base, ...world.versions(slot)]) : undefined;
+    condition === 'ifLatest' && base !== undefined
+      ? random.pick([base, foreignVersion, random.pick(world.versions(slot))])
+      : undefined;
   const ifNew = condition === 'ifNew';
   const meetsDamage = route.reusesBytes === true && world.hasDamage(content);
   const version = { content, isIncomplete: route.marks?.isIncomplete, mayBeDamaged: meetsDamage };
@@ -175,7 +180,8 @@ export function removeBlob(world: World, slot: Slot): Call {
         kind.family === 'key' && includes(version.content, bytes) ? { ...version, mayVanish: true } : version,
       ),
     ],
-    refusals: (state) => ['failed_precondition', ...missing(state, slot)],
+    // Every server has the empty blob, and stores nothing for it.
+    refusals: () => ['failed_precondition', ...(bytes.length === 0 ? (['not_found'] as const) : [])],
   };
 }
 

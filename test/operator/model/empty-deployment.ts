@@ -10,12 +10,24 @@ import { namespaces, type World } from './world.js';
 
 const emptyMillisecondsMax = 20_000;
 
-/** Accounts, counters, the records of completed uploads, and the order of cache entries, which later saves clean up. */
-const lastingRows = /^(auth|file\/count|upload\/done|retain\/entries)\//;
+/** The rows that outlast all data. */
+const lastingPrefixes = [
+  ...['auth/', 'file/count/', 'retain/epoch', 'retain/seen'],
+  // They keep a returning node from bringing deleted blobs back.
+  'retain/tombstones/',
+  // For a day.
+  'upload/done/',
+  // The order of cache entries, until later saves clean it up.
+  'retain/entries/',
+  // The sessions and the commit log, until it is packed.
+  'bucket/',
+];
 
 export async function rowsOf(world: World): Promise<string[]> {
   const rows = await collect(rowsIn(await world.admin.client.metadata(), prefixRange(textKey(''))));
-  return rows.map(({ key }) => Buffer.from(key).toString('latin1')).filter((key) => !lastingRows.test(key));
+  return rows
+    .map(({ key }) => Buffer.from(key).toString('latin1'))
+    .filter((key) => !lastingPrefixes.some((prefix) => key.startsWith(prefix)));
 }
 
 /** `rowsBefore` are those of the deployment before its first write. */

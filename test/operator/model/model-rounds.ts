@@ -12,7 +12,8 @@ import { lowerClientLimits, serverFlags, serverVariables } from './lowered-limit
 import { Workload } from './workload.js';
 import { namespaces, World } from './world.js';
 
-const stepsCount = 200;
+/** A step costs several times as much on several servers. */
+const stepsCounts = { oneServer: 160, severalServers: 100 };
 
 export function describeModel(
   name: string,
@@ -45,7 +46,7 @@ async function runRound(operator: Operator): Promise<void> {
     for (const caller of world.accounts) await addAccount(world, caller);
     const rowsBefore = await rowsOf(world);
     for (const namespace of namespaces) await changeSettings(world, namespace);
-    await new Workload(world).run(stepsCount);
+    await new Workload(world).run(servers.length === 1 ? stepsCounts.oneServer : stepsCounts.severalServers);
     await expectEmptyAfterDeletion(world, rowsBefore);
   } finally {
     world.close();

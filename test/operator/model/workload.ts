@@ -22,6 +22,8 @@ import { namespaces, type World } from './world.js';
 const kinds: readonly Kind[] = [file, file, file, file, file, tree, tree, entry, blob, ...values];
 const auditIntervalSteps = 40;
 const recoveryMillisecondsMax = 60_000;
+/** A server may end a call while it is paused. */
+const pauseMillisecondsMax = 120_000;
 
 type Weighted<T> = readonly (readonly [weight: number, T])[];
 
@@ -38,10 +40,10 @@ export class Workload {
     const fullAt = random.below(stepsCount);
     for (let step = 1; step <= stepsCount; step++) {
       await this.#draw<() => Promise<unknown>>([
-        [64, () => this.#perform(this.#drawCall())],
+        [56, () => this.#perform(this.#drawCall())],
         [9, () => this.#race()],
-        [14, () => this.#interrupt()],
-        [3, () => this.#browse(random.pick(world.callers))],
+        [22, () => this.#interrupt()],
+        [3, () => this.#browse()],
         [3, () => setGrant(world, random.pick(world.accounts), random.pick(namespaces), randomOperations(world))],
         [3, () => this.#changeSettings()],
         [3, () => this.#damage()],
@@ -101,12 +103,15 @@ export class Workload {
     ])();
   }
 
-  /** Mostly one that has the rights, and the admin only if no other has. */
+  /** Mostly one that has the rights, and preferably may not read. The admin steps in if no other has them. */
   #drawCaller({ needs }: Call): Caller {
     const { world } = this;
     if (world.random.chance(0.2)) return world.random.pick(world.callers);
     const entitled = world.accounts.filter((caller) => needs.every((right) => world.allows(caller, right)));
-    return entitled.length > 0 ? world.random.pick(entitled) : world.root;
+    const blind = entitled.filter((caller) =>
+      needs.some(([, namespace]) => !world.allows(caller, ['read', namespace])),
+    );
+    return entitled.length > 0 ? world.random.pick([...entitled, ...blind, ...blind]) : world.root;
   }
 
   async #send(call: Call, caller = this.#drawCaller(call), server = this.#drawServer()): Promise<Outcome> {
@@ -172,23 +177,36 @@ export class Workload {
             await this.#send(this.#draw(this.#atomicCalls(slot))(), undefined, this.#rivalServer(call, server)),
           ),
       ],
-      [3, () => this.#browse(random.pick(world.callers), call)],
+
       [1, () => this.#collect()],
       [mayLoseRights ? 2 : 0, () => revokeToken(world, caller)],
-      [mayLoseRights ? 3 : 0, () => setGrant(world, caller, random.pick([slot.namespace, ...namespaces]), [])],
+      [
+        mayLoseRights ? 3 : 0,
+        () => setGrant(world, caller, random.chance(0.6) ? slot.namespace : random.pick(namespaces), []),
+      ],
     ]);
     const grants = new Map(caller.grants);
     const via = caller.at(server);
-    let [skipsCount, interruption] = [random.pick([0, 0, 0, 1, 2]), Promise.resolve<unknown>(undefined)];
+    const failures: unknown[] = [];
+    let [skipsCount, isPaused] = [random.pick([0, 0, 0, 0, 0, 1, 2]), false];
     via.beforeBody = async () => {
-      if (skipsCount-- !== 0) return;
+      const isDue = skipsCount-- === 0;
+      // The requests of a rival can pass through here too.
+      if (isPaused) return;
+      isPaused = true;
       world.operator.logStep(`${caller.name} pauses in: ${call.title}`);
-      interruption = meanwhile();
-      await interruption.catch(() => {});
+      try {
+        if (rivals.length === 0) await this.#browseSessions(call);
+        if (isDue) await meanwhile();
+      } catch (error) {
+        failures.push(error);
+      }
+      isPaused = false;
     };
     const outcome = await this.#send(call, caller, server);
     via.beforeBody = undefined;
-    await interruption;
+    await eventually(pauseMillisecondsMax, async () => (isPaused ? 'the pause does not end' : undefined));
+    if (failures.length > 0) throw failures[0];
     await this.#auditor.judge([outcome, ...rivals]);
     if (caller.isRevoked) await issueToken(world, caller);
     for (const [namespace, operations] of grants) {
@@ -196,30 +214,37 @@ export class Workload {
     }
   }
 
-  /** Asks for all that describes the names of a namespace, and for the unfinished uploads. */
-  async #browse(caller: Caller, unfinished?: Call): Promise<void> {
+  /** Asks for all that describes the files of a namespace. */
+  async #browse(): Promise<void> {
     const { world } = this;
-    const namespace = unfinished?.slots[0]?.namespace || world.random.pick(namespaces);
-    const via = caller.at(this.#drawServer());
-    world.operator.logStep(`${caller.name} browses ${namespace}`);
-    // A public namespace opens its sessions only to its writers.
-    const seesSessions =
-      caller.hasGrant(['read', namespace]) ||
-      (['read', 'write'] as const).every((operation) => world.allows(caller, [operation, namespace]));
-    if (unfinished?.has && seesSessions) caller.known.add(unfinished.has.fingerprint);
-    const { uploads } = await world.admin.data<{ uploads: { upload_id: string }[] }>('GET /api/v1/uploads');
-    const fileIds = slotsIn(world, file, namespace).flatMap(
-      (slot) => world.versions(slot).at(-1)?.listed?.fileId ?? [],
-    );
-    const lines = [
+    const namespace = world.random.pick(namespaces);
+    const fileIds = slotsIn(world, file, namespace).flatMap((slot) => world.versions(slot)[0]?.listed?.fileId ?? []);
+    await this.#ask(world.random.pick(world.callers), [
       ...['files', 'folders', 'folders/archive'].map((list) => `GET /api/v1/${list}?prefix=${namespace}/`),
-      'GET /api/v1/uploads',
       ...fileIds.flatMap((id) =>
         ['info', 'chunks', 'versions', 'digest'].map((part) => `GET /api/v1/files/${id}/${part}`),
       ),
-      ...uploads.flatMap(({ upload_id: id }) => [`GET /api/v1/uploads/${id}/chunks`, `HEAD /api/v1/tus/${id}`]),
-    ];
-    for (const line of lines) await via.http(line, undefined, tus).catch(() => {});
+    ]);
+  }
+
+  /** Asks for all that describes the session of a paused write. */
+  async #browseSessions({ slots, has }: Call): Promise<void> {
+    const { world } = this;
+    const [caller, { kind, namespace }] = [world.random.pick([world.anonymous, ...world.accounts]), slots[0]!];
+    if (kind !== file || has === undefined) return;
+    // A public namespace opens its sessions only to its writers.
+    const isPublicWriter = world.settingsOf(namespace).isPublic && caller.hasGrant(['write', namespace]);
+    if (isPublicWriter || caller.hasGrant(['read', namespace])) caller.known.add(has.fingerprint);
+    const { uploads } = await world.admin.data<{ uploads: { upload_id: string }[] }>('GET /api/v1/uploads');
+    for (const { upload_id: id } of uploads) {
+      await this.#ask(caller, ['GET /api/v1/uploads', `GET /api/v1/uploads/${id}/chunks`, `HEAD /api/v1/tus/${id}`]);
+    }
+  }
+
+  async #ask(caller: Caller, lines: readonly string[]): Promise<void> {
+    const via = caller.at(this.#drawServer());
+    this.world.operator.logStep(`${caller.name} asks: ${lines[0]}, and more`);
+    for (const line of lines) await via.http(line, undefined, tus);
     this.#auditor.checkResponses(caller);
   }
 
