@@ -50,6 +50,8 @@ class Tally {
   uploadBytes = 0;
   /** The last count, plus the writes since it began. */
   bytes = 0;
+  /** The bytes of the writes that overlapped the last count, which may have seen them too. */
+  overlapBytes = 0;
   /** The bytes of writes that have not committed yet. */
   pendingBytes = 0;
   /** The sum of all committed writes, to find those that overlap a count. */
@@ -138,6 +140,9 @@ export class NameQuotas implements WriteRules {
       for (const [index, quota] of quotas.entries()) {
         const tally = tallies[index]!;
         const age = this.deps.clock.monotonic() - tally.countedAt;
+        // Only another count shows whether the last one has seen the writes that overlapped it.
+        if (isOver(quota, index) && usedOf(index) + bytes - tally.overlapBytes <= quota.quotaBytes)
+          tally.pausedUntil = Number.NEGATIVE_INFINITY;
         if (!Number.isFinite(age) || isOver(quota, index))
           await this.#recount(quota.namespace, tally, isOver(quota, index) && this.#hasKeepRule(quota));
         // The next write retries a count that fails.
@@ -237,7 +242,8 @@ export class NameQuotas implements WriteRules {
         tally.pruned = pruned;
         tally.uploadBytes = uploadBytes;
         tally.countedBytes = bytes;
-        tally.bytes = bytes + tally.writtenBytes - writtenBytes;
+        tally.overlapBytes = tally.writtenBytes - writtenBytes;
+        tally.bytes = bytes + tally.overlapBytes;
         tally.countedAt = clock.monotonic();
         tally.pausedUntil = tally.countedAt + quotaCountPauseFactor * (tally.countedAt - start);
       })

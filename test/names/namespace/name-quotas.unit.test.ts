@@ -30,5 +30,29 @@ it('adds the writes that overlap a count to its result, and no earlier ones', as
   await counting;
 
   await quotas.checkQuota('web/after', 30);
+  expect(count).toHaveBeenCalledTimes(2);
+  count.mockResolvedValue(70);
   await expect(quotas.checkQuota('web/after', 31)).rejects.toMatchObject({ code: 'no_space' });
+});
+
+it('counts again before it refuses a write that fits unless a write was counted twice', async () => {
+  const clock = new ManualClock();
+  const count = vi.fn(async () => {
+    clock.advance(1000);
+    return { bytes: 60, uploadBytes: 0 };
+  });
+  const catalog = { all: [{ namespace: 'web', quotaBytes: 100 }], isWriteOnce: () => false };
+  const quotas = new NameQuotas({ catalog, clock, count, prune: async () => 0 });
+  count.mockResolvedValueOnce({ bytes: 0, uploadBytes: 0 });
+  await quotas.checkQuota('web/first', 1);
+  count.mockImplementationOnce(async () => {
+    await quotas.charge('web/during', 60, async () => {});
+    clock.advance(1000);
+    return { bytes: 60, uploadBytes: 0 };
+  });
+  await quotas.bytesOf('web');
+
+  await quotas.checkQuota('web/after', 40);
+  await expect(quotas.checkQuota('web/after', 41)).rejects.toMatchObject({ code: 'no_space' });
+  expect(count).toHaveBeenCalledTimes(3);
 });
