@@ -125,7 +125,7 @@ const clients: Record<string, (versions: readonly Uint8Array[]) => Client> = {
     return {
       read: readFile,
       async write({ uploads }, bytes) {
-        const tus = new TusStore(uploads);
+        const tus = new TusStore(uploads, { completesOnLookup: true });
         const upload = begun.get(bytes) ?? new Upload({ id: 'name', size: bytes.length, offset: 0 });
         tus.options.set(upload, {});
         if (!begun.has(bytes)) begun.set(bytes, await tus.create(upload));

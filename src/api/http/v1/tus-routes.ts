@@ -8,6 +8,7 @@ import { CairnError, type ErrorCode, isError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { refuseRestrictions } from '../../../base/restrictions.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
+import { allows } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
 import { authorizeUpload, seesUploadMetadata, sessionRights } from '../../auth/upload-access.js';
 import type { Exchange } from '../exchange.js';
@@ -29,35 +30,38 @@ export interface TusRoutesDeps {
 }
 
 export function tusRoutes({ uploads, files }: TusRoutesDeps): Route[] {
-  const store = new TusStore(uploads);
   const failures = new WeakMap<object, unknown>();
   const exchanges = new WeakMap<object, Exchange>();
-  const server = new Server({
-    path,
-    datastore: store,
-    locker: noLocks,
-    // Omit the host, since clients may reach this server by several names. `handle` makes it relative to the request.
-    relativeLocation: true,
-    maxSize: protocolLimits.blobBytesMax,
-    // The dispatcher handles CORS.
-    allowedOrigins: () => false,
-    async onUploadCreate(request, upload) {
-      refuseRestrictions('overwrite', upload.metadata);
-      const exchange = exchanges.get(request)!;
-      authorizeName(exchange.principal, 'write', fileNameOf(upload));
-      const contentType = upload.metadata?.filetype ?? upload.metadata?.type ?? undefined;
-      const options = sessionOptions(exchange, { ifExists: undefined, contentType });
-      store.options.set(upload, { rights: sessionRights(exchange.principal), ...options });
-      return {};
-    },
-    onUploadFinish: async (_request, { id }) => ({ headers: { 'X-File-Id': (await uploads.complete(id)).fileId } }),
-    onResponseError(request, error) {
-      failures.set(request, error);
-      return undefined;
-    },
-  });
+  const serverOn = (store: TusStore) =>
+    new Server({
+      path,
+      datastore: store,
+      locker: noLocks,
+      // Omit the host, since clients may reach this server by several names. `handle` makes it relative to the request.
+      relativeLocation: true,
+      maxSize: protocolLimits.blobBytesMax,
+      // The dispatcher handles CORS.
+      allowedOrigins: () => false,
+      async onUploadCreate(request, upload) {
+        refuseRestrictions('overwrite', upload.metadata);
+        const exchange = exchanges.get(request)!;
+        authorizeName(exchange.principal, 'write', fileNameOf(upload));
+        const contentType = upload.metadata?.filetype ?? upload.metadata?.type ?? undefined;
+        const options = sessionOptions(exchange, { ifExists: undefined, contentType });
+        store.options.set(upload, { rights: sessionRights(exchange.principal), ...options });
+        return {};
+      },
+      onUploadFinish: async (_request, { id }) => ({ headers: { 'X-File-Id': (await uploads.complete(id)).fileId } }),
+      onResponseError(request, error) {
+        failures.set(request, error);
+        return undefined;
+      },
+    });
 
-  async function handle(exchange: Exchange, method: string): Promise<HttpResponse> {
+  const forWriters = serverOn(new TusStore(uploads, { completesOnLookup: true }));
+  const forReaders = serverOn(new TusStore(uploads, { completesOnLookup: false }));
+
+  async function handle(exchange: Exchange, method: string, server = forWriters): Promise<HttpResponse> {
     const requested = exchange.header('tus-resumable') ?? 'none';
     if (requested !== version && !['GET', 'HEAD', 'OPTIONS'].includes(method)) {
       const refusal = new CairnError('failed_precondition', `Tus-Resumable must be ${version}, got ${requested}`);
@@ -86,7 +90,8 @@ export function tusRoutes({ uploads, files }: TusRoutesDeps): Route[] {
 
   async function head(exchange: Exchange, uploadId: string): Promise<HttpResponse> {
     await refuseSuperseded(uploadId);
-    const response = await handle(exchange, 'HEAD');
+    const mayWrite = allows(exchange.principal, 'write', (await uploads.originOf(uploadId))?.name ?? '');
+    const response = await handle(exchange, 'HEAD', mayWrite ? forWriters : forReaders);
     if (await seesUploadMetadata(uploads, exchange.principal, uploadId)) return response;
     const { 'upload-metadata': _, ...headers } = response.headers;
     return { ...response, headers };

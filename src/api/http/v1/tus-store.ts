@@ -1,5 +1,5 @@
 // Adapts upload sessions to the store interface of `@tus/server`. A tus upload has its session's id, so a client can
-// mix tus with the other upload routes. A session is completed after its last byte, and again on every lookup, so that
+// mix tus with the other upload routes. A session is completed after its last byte, and again on a writer's lookup, so that
 // if the server crashed in between, the file is created when the client returns.
 
 import type { Readable } from 'node:stream';
@@ -40,8 +40,11 @@ export class TusStore extends DataStore {
   readonly options = new WeakMap<Upload, CreateUploadOptions>();
   readonly #uploads: TusSessions;
 
-  constructor(uploads: TusSessions) {
+  readonly #completesOnLookup: boolean;
+
+  constructor(uploads: TusSessions, { completesOnLookup }: { readonly completesOnLookup: boolean }) {
     super();
+    this.#completesOnLookup = completesOnLookup;
     this.#uploads = uploads;
     this.extensions = ['creation', 'creation-with-upload', 'expiration', 'termination'];
   }
@@ -61,7 +64,7 @@ export class TusStore extends DataStore {
 
   override async getUpload(uploadId: string): Promise<Upload> {
     const session = await this.#find(uploadId);
-    if (session === undefined || session.offset === session.size) {
+    if (session === undefined || (this.#completesOnLookup && session.offset === session.size)) {
       const { size, name, metadata = { filename: name } } = await this.#uploads.complete(uploadId);
       return new Upload({ id: uploadId, size, offset: size, metadata });
     }
