@@ -10,7 +10,6 @@ import type { Caller } from './caller.js';
 import * as calls from './calls.js';
 import { type Call, slotsIn } from './calls.js';
 import { codeOf, collect } from './connection.js';
-import { contentOf } from './contents.js';
 import { damage } from './damage.js';
 import { entry, tree } from './directories.js';
 import { file, OpenSession, tus } from './files.js';
@@ -237,7 +236,9 @@ export class Workload {
     if (isPublicWriter || caller.hasGrant(['read', namespace])) caller.known.add(has.fingerprint);
     const { uploads } = await world.admin.data<{ uploads: { upload_id: string }[] }>('GET /api/v1/uploads');
     for (const { upload_id: id } of uploads) {
-      await this.#ask(caller, ['GET /api/v1/uploads', `GET /api/v1/uploads/${id}/chunks`, `HEAD /api/v1/tus/${id}`]);
+      // A writer's lookup by tus would complete the session.
+      const lookups = caller.hasGrant(['write', namespace]) ? [] : [`HEAD /api/v1/tus/${id}`];
+      await this.#ask(caller, ['GET /api/v1/uploads', `GET /api/v1/uploads/${id}/chunks`, ...lookups]);
     }
   }
 
@@ -260,7 +261,7 @@ export class Workload {
     await collect((await world.admin.client.retention()).collect({ saveSpace: world.random.chance(0.5) }));
   }
 
-  /** Damages a content, which a caller then stores again under any name. */
+  /** Damages a content, which callers then try to store again under any names. */
   async #damage(): Promise<void> {
     const { world } = this;
     const slot = this.#drawSlot();
@@ -268,11 +269,10 @@ export class Workload {
     if (latest === undefined) return;
     await damage(world, latest.content);
     const bytes = latest.content.files.content;
-    const target =
-      bytes === undefined || world.random.chance(0.7)
-        ? this.#drawSlot(slot.kind)
-        : this.#drawSlot(world.random.pick([file, blob, ...values]));
-    await this.#perform(calls.write(world, target, bytes ? contentOf({ content: bytes }) : latest.content));
+    for (let attempt = 0; attempt < 3; attempt++) {
+      const kind = bytes && world.random.chance(0.3) ? world.random.pick([file, blob, ...values]) : slot.kind;
+      await this.#perform(calls.write(world, this.#drawSlot(kind), latest.content));
+    }
   }
 
   async #fillDisk(): Promise<void> {
