@@ -66,7 +66,9 @@ async function findRemains(world: World, rowsBefore: readonly string[]): Promise
     }
     const usage = await client.usage();
     if (usage.blobs || usage.bytes || usage.deadBytes) remains.push(`the usage ${JSON.stringify(usage)}`);
-    for (const { name } of (await retention.namespaces()).namespaces) remains.push(`keys of ${name}`);
+    for (const { name, keys } of (await retention.namespaces()).namespaces) {
+      if (keys > 0) remains.push(`${keys} keys of ${name}`);
+    }
     // A server removes a staged file only later if another has ended its session.
     for (const folder of ['large', 'temp', ...(world.servers.length === 1 ? ['staging'] : [])]) {
       const entries = await readdir(join(server.data, folder), { recursive: true, withFileTypes: true }).catch(

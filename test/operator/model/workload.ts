@@ -245,7 +245,8 @@ export class Workload {
   async #ask(caller: Caller, lines: readonly string[]): Promise<void> {
     const via = caller.at(this.#drawServer());
     this.world.operator.logStep(`${caller.name} asks: ${lines[0]}, and more`);
-    for (const line of lines) await via.http(line, undefined, tus);
+    // An archive breaks off at a damaged file.
+    for (const line of lines) await via.http(line, undefined, tus).catch(() => {});
     this.#auditor.checkResponses(caller);
   }
 
