@@ -115,14 +115,14 @@ groups:
           description: It is usually too small for --keep. `cairn status` shows the cause, and when uploads will fit again.
 
       - alert: CairnCacheEvictsEarly
-        expr: increase(cairn_cache_evicted_recent_blobs_total[10m]) > 0
+        expr: sum without (kind) (increase(cairn_cache_evicted_early_blobs_total{kind="recent"}[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "The cache on {{ $labels.instance }} evicts blobs that were used within --keep"
           description: Running builds may miss these blobs, above all builds that may only read. Raise --cache or --max-size.
 
       - alert: CairnCacheBreaksLeases
-        expr: increase(cairn_cache_evicted_leased_blobs_total[10m]) > 0
+        expr: sum without (kind) (increase(cairn_cache_evicted_early_blobs_total{kind="leased"}[10m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

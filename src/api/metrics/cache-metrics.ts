@@ -49,14 +49,20 @@ export async function cacheMetrics(cache: MeteredCache, canList: boolean): Promi
     metric(
       'counter',
       'cairn_cache_evicted_leased_blobs_total',
-      'Blobs that were evicted before their lease expired, which only --when-full evict allows. Omits those of removed keys.',
+      'Blobs that were evicted before their lease expired, which only --when-full evict allows.',
       only(leasedBlobs),
     ),
     metric(
       'counter',
       'cairn_cache_evicted_recent_blobs_total',
-      'Blobs that were evicted within one --keep period of their last use, with or without a lease. Omits those of removed keys.',
+      'Blobs that were evicted within one --keep period of their last use, with or without a lease.',
       only(recentBlobs),
+    ),
+    metric(
+      'counter',
+      'cairn_cache_evicted_early_blobs_total',
+      'The evicted blobs of each kind, recent or leased, that a build may miss. Omits the blobs of removed keys on which no build relied.',
+      Object.entries(cache.counts.early).map(([kind, value]) => ({ labels: { kind }, value })),
     ),
     metric(
       'histogram',

@@ -37,6 +37,8 @@ export const gcLimits = {
   evictionSampleBlobsCount: 2000,
   /** Blobs of removed cache keys that a cache lists, to evict them first. Beyond this, it forgets the smaller ones. */
   unneededBlobsCountMax: 200_000,
+  /** An output counts as uploaded for an action result that follows within this time. */
+  resultAfterOutputSecondsMax: 30,
   /** Interval of the check for stale key records. */
   staleKeyRecordsPauseMilliseconds: 60_000,
 } as const;

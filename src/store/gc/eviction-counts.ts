@@ -9,23 +9,31 @@ export class EvictionCounts {
   blobs = 0;
   /** The size of the blobs as clients read them. */
   bytes = 0;
-  /** The share of `bytes` that was evicted first, because its cache keys were gone. The next two counts leave it out. */
+  /** The share of `bytes` that was evicted first, because its cache keys were gone. */
   unneededBytes = 0;
   /** Blobs that were evicted before their lease expired. */
   leasedBlobs = 0;
   /** Blobs that were evicted within one lease period of their last use, including the leased ones. */
   recentBlobs = 0;
+  /** The same two counts without the blobs of removed keys on which no build relied. */
+  readonly early = { recent: 0, leased: 0 };
   refusedWrites = 0;
   /** The evicted blobs by the time since their last use, for each bound. The last count is for longer times. */
   readonly byIdleSeconds: number[] = new Array(idleSecondsBounds.length + 1).fill(0);
   idleSecondsSum = 0;
 
-  add(size: number, idleSeconds: number, kind: Record<'isUnneeded' | 'isLeased' | 'isRecent', boolean>): void {
+  add(
+    size: number,
+    idleSeconds: number,
+    kind: Record<'isUnneeded' | 'isHarmless' | 'isLeased' | 'isRecent', boolean>,
+  ): void {
     this.blobs++;
     this.bytes += size;
     if (kind.isUnneeded) this.unneededBytes += size;
-    if (kind.isLeased && !kind.isUnneeded) this.leasedBlobs++;
-    if (kind.isRecent && !kind.isUnneeded) this.recentBlobs++;
+    if (kind.isLeased) this.leasedBlobs++;
+    if (kind.isRecent) this.recentBlobs++;
+    if (kind.isLeased && !kind.isHarmless) this.early.leased++;
+    if (kind.isRecent && !kind.isHarmless) this.early.recent++;
     this.byIdleSeconds[idleSecondsBounds.filter((bound) => bound < idleSeconds).length]!++;
     this.idleSecondsSum += idleSeconds;
   }

@@ -121,7 +121,7 @@ export class EvictionScan {
       while (unneeded.hasAny(includesLeased)) {
         const batch = unneeded.next(excessBytes(), includesLeased);
         if (batch.length === 0) return;
-        this.#cutoff = Math.max(...batch.map(({ rank }) => rank));
+        this.#cutoff = Math.min(...batch.map(({ cutoff }) => cutoff));
         await this.#delete(await this.#findPresent(batch));
         unneeded.forget(batch);
       }
@@ -205,7 +205,7 @@ export class EvictionScan {
 
   /** Returns the blobs that stay. */
   async #delete(batch: readonly SurveyedBlob[]): Promise<SurveyedBlob[]> {
-    const { store, retaining, leases, counts, withChunks } = this.deps;
+    const { store, retaining, leases, counts, unneeded, withChunks } = this.deps;
     if (batch.length === 0) return [];
     const left = new Map(batch.map((blob) => [blob.key, blob]));
     const isLeft = (hash: BlobHash) => {
@@ -218,7 +218,9 @@ export class EvictionScan {
       for (const key of deleted.map(hashKey)) {
         const { size, rank, expiry } = left.get(key)!;
         const { now, latestExpiry } = leases;
-        const kind = { isUnneeded: this.#isEvictingUnneeded, isLeased: expiry > now, isRecent: rank > now };
+        const isUnneeded = this.#isEvictingUnneeded;
+        const isHarmless = isUnneeded && !unneeded.isReliedOn(hashOfKey(key));
+        const kind = { isUnneeded, isHarmless, isLeased: expiry > now, isRecent: rank > now };
         counts.add(size, Math.max(0, latestExpiry - rank), kind);
         left.delete(key);
       }

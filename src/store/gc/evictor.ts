@@ -66,6 +66,8 @@ export class Evictor implements Quota {
   readonly #reservations: Reservations;
   /** No background round starts before this lease time, because the last one found little to evict. */
   #pausedUntil = 0;
+  /** No round waits for a check of unneeded blobs before this lease time. */
+  #nextCheckAt = 0;
   /** The last round could not make space for this many bytes, so no larger write starts a round before `until`. */
   #shortage: { readonly bytes: number; readonly until: number } | undefined;
   /** Taken at the end of the last round that fell short. */
@@ -309,11 +311,11 @@ export class Evictor implements Quota {
   /** Returns whether another round should follow immediately. */
   async #runRound(): Promise<boolean> {
     const { leases, onEvicted } = this.deps;
-    const { blobs, bytes, recentBlobs, leasedBlobs } = this.counts;
+    const [{ blobs, bytes }, early] = [this.counts, { ...this.counts.early }];
     const continues = await this.#evict(this.#started!).catch((error: unknown) => this.#fail(error as Error));
     const until = leases.now + earlyEvictionReportedSeconds;
-    if (this.counts.recentBlobs > recentBlobs) this.#reportedUntil.recent = until;
-    if (this.counts.leasedBlobs > leasedBlobs) this.#reportedUntil.leased = until;
+    for (const kind of ['recent', 'leased'] as const)
+      if (this.counts.early[kind] > early[kind]) this.#reportedUntil[kind] = until;
     if (this.counts.blobs > blobs) onEvicted({ blobs: this.counts.blobs - blobs, bytes: this.counts.bytes - bytes });
     return continues;
   }
@@ -333,7 +335,7 @@ export class Evictor implements Quota {
   }
 
   async #evict({ store, scan, unneededFinder }: EvictionStores & { scan: EvictionScan }): Promise<boolean> {
-    const { leases, clock } = this.deps;
+    const { leases } = this.deps;
     const reservations = this.#reservations;
     // A write that joins later may come too late for this round, so its failure proves no shortage.
     const served = [...reservations.waiting];
@@ -342,9 +344,7 @@ export class Evictor implements Quota {
     // The last measurement may have taken an upload that is stored by now for the file of another program.
     if (this.#space.isBoundByDisk) await this.#space.measureDisk();
     if (reservations.hasLargeWrite) reservations.setAttainable(this.#attainableBytes(await scan.survey()));
-    if (unneededFinder !== undefined && this.#excessOver(marks.high) > 0) {
-      await this.#rounds.waitFor(resultWithin(clock, unneededWaitMillisecondsMax, unneededFinder.finish()));
-    }
+    if (unneededFinder !== undefined && this.#excessOver(marks.high) > 0) await this.#awaitCheck(unneededFinder);
     const excessOver = (start: number, goal: number) => () => {
       this.#rounds.progress();
       this.onSpaceFreed();
@@ -363,6 +363,20 @@ export class Evictor implements Quota {
     if (reservations.waiting.size > 0) await this.#awaitSpace(store, outcome);
     if (this.counts.blobs === evictedBefore) await this.#recordShortage(scan, served, pauseSeconds);
     return false;
+  }
+
+  /** A check runs without rests. So after a slow one, rounds neither wait for a check nor hurry it for a multiple of its duration. */
+  async #awaitCheck(finder: { finish(): Promise<void> }): Promise<void> {
+    const { leases, clock } = this.deps;
+    const begunAt = leases.now;
+    if (begunAt < this.#nextCheckAt) return;
+    this.#nextCheckAt = Number.POSITIVE_INFINITY;
+    const finished = finder.finish().finally(() => {
+      const seconds = leases.now - begunAt;
+      const isSlow = 1000 * seconds >= unneededWaitMillisecondsMax;
+      this.#nextCheckAt = leases.now + (isSlow ? evictionPauseFactor * seconds : 0);
+    });
+    await this.#rounds.waitFor(resultWithin(clock, unneededWaitMillisecondsMax, finished));
   }
 
   get #pauseSeconds(): number {

@@ -144,13 +144,16 @@ export class Leases {
   }
 
   /**
-   * Whether the blob's lease dates from its upload, or from that of `value`, which names it. False if a client has checked
-   * its presence since, or has uploaded by itself what is also a value. Main thread only.
+   * Whether the blob's lease dates from its upload, or from that of `value`, which names it and followed soon. False if a client
+   * has checked its presence since, or has uploaded by itself what is also a value. Main thread only.
    */
   isLeasedOnlyByUpload(hash: BlobHash, value: BlobHash): boolean {
     const writeOf = (blob: BlobHash) => this.table.get(this.#find(blob), field.write);
+    const [own, ofValue] = [writeOf(hash), writeOf(value)];
+    // The lease of an older blob may be that of another build, which has had a hit.
+    const uploaded = ofValue <= own + gcLimits.resultAfterOutputSecondsMax ? Math.max(own, ofValue) : own;
     // The clock may tick between the commit of a write and its lease.
-    return !this.wasWithdrawn(hash) && this.expiryOf(hash) <= Math.max(writeOf(hash), writeOf(value)) + 1;
+    return !this.wasWithdrawn(hash) && this.expiryOf(hash) <= uploaded + 1;
   }
 
   /** Records a use that promises nothing. The blob should exist. */

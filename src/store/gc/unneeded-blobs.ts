@@ -9,12 +9,17 @@ import { gcLimits } from '../../base/limits/gc.js';
 import type { SurveyedBlob } from './cache-survey.js';
 import type { Leases } from './leases.js';
 
-interface UnneededBlob extends SurveyedBlob {
+/** Blobs whose ranks differ by at most this much share a batch, and therefore a cutoff. */
+const batchRankSecondsMax = 5;
+
+export interface UnneededBlob extends SurveyedBlob {
   /** Until this lease time a build may rely on the blob. */
   readonly reliedOnUntil: number;
+  /** A higher rank, on any server, shows a use that this server did not know of at the removal. */
+  readonly cutoff: number;
 }
 
-/** By `hashKey`, in the order of their removal. */
+/** By `hashKey`. The confirmed blobs are in the order of their checks, and then of their ranks. */
 type Blobs = Map<string, UnneededBlob>;
 
 export class UnneededBlobs {
@@ -42,11 +47,13 @@ export class UnneededBlobs {
   suspect(blobs: readonly Digest[], value: BlobHash): void {
     const { leases } = this;
     for (const { hash, size } of blobs) {
-      const [key, expiry] = [hashKey(hash), leases.expiryOf(hash)];
+      const [key, expiry, rank] = [hashKey(hash), leases.expiryOf(hash), leases.rankOf(hash)];
       // The uploader of an output has its own copy, so it does not rely on its lease.
-      const reliedOnUntil = leases.breaksLeases && leases.isLeasedOnlyByUpload(hash, value) ? 0 : expiry;
+      const own = leases.breaksLeases && leases.isLeasedOnlyByUpload(hash, value) ? 0 : expiry;
+      const reliedOnUntil = Math.max(own, ...this.#lists().map((list) => list.get(key)?.reliedOnUntil ?? 0));
+      const cutoff = Math.max(rank + batchRankSecondsMax, leases.now);
       this.keep(hash);
-      this.#suspected.set(key, { key, size, rank: leases.rankOf(hash), expiry, reliedOnUntil });
+      this.#suspected.set(key, { key, size, rank, expiry, reliedOnUntil, cutoff });
       this.#suspectedBytes += size;
     }
     const lists = this.#lists();
@@ -69,7 +76,7 @@ export class UnneededBlobs {
     [this.#checking, this.#suspected, this.#suspectedBytes] = [this.#suspected, new Map(), 0];
     try {
       await keepNeeded();
-      for (const blob of this.#checking.values()) this.#confirm(blob);
+      for (const blob of [...this.#checking.values()].sort((a, b) => a.rank - b.rank)) this.#confirm(blob);
     } catch (error) {
       for (const blob of this.#checking.values()) this.#suspected.set(blob.key, blob);
       this.#suspectedBytes += checkedBytes;
@@ -90,18 +97,26 @@ export class UnneededBlobs {
     return this.#free.has(key) || this.#leased.has(key);
   }
 
+  isReliedOn(hash: BlobHash): boolean {
+    return this.#leased.has(hashKey(hash));
+  }
+
   /** Whether `next` would return a blob. */
   hasAny(includesLeased: boolean): boolean {
     return this.next(1, includesLeased).length > 0;
   }
 
-  /** The next batch of confirmed blobs, up to the one that reaches `bytes`. They stay listed until `forget`. */
-  next(bytes: number, includesLeased: boolean): SurveyedBlob[] {
+  /**
+   * The next batch of confirmed blobs, up to the one that reaches `bytes`. No blob has a rank above the cutoff of another. They stay
+   * listed until `forget`.
+   */
+  next(bytes: number, includesLeased: boolean): UnneededBlob[] {
     this.#freeExpired();
-    const batch: SurveyedBlob[] = [];
-    let leftBytes = bytes;
+    const batch: UnneededBlob[] = [];
+    let [leftBytes, rank, cutoff] = [bytes, Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY];
     for (const blob of (this.#free.size === 0 && includesLeased ? this.#leased : this.#free).values()) {
-      if (leftBytes <= 0 || batch.length === gcLimits.evictionBatchCountMax) break;
+      [rank, cutoff] = [Math.max(rank, blob.rank), Math.min(cutoff, blob.cutoff)];
+      if (rank > cutoff || leftBytes <= 0 || batch.length === gcLimits.evictionBatchCountMax) break;
       batch.push(blob);
       leftBytes -= blob.size;
     }

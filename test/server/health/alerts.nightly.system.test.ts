@@ -30,13 +30,13 @@ describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
           value: 1,
         }));
       const cacheAlerts = {
-        refused_writes: 'CairnCacheRefusesUploads',
-        evicted_recent_blobs: 'CairnCacheEvictsEarly',
-        evicted_leased_blobs: 'CairnCacheBreaksLeases',
+        'refused_writes_total{': 'CairnCacheRefusesUploads',
+        'evicted_early_blobs_total{kind="recent",': 'CairnCacheEvictsEarly',
+        'evicted_early_blobs_total{kind="leased",': 'CairnCacheBreaksLeases',
       };
       for (const [name, alert] of Object.entries(cacheAlerts)) {
-        series.push({ series: `cairn_cache_${name}_total{job="cairn",instance="a"}`, values: '0+1x20' });
-        series.push({ series: `cairn_cache_${name}_total{job="cairn",instance="b"}`, values: '7x20' });
+        series.push({ series: `cairn_cache_${name}job="cairn",instance="a"}`, values: '0+1x20' });
+        series.push({ series: `cairn_cache_${name}job="cairn",instance="b"}`, values: '7x20' });
         const labels = `ALERTS{alertname="${alert}",alertstate="firing",job="cairn",instance="a",severity="warning"}`;
         firing.push({ labels, value: 1 });
       }

@@ -77,6 +77,30 @@ it('waits for every lease in a cache that breaks none, and then evicts the blob 
     expect([await has(values), await has(outputs)]).toEqual([left, [false]]);
   }));
 
+it('keeps the lease of an output that is much older than the removed result', () =>
+  withCache({ bytesMax, breaksLeases: true }, async (cache) => {
+    const { write, lease } = actionsOn(cache);
+    const [old] = await write(1);
+    cache.pass(gcLimits.resultAfterOutputSecondsMax + 1);
+    const [recent] = await write(1);
+    cache.pass(2);
+    for (const output of [old!, recent!]) await lease(output);
+    const [result] = await write(1);
+    const { unneeded } = cache.evictor;
+    unneeded.suspect([old!, recent!], result!.hash);
+    await unneeded.check(async () => {});
+    expect([old!, recent!].map(({ hash }) => unneeded.isReliedOn(hash))).toEqual([true, false]);
+  }));
+
+it("never asks other servers about a blob with the cutoff of a later removal, which would hide that blob's use", () =>
+  withCache({ bytesMax, breaksLeases: true }, async (cache) => {
+    const { write, removeKeyOf } = actionsOn(cache);
+    await removeKeyOf(await write(2));
+    cache.pass(20);
+    await removeKeyOf(await write(1));
+    expect(cache.evictor.unneeded.next(bytesMax, false)).toHaveLength(2);
+  }));
+
 it('forgets the smaller blobs beyond its limit, and confirms none after a failed check', async () => {
   lowerLimits(gcLimits, { unneededBlobsCountMax: 3 });
   const unneeded = new UnneededBlobs(new Leases(shareLeases(0)));
