@@ -75,7 +75,8 @@ async function stateOf(
   const writer = visibleWriter(principal, record);
   if (cause !== undefined) return { namespace, key, cause, writtenAt, writer };
   const bytes = (await namespaces.blobsOf({ ...record, blob })).reduce((sum, { size }) => sum + size, 0);
-  const idle = idleSeconds(blob.hash);
+  // The value may have been used through a key in another namespace.
+  const idle = principal.operations.has('read') ? idleSeconds(blob.hash) : Number.POSITIVE_INFINITY;
   const usedAt = Number.isFinite(idle) ? Math.max(writtenAt, Math.floor(clock.now() - 1000 * idle)) : undefined;
   return { namespace, key, cause, writtenAt, writer, bytes, usedAt };
 }

@@ -1,5 +1,6 @@
 // Counts the lookups of cache keys by namespace. Clients choose namespaces, so each thread has a limited number of labels.
-// A new namespace takes the label that has been idle for longest, whose counts move to `others`.
+// Further namespaces count as `others`, because an exported counter must never fall. Listings have tallies of their own, in which a new
+// namespace takes the label that has been idle for longest.
 
 import type { MetricObject } from 'prom-client';
 import { type MissCause, type MissCounts, missCauses, missCounts, toMissCause } from '../../base/names/miss-cause.js';
@@ -34,8 +35,9 @@ type Tally = Record<(typeof countNames)[number] | 'usedAt', number>;
 const newTally = (): Tally => ({ hit: 0, fallback_hit: 0, unusable: 0, usedAt: 0, ...missCounts(() => 0) });
 const missesOf = (tally: Tally) => missCauses.reduce((sum, cause) => sum + tally[cause], 0);
 
-/** The inner namespaces have metrics with this prefix, which threads exchange for listings, and no scrape shows. */
-export const innerPrefix = 'inner_';
+/** Threads exchange the metrics with this prefix for listings, and no scrape shows them. */
+export const listedPrefix = 'listed_';
+export const innerPrefix = `${listedPrefix}inner_`;
 
 function metricNames(prefix: string) {
   return {
@@ -63,7 +65,7 @@ export class LookupTallies {
   }
 
   observeUnusable(namespace: string): void {
-    const tally = this.#withHits.get(namespace) ?? this.#others;
+    const tally = this.#withHits.get(namespace) ?? this.#withoutHits.get(namespace) ?? this.#others;
     // Another server may have counted the hit.
     if (tally.unusable < tally.hit) tally.unusable++;
   }
@@ -73,16 +75,17 @@ export class LookupTallies {
     if (namespace.length > countedNamespaceCharactersMax) return this.#others;
     const known = this.#withoutHits.get(namespace);
     if (known !== undefined && !isHit) return known;
-    this.#withoutHits.delete(namespace);
     const [tallies, countMax] = isHit
       ? [this.#withHits, namespacesCountedMax]
       : [this.#withoutHits, missedNamespacesCountedMax];
     if (tallies.size === countMax) {
+      if (this.prefix === '') return known ?? this.#others;
       const [label, idle] = [...tallies].reduce((a, b) => (a[1].usedAt < b[1].usedAt ? a : b));
       for (const name of countNames) this.#others[name] += idle[name];
       tallies.delete(label);
     }
     const tally = known ?? newTally();
+    this.#withoutHits.delete(namespace);
     tallies.set(namespace, tally);
     return tally;
   }
@@ -116,9 +119,9 @@ export class LookupTallies {
   }
 }
 
-/** Sums the lookups in the metrics of several threads, by namespace. `splitsInner` moves those of inner ones to own rows. */
+/** Sums the listed lookups in the metrics of several threads, by namespace. `splitsInner` moves those of inner ones to own rows. */
 export function lookupsIn(metrics: readonly MetricObject[], splitsInner = false): Map<string, Lookups> {
-  const sums = talliesIn(metrics, '');
+  const sums = talliesIn(metrics, listedPrefix);
   for (const [namespace, inner] of splitsInner ? talliesIn(metrics, innerPrefix) : []) {
     if (namespace === otherNamespaces) continue;
     const outer = sums.get(namespace.split('/', 2).join('/'));

@@ -14,7 +14,14 @@ import type { Call } from '../common/call-log.js';
 import { activityIn } from './activity.js';
 import { cacheMetrics, type MeteredCache } from './cache-metrics.js';
 import { CallTallies, type EngineTallies, OperationTallies } from './counters.js';
-import { type CountLookup, innerPrefix, type Lookups, LookupTallies, lookupsIn } from './lookup-tallies.js';
+import {
+  type CountLookup,
+  innerPrefix,
+  type Lookups,
+  LookupTallies,
+  listedPrefix,
+  lookupsIn,
+} from './lookup-tallies.js';
 import { namespaceMetrics, quotaMetrics } from './namespace-metrics.js';
 import type { ProbedCondition } from './outage-metrics.js';
 import { taskMetrics } from './task-metrics.js';
@@ -106,8 +113,9 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
 
   const calls = new CallTallies();
   const operations = new OperationTallies();
-  const [lookups, innerLookups] = [new LookupTallies(), new LookupTallies(innerPrefix)];
-  const lookupMetrics = () => [...lookups.metrics(), ...innerLookups.metrics()];
+  const [exported, lookups] = [new LookupTallies(), new LookupTallies(listedPrefix)];
+  const innerLookups = new LookupTallies(innerPrefix);
+  const lookupMetrics = () => [exported, lookups, innerLookups].flatMap((tallies) => tallies.metrics());
   const discards = new Counter({
     name: 'cairn_gradle_discarded_entries_total',
     help: 'Cache entries from Gradle that the server acknowledged but did not store, by error code.',
@@ -238,10 +246,14 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     observeCall: (call) => calls.observe(call),
     observeStore: (operation) => operations.observe(operation),
     observeLookup(namespace, outcome, inner) {
+      exported.observe(namespace, outcome);
       lookups.observe(namespace, outcome);
       if (inner !== undefined) innerLookups.observe(inner, outcome);
     },
-    observeUnusableHit: (namespace) => lookups.observeUnusable(namespace),
+    observeUnusableHit(namespace) {
+      exported.observeUnusable(namespace);
+      lookups.observeUnusable(namespace);
+    },
     observeDiscard: (code) => discards.inc({ code }),
     lookups: async (splitsInner) =>
       lookupsIn([...lookupMetrics(), ...((await once?.others?.()) ?? []).flat()], splitsInner),
@@ -264,7 +276,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
         await snapshot(),
         usage === undefined ? [] : namespaceMetrics(usage),
         ...((await once?.others?.()) ?? []),
-      ].map((metrics) => metrics.filter(({ name }) => !name.startsWith(innerPrefix)));
+      ].map((metrics) => metrics.filter(({ name }) => !name.startsWith(listedPrefix)));
       return (await ofProcess.metrics()) + (await AggregatorRegistry.aggregate(all).metrics());
     },
   };

@@ -10,7 +10,7 @@ import { formatBytes, formatPath } from '../terminal/format.js';
 const causeTexts: Readonly<Record<MissCause, string>> = {
   never_stored: 'never stored: no build has uploaded this key here, or it was removed more than a week ago',
   evicted: 'evicted: the cache was full',
-  output_missing: 'an output is missing: it was evicted, or never uploaded',
+  output_missing: 'an output is missing: it was evicted, deleted or never uploaded',
   quota: 'removed by a quota: the namespace was above its quota, or that of an outer one',
   deleted: 'deleted: a client has removed the key, or has cleared its namespace',
   unknown: 'unknown: it was never stored, or the server does not remember its removal, as after a restart',

@@ -106,7 +106,12 @@ export function addCacheCommand(program: Command): void {
     .action(
       withRetention(async (retention, context, first: string, given: string | undefined) => {
         const { namespace, key } = given === undefined ? parseEntryKey(first) : { namespace: first, key: given };
-        showKeyStates(context, await retention.explainCacheKey(namespace, key, { signal: context.signal }));
+        const states = await retention.explainCacheKey(namespace, key, { signal: context.signal });
+        showKeyStates(context, states);
+        if (states.every(({ missCause }) => missCause === 'never_stored'))
+          context.log(
+            'check the spelling too: `cairn cache ls` lists the namespaces, and `cairn cache ls NAMESPACE` the keys',
+          );
       }, '0.9.0'),
     );
   addClientCommand(cache, 'clear', {

@@ -187,24 +187,31 @@ export function earlyEvictionCheck(
       const kind = evictor.earlyEviction;
       if (kind === undefined) return [];
       const message = `${earlyEvictions[kind]}: running builds may miss them`;
-      const all = [...(await lookups()).values()];
-      const advice = sizeAdvice(missCounts((cause) => all.reduce((sum, { missCauses }) => sum + missCauses[cause], 0)));
+      const advice = sizeAdvice(Array.from((await lookups()).values(), ({ missCauses }) => missCauses));
       return [{ code: 'cache_evicts_early', state: 'degraded', message, advice }];
     },
   };
 }
 
-function sizeAdvice(misses: MissCounts): string {
+/** It names no namespace, because the caller may not read it. */
+function sizeAdvice(namespaces: readonly MissCounts[]): string {
   const raise = 'raise --cache or --max-size, on a disk that has the space';
-  const shares = missShares(misses);
+  const shares = missShares(missCounts((cause) => namespaces.reduce((sum, misses) => sum + misses[cause], 0)));
   // Clients that use only blobs look up no keys.
   if (shares === undefined) return `clients use more data within one --keep period than the cache holds: ${raise}`;
   const percent = (share: number) => `${Math.floor(100 * share)}% of the misses`;
+  const highest = Math.max(...namespaces.map((misses) => missShares(misses)?.eviction ?? 0));
+  const gain =
+    highest >= advisedMissesFraction
+      ? `but up to ${Math.floor(100 * highest)}% in one namespace`
+      : 'so a larger cache would gain few hits';
   return [
     shares.eviction >= advisedMissesFraction
       ? `eviction has caused ${percent(shares.eviction)}: ${raise}`
-      : `eviction has caused only ${percent(shares.eviction)}, so a larger cache would gain few hits`,
-    ...(shares.quota >= advisedMissesFraction ? [`quotas have caused ${percent(shares.quota)}: raise them`] : []),
+      : `eviction has caused only ${percent(shares.eviction)}, ${gain}`,
+    ...(shares.quota >= advisedMissesFraction
+      ? [`quotas have caused ${percent(shares.quota)}, which only larger quotas avoid`]
+      : []),
     '`cairn cache stats` has the shares of each namespace',
   ].join('; ');
 }

@@ -45,7 +45,11 @@ it.each([0, 2])(
     await server.put(turbo('web', 'evicted'), randomBytes(1_200_000), root);
     await client.put(randomBytes(1_200_000));
     expect(await causeOf('turbo/web', 'evicted')).toBe('evicted');
-    const hasRecords = async () => !(await retention.notes().next()).done;
+    const hasRecords = async () => {
+      // An eviction during a scan starts no other one, but a later deletion does.
+      await client.delete([(await client.put(randomBytes(8))).digest.hash]);
+      return !(await retention.notes().next()).done;
+    };
     await expect.poll(hasRecords).toBe(false);
 
     await server.put(turbo('web', 'deleted'), 'value', root);
@@ -112,6 +116,11 @@ it('tells a caller nothing about a fallback, a namespace or a quota that it may 
   await server.status(turbo('web/pr/7', 'task'), { token });
   const own = await server.client(token).retention();
   expect(await own.explainCacheKey('turbo/web/pr/7', 'task')).toMatchObject([{ missCause: 'never_stored' }]);
+  await server.put(turbo('web/pr/7', 'own'), 'value', root);
+  const [shown, hidden] = await Promise.all(
+    [retention, own].map((each) => each.explainCacheKey('turbo/web/pr/7', 'own')),
+  );
+  expect([shown![0]!.usedAt, hidden![0]!.usedAt]).toEqual([expect.anything(), undefined]);
   await expect(own.explainCacheKey('turbo/web/main', 'task')).rejects.toMatchObject({ code: 'permission_denied' });
   const usage = await own.namespaces({ measureKeyless: true, splitInner: true });
   expect(usage.namespaces).toMatchObject([{ name: 'turbo/web/pr/7', missCauses: { never_stored: 1, deleted: 0 } }]);
@@ -150,4 +159,6 @@ it('advises a larger cache only if eviction causes many misses', async () => {
   await expect.poll(advice).toMatch(/only 0% of the misses, so a larger cache would gain few hits/);
   await server.get(turbo('web', 'old'), root);
   await expect.poll(advice).toMatch(/50% of the misses: raise --cache/);
+  for (let index = 0; index < 10; index++) await server.get(turbo('other', `${index}`), root);
+  await expect.poll(advice).toMatch(/only 8% of the misses, but up to 50% in one namespace/);
 });

@@ -1,8 +1,17 @@
 import { expect, it } from 'vitest';
-import { LookupTallies, lookupsIn } from '../../../src/api/metrics/lookup-tallies.js';
+import { LookupTallies, listedPrefix, lookupsIn } from '../../../src/api/metrics/lookup-tallies.js';
 
-it('gives a new namespace the label that has been idle for longest, and loses no count', () => {
+it('never takes a count away from an exported label', () => {
   const tallies = new LookupTallies();
+  for (let index = 0; index < 400; index++) tallies.observe(`turbo/pr/${index}`, 'hit');
+  expect(tallies.metrics()[0]).toHaveProperty(
+    'values',
+    expect.arrayContaining([{ labels: { namespace: 'turbo/pr/0', outcome: 'hit' }, value: 1 }]),
+  );
+});
+
+it('for listings, gives a new namespace the label that has been idle for longest, and loses no count', () => {
+  const tallies = new LookupTallies(listedPrefix);
   for (let index = 0; index < 400; index++) {
     tallies.observe('turbo/main', 'hit');
     tallies.observe(`turbo/pr/${index}`, 'hit');

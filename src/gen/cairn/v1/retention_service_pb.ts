@@ -1124,7 +1124,7 @@ export type ExplainCacheKeyResponse_Key = Message<"cairn.v1.ExplainCacheKeyRespo
   writer?: Writer | undefined;
 
   /**
-   * The last use of the value, through any key.
+   * The last use of the value, through any key. Zero unless the caller may read every namespace.
    *
    * @generated from field: int64 used_at_ms = 7;
    */
