@@ -13,6 +13,7 @@ import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { compareKeys, keyText, prefixRange, textKey } from '../../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, RangePage } from '../../../meta/kv.js';
 import { keptKey, nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
+import { type LargeObject, largeObjectBytes } from '../format/large-object.js';
 import { sessionOf } from '../format/log-names.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
@@ -72,6 +73,14 @@ export class DeadObjects {
     // Another server may have taken the oldest over.
     if (this.#sizes.size >= bucketLimits.bucketGarbageCountMax) this.#sizes.delete(this.#sizes.keys().next().value!);
     this.#sizes.set(name, bytes);
+  }
+
+  addLarge(objects: readonly LargeObject[], revision: number): void {
+    for (const object of objects) this.recordSize(object.name, largeObjectBytes(object));
+    this.add(
+      objects.map(({ name }) => name),
+      revision,
+    );
   }
 
   add(names: readonly string[], revision: number): void {

@@ -8,7 +8,7 @@ import type { DeleteOptions } from '../../../base/store/blob-store.js';
 import type { DeletionCause } from '../../../base/store/deletion-cause.js';
 import { unlessKeyRecord } from '../../cas/rows/table-slot.js';
 import type { DeleteTerms } from '../format/commit-log-rows.js';
-import { type LargeObject, largeObjectBytes } from '../format/large-object.js';
+import type { LargeObject } from '../format/large-object.js';
 import type { CommitLog } from '../log/commit-log.js';
 import type { ObjectRows } from '../log/object-rows.js';
 import type { DeadObjects } from './dead-objects.js';
@@ -78,11 +78,7 @@ export class Deletions {
     }
     const deleted = await pending.commit(candidates);
     const objects = deleted.flatMap((hash) => largeObjects.get(hashKey(hash)) ?? []);
-    for (const object of objects) deadObjects.recordSize(object.name, largeObjectBytes(object));
-    deadObjects.add(
-      objects.map(({ name }) => name),
-      commitLog.applied,
-    );
+    deadObjects.addLarge(objects, commitLog.applied);
     return deleted;
   }
 

@@ -20,7 +20,7 @@ import type { GenerationFence } from '../log/generation-fence.js';
 import type { SessionChanges } from '../log/session-changes.js';
 import type { ObjectScrubber, Pacing } from './object-scrubber.js';
 import type { RunWriter } from './run-writer.js';
-import type { Refusals } from './unreadable-blobs.js';
+import { type Refusals, savedRefusalsKey } from './unreadable-blobs.js';
 
 export interface ScrubScheduleDeps {
   readonly kv: Pick<KvStore, 'range'>;
@@ -63,20 +63,23 @@ export class ScrubSchedule {
   }
 
   async #runPass(): Promise<void> {
-    const { changes, commitLog, runWriter, compareObjects, clock } = this.deps;
+    const { kv, changes, commitLog, runWriter, compareObjects, clock } = this.deps;
     const { scrubber, refusals } = this.deps.beginScrub();
     let pass = await this.#resume();
     let saved = { pass, at: clock.monotonic() };
     const save = async () => {
-      if (saved.pass === pass) return;
+      // A resumed pass must meet the refused objects again that could not be saved.
+      if (saved.pass === pass || !refusals.canBeSaved) return;
+      const refused = refusals.save(pass.began);
       saved = { pass, at: clock.monotonic() };
-      await changes.make({ success: [{ kind: 'put', key: scrubPassKey, value: encodeScrubPass(pass) }] });
+      const put = { kind: 'put', key: scrubPassKey, value: encodeScrubPass(pass) } as const;
+      await changes.make({ success: refused === undefined ? [put] : [put, refused] });
     };
     await commitLog.catchUp();
+    for (const { value } of (await kv.range({ start: savedRefusalsKey })).items) refusals.resume(value, pass.began);
     try {
       for await (const cursor of scrubber.scrubFrom(pass.cursor, this.#pacing(pass.began))) {
-        // A resumed pass must meet the refused objects again, because only its end records them.
-        if (refusals.isEmpty) pass = { began: pass.began, cursor };
+        pass = { began: pass.began, cursor };
         if (clock.monotonic() - saved.at >= taskLimits.scrubSaveMilliseconds) await save();
       }
     } finally {
@@ -88,6 +91,7 @@ export class ScrubSchedule {
       success: [
         { kind: 'put', key: checkedKey, value: encodeNumber(Math.max(pass.began, commitLog.checkedSince)) },
         { kind: 'delete', range: { start: scrubPassKey } },
+        { kind: 'delete', range: { start: savedRefusalsKey } },
         refusals.result(Math.max(pass.began, commitLog.checkedSince)),
       ],
     });

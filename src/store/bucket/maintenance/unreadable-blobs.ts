@@ -1,7 +1,7 @@
 // The blobs in objects that the bucket refuses to read, as in an archive tier or under a disabled key. They may be intact, so they
 // are not marked as damaged. A scrub continues after them, and leaves their list in the metadata for all servers.
 
-import { type BlobHash, type Digest, hashHex, hashKey, parseHash, toDigest } from '../../../base/digest.js';
+import { type BlobHash, type Digest, hashHex, hashKey, hashOfKey, parseHash, toDigest } from '../../../base/digest.js';
 import { errorReason } from '../../../base/errors.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
@@ -12,6 +12,9 @@ import type { LogObject, ObjectRows } from '../log/object-rows.js';
 /** Further blobs are only counted. */
 const listedCountMax = 1000;
 const key = textKey('bucket/unreadable');
+/** A scheduled scrub saves at most this many refused objects with its cursor. */
+const savedCountMax = 4000;
+export const savedRefusalsKey: Uint8Array = textKey('bucket/scrub-refusals');
 
 export const refused = Symbol('refused');
 
@@ -26,6 +29,12 @@ interface Row {
   readonly blobs: readonly (readonly [hash: string, size: number])[];
 }
 
+interface SavedRow {
+  readonly began: number;
+  readonly objects: readonly string[];
+  readonly large: readonly string[];
+}
+
 export const noUnreadable: UnreadableList = { count: 0, listed: [] };
 
 /** Ignores a list from before `checkedSince`, which the scrub of an older release has left behind. */
@@ -38,20 +47,41 @@ export async function readUnreadable(kv: Pick<KvStore, 'get'>, checkedSince: num
 
 export interface RefusalsDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
-  readonly rows: Pick<ObjectRows, 'catalog'>;
+  readonly rows: Pick<ObjectRows, 'catalog' | 'objects'>;
   report(level: 'error', message: string, fields: { readonly err: unknown }): void;
 }
 
 /** The refusals of one scrub. */
 export class Refusals {
-  /** The log objects by number, and the blobs with large objects by `hashKey`. */
-  readonly #objects = new Set<number>();
+  /** The names of log objects by their numbers, and the blobs with large objects by `hashKey`. */
+  readonly #objects = new Map<number, string>();
   readonly #large = new Set<string>();
 
   constructor(private readonly deps: RefusalsDeps) {}
 
-  get isEmpty(): boolean {
+  get #isEmpty(): boolean {
     return this.#objects.size + this.#large.size === 0;
+  }
+
+  get canBeSaved(): boolean {
+    return this.#objects.size + this.#large.size <= savedCountMax;
+  }
+
+  /** The change that saves the refusals with the cursor of a scheduled scrub. Undefined if there are none. */
+  save(began: number): Operation | undefined {
+    if (this.#isEmpty) return undefined;
+    const large = [...this.#large].map((each) => hashHex(hashOfKey(each)));
+    const row: SavedRow = { began, objects: [...this.#objects.values()], large };
+    return { kind: 'put', key: savedRefusalsKey, value: encodeJsonRow({ version: 1, ...row }) };
+  }
+
+  /** Adds the refusals that the scrub which began then has saved. The index must be current. */
+  resume(value: Uint8Array, began: number): void {
+    const row = decodeJsonRow(value) as SavedRow;
+    if (row.began !== began) return;
+    const names = new Set(row.objects);
+    for (const { name, number } of this.deps.rows.objects()) if (names.has(name)) this.#objects.set(number, name);
+    for (const hex of row.large) this.#large.add(hashKey(parseHash(hex)));
   }
 
   /** Awaits the read of a log object or of a blob's large object. Any failure but a refusal of that object ends the scrub. */
@@ -62,10 +92,10 @@ export class Refusals {
       if (errorReason(err) !== 'bucket_refused') throw err;
       // With wrong credentials, the bucket also refuses to say that an object is absent.
       await this.deps.objects.get('probes/absent');
-      if (this.isEmpty)
+      if (this.#isEmpty)
         this.deps.report('error', 'the bucket refuses an object; `cairn scrub` lists its blobs', { err });
       if (read instanceof Uint8Array) this.#large.add(hashKey(read));
-      else this.#objects.add(read.number);
+      else this.#objects.set(read.number, read.name);
       return refused;
     }
   }
@@ -74,7 +104,7 @@ export class Refusals {
   result(began: number): Operation {
     const blobs: [string, number][] = [];
     let count = 0;
-    if (!this.isEmpty) {
+    if (!this.#isEmpty) {
       this.deps.rows.catalog.table.forEach((hash, row) => {
         const isRefused = this.#objects.has(row.segment) || (row.large && this.#large.has(hashKey(hash)));
         if (isRefused && !row.damaged && !row.keyRecord && ++count <= listedCountMax)

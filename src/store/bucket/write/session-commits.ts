@@ -29,7 +29,7 @@ export interface SessionCommitsDeps {
   readonly writer: CommitWriter;
   readonly twoPhaseDelete: Pick<TwoPhaseDelete, 'untilReleased' | 'untilDecided'>;
   readonly reads: Pick<OpenReads, 'begin'>;
-  readonly deadObjects: Pick<DeadObjects, 'add'>;
+  readonly deadObjects: Pick<DeadObjects, 'addLarge'>;
   readonly queue: CommitQueue;
   readonly format: Pick<EncodedFormat, 'allow'>;
   /** As in `BlobUse`. */
@@ -128,7 +128,7 @@ export class SessionCommits {
     try {
       const { wasPresent, large } = await writer.append(item);
       const replaced = large && (await largeObjectAt(cache, item.entry.hash, large).catch(() => undefined));
-      if (replaced !== undefined) deadObjects.add([replaced.name], commitLog.applied);
+      if (replaced !== undefined) deadObjects.addLarge([replaced], commitLog.applied);
       return wasPresent;
     } finally {
       release();
@@ -146,7 +146,7 @@ export class SessionCommits {
 
   /** Discards the large object of an item that was never appended. */
   #discard({ entry, record }: BlobItem): void {
-    if (entry.kind === 'large') this.deps.deadObjects.add([decodeLargeObjectRecord(record).name], 0);
+    if (entry.kind === 'large') this.deps.deadObjects.addLarge([decodeLargeObjectRecord(record)], 0);
   }
 
   /** Whether this node is storing the blob for a client right now. */

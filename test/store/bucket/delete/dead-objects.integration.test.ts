@@ -70,3 +70,14 @@ it('reports their size on every server, until they are deleted', () =>
     await sleep(clock, 1500 * keepDeletedSeconds);
     expect(await store.usage()).not.toHaveProperty('keptBytes');
   }));
+
+it('counts the object of a large blob that was written anew', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const store = await nodes.start(keeping);
+    const bytes = random.bytes(2 * bucketLimits.sharedObjectBlobBytesMax);
+    await store.write(bytes, { collectable: true });
+    await store.write(bytes);
+    await sleep(clock, 30_000);
+    expect([...nodes.objects.keys()].filter((name) => name.startsWith('large/'))).toHaveLength(2);
+    expect((await store.usage()).keptBytes).toBeGreaterThanOrEqual(bytes.length);
+  }));

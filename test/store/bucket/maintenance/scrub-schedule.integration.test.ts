@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { taskLimits } from '../../../../src/base/limits/task.js';
 import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
@@ -50,12 +51,13 @@ it('is off by default, and otherwise runs once per interval on one node', () =>
     expect(reads).toBe(5);
   }));
 
-it('is resumed by another node', () =>
+it('is resumed by another node, which knows the objects that the bucket has refused', () =>
   withTurningNodes(async (nodes, clock) => {
     const reads: string[] = [];
     const closed = deferred();
     const first = await startScrubbing(nodes, async (name) => {
-      if (reads.push(name) < 3) return;
+      if (reads.push(name) === 1) throw new CairnError('storage', 'archived', { reason: 'bucket_refused' });
+      if (reads.length < 3) return;
       void first.close().then(closed.resolve);
       await sleep(clock, 1000);
     });
@@ -67,6 +69,7 @@ it('is resumed by another node', () =>
     expect(reads.slice(3)).toEqual([reads[2]]);
     expect(second.checkedSince).toBeGreaterThan(0);
     expect(second.checkedSince).toBeLessThan(closedAt);
+    expect((await second.readUnreadable()).count).toBe(1);
   }));
 
 it('marks a damaged blob whose record is packed during its check', () =>
