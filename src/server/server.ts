@@ -182,13 +182,15 @@ function refuseExposedPeers({ meta, raft, insecure, peerInsecure }: ServerConfig
 }
 
 /** Without accounts, any client can read and delete, so a non-loopback listener requires `insecure`. */
-function refuseExposure({ listen, insecure, data }: ServerConfig, accounts: Pick<Accounts, 'exist'>): void {
+function refuseExposure({ listen, insecure, data, meta }: ServerConfig, accounts: Pick<Accounts, 'exist'>): void {
   const exposed = listen.find(({ host }) => !isLoopback(host));
   if (exposed === undefined || insecure || accounts.exist()) return;
+  const place =
+    meta === 'etcd' || meta === 'postgres' ? "--config FILE, where FILE has this server's settings" : `--data ${data}`;
   throw new CairnError(
     'failed_precondition',
     `${exposed.host} can be reached from other machines, and there are no accounts: create one with ` +
-      `${commandName()} user add NAME --role admin --data ${data}, or listen on 127.0.0.1, or pass --insecure to serve any client`,
+      `${commandName()} user add NAME --role admin ${place}, or listen on 127.0.0.1, or pass --insecure to serve any client`,
   );
 }
 

@@ -106,6 +106,8 @@ async function followPage(): Promise<void> {
         .replace('YOUR-SECRET', minio.variables.AWS_SECRET_ACCESS_KEY!);
       await machine.run(`userdel cairn 2> /dev/null || true\nrm -rf /var/lib/cairn\n${configure}`);
     }
+    await a.run(step('--now cairn-bucket'));
+    await expect.poll(() => a.journal).toContain('--role admin --config FILE');
     await a.run(withPassword(password) + step('user add root'));
     for (const machine of [a, b]) {
       machine.journal = '';
@@ -129,6 +131,8 @@ async function followPage(): Promise<void> {
   await untilReady();
   const checked = await client(step('cluster nodes'));
   expect([checked.match(/\tonline\t/g)?.length, checked.endsWith('all is well\n')]).toEqual([2, true]);
+  const removal = a.run('cairn user remove root --config /etc/cairn/cairn-bucket.toml');
+  await expect(removal).rejects.toThrow('root is the last admin');
   await client(step('user add prometheus'));
   await client('printf kept > note && cairn file put note && cairn user add ann --namespace web=read,write');
   await poll('cairn_health{part="nodes"} == 0').toHaveLength(2);

@@ -405,7 +405,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
         await expect.poll(async () => (await client('cairn cluster members')).match(/\tvoter$/gm)).toHaveLength(5);
         await nodes.pop()!.stop();
         nodes.push(await startMachine(5));
-        await client('until cairn status; do sleep 1; done');
+        expect(await client('until cairn status; do sleep 1; done')).toMatch(/^stored .* on this node,/m);
         expect((await client('cairn cluster nodes')).match(/^node-\d\tonline\t/gm)).toHaveLength(5);
       } finally {
         await Promise.all(nodes.map((node) => node.stop()));
