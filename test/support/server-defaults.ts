@@ -4,7 +4,10 @@
 export const serverDefaults = { workers: 0 };
 
 /** The files whose servers have no workers in any run, by reason. */
-const withoutWorkers: Readonly<Record<string, readonly string[]>> = {};
+const withoutWorkers: Readonly<Record<string, readonly string[]>> = {
+  'lowers a limit, which affects only its own thread': ['api/rpc/blobs/upload-part.integration'],
+  "watches the store's methods in its own thread": ['api/flow/compressed-pieces.integration'],
+};
 
 export function setServerDefaults(testPath: string): void {
   const isListed = Object.values(withoutWorkers).some((files) =>

@@ -93,7 +93,8 @@ it("leaves one processor to a cache's main thread, and starts no single worker",
 
 it('logs what the server has chosen, and prefers the flags', () =>
   withDirectory(async (data) => {
-    const server = await startCairnServer(['--data', data, '--log-level', 'info', '--index-memory', '32MiB']);
+    const flags = ['--log-level', 'info', '--index-memory', '32MiB', '--workers', '0'];
+    const server = await startCairnServer(['--data', data, ...flags]);
     await server.stop();
     const line = server.stderr().match(/^.*"resources".*$/m)![0];
     const { messageBudgetBytes, streamBudgetBytes } = defaultsWithin(readContainerLimits());
