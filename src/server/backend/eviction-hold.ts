@@ -1,7 +1,7 @@
 // Keeps a cache server from evicting the blobs of a bucket that it shares with a server without a size limit. That server
 // vetoes evictions only while it runs, so its restart would otherwise let one mistaken `--cache` empty the bucket. The cache
 // servers therefore record it in the metadata, and evict nothing until it returns as a cache, or one of them has run
-// for a day without it. The day begins again at each start: while no cache server runs, nobody records that server.
+// for a day without it. The day begins again at each start: while no cache server runs, no process records that server.
 
 import type { Clock } from '../../base/clock.js';
 import type { Task } from '../../base/tasks/task.js';
