@@ -60,7 +60,9 @@ function afterWrite(world: World, state: State, slot: Slot, version: Version, st
   const [versions, settings] = [versionsIn(state, slot), world.settingsOf(slot.namespace)];
   const latest = versions.at(-1);
   const isEqual = latest?.content.fingerprint === version.content.fingerprint;
-  if (isWriteOnce(world, slot) && surelyExists(versions)) return isEqual ? [state] : [];
+  // A key with a damaged value misses, so a write may replace it.
+  const mayMiss = slot.kind.family === 'key' && versions[0]?.mayBeDamaged === true;
+  if (isWriteOnce(world, slot) && surelyExists(versions) && !mayMiss) return isEqual ? [state] : [];
   if (slot.kind.family !== 'versions') return [changed(state, slot, [version])];
   const added = underKeepRule([...versions, version], settings, startsGrace);
   if (!isEqual) return [changed(state, slot, added)];
