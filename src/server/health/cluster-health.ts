@@ -36,7 +36,7 @@ const healthPeersConcurrencyMax = 32;
 /** The timeout for a node that is offline, and so will probably not respond. One that runs may wait for its checks. */
 const healthOfflinePeerMillisecondsMax = healthLimits.healthWaitMillisecondsMax + 500;
 /** The shortest pause between two rounds of calls for the metrics. */
-export const linkCheckMilliseconds = 10_000;
+const linkCheckMilliseconds = 10_000;
 
 export interface ClusterHealthDeps {
   readonly nodeId: string;
