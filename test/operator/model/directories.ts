@@ -29,7 +29,8 @@ function setNamedTree(marks: NonNullable<WriteRoute['marks']>): WriteRoute {
         name: write.name,
         tree,
         isRestored: marks.isRestored === true,
-        ...(marks.isIncomplete && { omissions: { incomplete: true } }),
+        // Without omissions, a repeated tree would keep its mark.
+        omissions: { incomplete: marks.isIncomplete === true },
         ...(expected !== undefined && { expectedVersion: BigInt(expected) }),
       });
     },
