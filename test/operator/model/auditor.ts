@@ -124,7 +124,9 @@ export class Auditor {
     const { world } = this;
     const isAllowed = call.needs.every((right) => world.allows(caller, right));
     const effects = () => call.effects(state, result).map((each) => this.allowingEviction(each));
-    if (code === undefined) return isAllowed ? effects() : [];
+    const isNeedless =
+      call.negotiates && world.allows(caller, ['read', '']) && versionsIn(state, call.slots[0]!).length > 0;
+    if (code === undefined) return isAllowed ? effects() : isNeedless ? [state] : [];
     if (denials.includes(code) && !isAllowed) return [state];
     if (call.refusals(state).includes(code)) return [state];
     const isKey = call.slots[0]!.kind.family === 'key';

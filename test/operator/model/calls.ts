@@ -34,6 +34,8 @@ export interface Call<Result = unknown> {
   readonly has?: Content | undefined;
   /** What it asks of a quota. */
   readonly adds?: { readonly namespace: string; readonly bytes: number };
+  /** It first asks whether the blob exists, and then needs only the right to read. */
+  readonly negotiates?: boolean;
   /** It uses damaged bytes, so it may fail in any way. */
   readonly meetsDamage?: boolean;
   send(via: Connection): Promise<Result>;
@@ -100,6 +102,7 @@ export function write(world: World, near: Slot, given?: Content): Call {
     needs: [[kind.family === 'versions' ? 'write' : 'cache', slot.namespace]],
     has: content,
     adds: { namespace: slot.namespace, bytes: content.size },
+    negotiates: kind.family === 'blob' && route.reusesBytes === true,
     meetsDamage,
     send: (via) =>
       route.send(via, { name: slot.name, content, base: base?.content, ifNew, ifLatest: expected?.listed }),
