@@ -44,7 +44,7 @@ const ownPages = /^\/(|ui\/.*|docs\/.*|healthz|readyz|livez|metrics.*)$/;
 const hashOrKey =
   /^(after|blake3|blob|copies|damaged|end|(expected_)?hash(es)?|hold_id|keys?|like|manifest|missing|(new_|old_)?tree|range_end|sha256|start|through|v6)$/;
 /** Their bytes are rows of the metadata, key records, hashes or schemas. */
-const metadataCalls = /\.(EventService|MetaService|ServerReflection)\/|(Notes|Keys|Parts|Sweep)$/;
+const metadataCalls = /\.(EventService|MetaService|ServerReflection)\/|(Notes|Keys|Parts|Sweep|RestoreUsers)$/;
 
 const data = suiteDirectory('content');
 let served: Served;
