@@ -11,7 +11,7 @@ import { parseTestList } from './test-lists.js';
 import { judge } from './verdict.js';
 import { readReport } from './vitest-report.js';
 
-const support = ['it-random', 'project-root', 'random', 'shared', 'watch-tests', 'watchdog'].map(
+const support = ['it-random', 'project-root', 'random', 'server-defaults', 'shared', 'watch-tests', 'watchdog'].map(
   (name) => `support/${name}.ts`,
 );
 const imports = "import { it } from 'vitest'; import { itRandom } from './support/it-random.js';\n";

@@ -293,10 +293,12 @@ describe.each([0, 3])('with %i workers', (workers) => {
     );
     const prepared = [];
     for (const each of rows) {
-      const name = `team/full/x${++count}`;
+      // A full quota would itself delete the cache keys.
+      const name = `team/${/\/cache\/|CacheKey/.test(each.rule) ? 'keys' : 'full'}/x${++count}`;
       prepared.push({ name, id: await each.create(root, name), ...each });
     }
     await access.setNamespace({ namespace: 'team/full', quotaBytes: 1, isWriteOnce: true });
+    await access.setNamespace({ namespace: 'team/keys', isWriteOnce: true });
     const refused = [];
     for (const each of prepared) {
       const { rule, attempt, name, id } = each;
@@ -304,7 +306,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
       if (outcome !== 'succeeds') refused.push(each);
       expect.soft(outcome, rule).toBe(promisedOutcome('write-once delete', labelOf(rule)));
     }
-    await access.setNamespace({ namespace: 'team/full', isWriteOnce: false });
+    for (const namespace of ['team/full', 'team/keys']) await access.setNamespace({ namespace, isWriteOnce: false });
     for (const { rule, attempt, name, id } of refused)
       expect.soft(await attempt(callers.owner, name, id), rule).toBe(true);
   });

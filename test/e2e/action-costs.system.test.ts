@@ -24,7 +24,7 @@ it.runIf(process.platform === 'linux')(
     const hit = async () => bazel.read(await bazel.getResult(action));
     expect(await count(hit)).toMatchObject({ syncs: 0, workerMessages: 0, forwards: 0 });
 
-    // A heartbeat counts the connections without waking the worker.
+    // A heartbeat counts the connections without asking the worker.
     const client = connect(url);
     onTestFinished(() => client.close());
     const heartbeat = async () => (await (await client.cluster()).nodes())[0]!.heartbeat;

@@ -44,7 +44,23 @@ require('node:diagnostics_channel').subscribe('http.client.request.start', ({ re
 });
 if (isMainThread) {
   record(MessagePort.prototype, 'postMessage', (messages) => [messages].flat().map(raftLine).join('\n'));
-} else record(MessagePort.prototype, 'postMessage', (messages) => (Array.isArray(messages) ? 'message' : ''));
+} else {
+  // The main thread pings each worker every second, whatever the calls are.
+  const pings = new Set();
+  const { on } = MessagePort.prototype;
+  MessagePort.prototype.on = function (event, listener) {
+    if (event === 'message') {
+      on.call(this, event, (messages) => {
+        for (const message of [messages].flat()) if (message?.method === 'ping') pings.add(message.id);
+      });
+    }
+    return on.call(this, event, listener);
+  };
+  const isWork = ({ kind, id }) => kind !== 'result' || !pings.delete(id);
+  record(MessagePort.prototype, 'postMessage', (messages) =>
+    Array.isArray(messages) && messages.some(isWork) ? 'message' : '',
+  );
+}
 require('node:module').syncBuiltinESMExports();
 record(blake, 'blake3UrlSafeBase64', (bytes) => `hash ${bytes.length}`);
 record(blake.Blake3Hasher.prototype, 'update', (bytes) => `hash ${bytes.length}`);

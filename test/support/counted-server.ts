@@ -17,7 +17,7 @@ export interface ServerWork {
   readonly calls: number;
   /** The requests that workers pass to their main thread, with the same exceptions. */
   readonly forwards: number;
-  /** The messages that other threads send to the main thread, each of which wakes it. */
+  /** The messages that other threads send to the main thread, each of which wakes it. The responses to its pings are left out. */
   readonly workerMessages: number;
   /** What the main thread itself sends to a bucket. */
   readonly bucketBytes: number;
