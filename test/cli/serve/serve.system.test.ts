@@ -145,7 +145,8 @@ describe('serve', () => {
     await server.stop();
     for (const flags of [
       ['--durability', 'wishful'],
-      ['--advertise', 'name:1'],
+      ['--advertise', 'name:port'],
+      ['--client-advertise', 'name:1'],
       ['--negotiate-concurrency', '0'],
       ['--cors-origin', 'a.example'],
       ['--drain-seconds', '99999999999'],
