@@ -166,7 +166,7 @@ export class Workload {
     const call = this.#draw(this.#atomicCalls(slot))();
     const caller = this.#drawCaller(call);
     const rivals: Outcome[] = [];
-    // A blob harms nobody, so a server does not recheck its writer.
+    // A blob changes no name, so a server does not recheck its writer.
     const mayLoseRights = world.accounts.includes(caller) && slot.kind !== blob;
     const meanwhile = this.#draw<() => Promise<unknown>>([
       [

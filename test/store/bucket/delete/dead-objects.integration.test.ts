@@ -71,7 +71,7 @@ it('reports their size on every server, until they are deleted', () =>
     expect(await store.usage()).not.toHaveProperty('keptBytes');
   }));
 
-it('counts the object of a large blob that was written anew', () =>
+it('counts the object of a large blob that was written again', () =>
   withTurningNodes(async (nodes, clock) => {
     const store = await nodes.start(keeping);
     const bytes = random.bytes(2 * bucketLimits.sharedObjectBlobBytesMax);
