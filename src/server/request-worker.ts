@@ -14,7 +14,7 @@ import type { SharedBucket } from '../store/bucket/workers/bucket-calls.js';
 import type { SharedDeps } from '../store/cas/main-thread-store.js';
 import { Outboards } from '../store/cas/outboards/outboards.js';
 import { SharedStore } from '../store/cas/shared-store.js';
-import { Leases } from '../store/gc/leases.js';
+import { Leases } from '../store/eviction/leases.js';
 import { localChunksFirst } from '../store/replicated/read/local-chunks-first.js';
 import { openWorkerStore } from './backend/open-worker-store.js';
 import type { WorkerReplication } from './backend/worker-replication.js';

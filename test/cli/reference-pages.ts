@@ -22,7 +22,7 @@ import { createProgram } from '../../src/cli/program.js';
 import { exitCodeFor, exitCodeMeanings, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { isBrokenConnection } from '../../src/client/transport/error-codes.js';
 import type { ScrubState } from '../../src/store/cas/scrub/scrubber.js';
-import { EvictionCounts } from '../../src/store/gc/eviction-counts.js';
+import { EvictionCounts } from '../../src/store/eviction/eviction-counts.js';
 
 const help = new Help();
 const code = (text: string) => `\`${text}\``;

@@ -11,7 +11,7 @@ import { failedToConnect } from '../../src/base/network/failed-to-connect.js';
 import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import type { ResumableSession } from '../../src/client/files/resumable-session.js';
+import type { ResumableSession } from '../../src/client/files/rereadable-session.js';
 
 /** A string, optionally repeated. */
 export type Content = string | { readonly repeat: string; readonly times: number };

@@ -20,9 +20,9 @@ import { LiveStreams, type LiveStreamsDeps } from '../../src/names/stream/live-s
 import { streamKeys } from '../../src/names/stream/stream-rows.js';
 import { TreeNames } from '../../src/names/tree/tree-names.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
+import { LeasingStore } from '../../src/store/eviction/leasing-store.js';
 import { Collector, type CollectorDeps } from '../../src/store/gc/collector.js';
 import { Holds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
-import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { MarksFile } from '../../src/store/gc/marks-file.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore, type RetainingStoreDeps } from '../../src/store/gc/retaining-store.js';

@@ -13,9 +13,9 @@ import { Savings, type SavingsDeps, type SavingsSettings } from '../../src/savin
 import type { SavingsBackend } from '../../src/savings/savings-backend.js';
 import { localSavings } from '../../src/server/backend/local-backend.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
-import { Evictor } from '../../src/store/gc/evictor.js';
-import { Leases, shareLeases } from '../../src/store/gc/leases.js';
-import { LeasingStore } from '../../src/store/gc/leasing-store.js';
+import { Evictor } from '../../src/store/eviction/evictor.js';
+import { Leases, shareLeases } from '../../src/store/eviction/leases.js';
+import { LeasingStore } from '../../src/store/eviction/leasing-store.js';
 import type { KnownMetadataStorage } from '../../src/store/trust/known-metadata.js';
 import type { Disk } from '../fault/machine.js';
 import { named, openStoreOn } from './converted-blobs.js';

@@ -2,10 +2,10 @@
 
 import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
-import { Evictor } from '../../src/store/gc/evictor.js';
+import { Evictor } from '../../src/store/eviction/evictor.js';
+import { type LeasePolicy, Leases, shareLeases } from '../../src/store/eviction/leases.js';
+import { LeasingStore } from '../../src/store/eviction/leasing-store.js';
 import { shareHolds } from '../../src/store/gc/holds.js';
-import { type LeasePolicy, Leases, shareLeases } from '../../src/store/gc/leases.js';
-import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { openStoreIn, withDirectory } from './local-store.js';
 import { ManualClock } from './manual-clock.js';

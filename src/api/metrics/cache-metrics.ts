@@ -4,8 +4,8 @@ import type { MetricObject } from 'prom-client';
 import { resultWithin } from '../../base/async/result-within.js';
 import type { Clock } from '../../base/clock.js';
 import { healthLimits } from '../../base/limits/health.js';
-import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
-import type { Evictor } from '../../store/gc/evictor.js';
+import { idleSecondsBounds } from '../../store/eviction/eviction-counts.js';
+import type { Evictor } from '../../store/eviction/evictor.js';
 import { histogramValues, metric } from './counters.js';
 
 export interface MeteredCache extends Pick<Evictor, 'bytesMax' | 'counts'> {

@@ -29,7 +29,7 @@ import { formOf, type NamedContent } from './form-body.js';
 import { filePath, getCall, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
 import { dataOf } from './read-body.js';
-import { type ReadFrom, ResumableSession } from './resumable-session.js';
+import { type ReadFrom, ResumableSession } from './rereadable-session.js';
 
 /** Defaults: retries, initial backoff, and cached files. */
 const fileRetriesCount = 3;

@@ -21,7 +21,7 @@ import { baseArgument, type StoredContent } from '../transport/delta-calls.js';
 import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
 import type { StoredChunk, UploadedFile } from './file-shapes.js';
 import { type FileCalls, filePath, query } from './http-call.js';
-import type { ReadFrom } from './resumable-session.js';
+import type { ReadFrom } from './rereadable-session.js';
 
 /** From this size, a file upload checks whether the server has the content as a blob. */
 const copiedFileBytesMin = mib;

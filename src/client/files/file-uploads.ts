@@ -17,8 +17,8 @@ import type { BasicFileClient, SessionOptions, UploadFileOptions } from './basic
 import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
 import { type DeltaSource, type FileDeltas, hashedFileBytesMax } from './file-deltas.js';
 import type { UploadedFile } from './file-shapes.js';
-import { firstBytes, type ReadFrom, type ResumableSession } from './resumable-session.js';
-import { type ResumableUpload, resumableUpload } from './resumable-upload.js';
+import { firstBytes, type ReadFrom, type ResumableSession } from './rereadable-session.js';
+import { type ResumableUpload, resumeOrStart } from './resume-or-start.js';
 
 /** Smallest file that is sent as a delta, if the caller asks for one. */
 const deltaFileBytesMin = 4 * kib;
@@ -130,7 +130,7 @@ export class FileUploads {
     listed[0]!.catch(() => {});
     const stored = size >= deltaFileBytesMin ? await this.#uploadDelta(name, source, options) : undefined;
     if (stored !== undefined) return stored;
-    return resumableUpload({
+    return resumeOrStart({
       name,
       size,
       ifExists: options.ifExists ?? 'version',

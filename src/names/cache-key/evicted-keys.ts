@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { MissCause } from '../../base/names/miss-cause.js';
 import { kib } from '../../base/units.js';
-import { highKey, lowKey, shareWords } from '../../store/gc/use-table.js';
+import { highKey, lowKey, shareWords } from '../../store/eviction/use-table.js';
 import { deletedKeyMilliseconds } from './stale-key-records.js';
 
 /** Each table has a slot, of 4 bytes, for this much of the cache's size, within bounds that are powers of two. */

@@ -2,7 +2,7 @@
 // to its keys, so a pass reads all keys and action results. It runs only after a removal, and while the cache is nearly full.
 
 import type { Clock } from '../../base/clock.js';
-import type { UnneededBlobs } from '../../store/gc/unneeded-blobs.js';
+import type { UnneededBlobs } from '../../store/eviction/unneeded-blobs.js';
 import type { LiveCacheKey } from './cache-key.js';
 import type { ForEachPage, KeyReader, KeyScan } from './key-scan.js';
 import type { Namespaces } from './namespaces.js';

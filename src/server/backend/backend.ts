@@ -20,8 +20,8 @@ import { StaleKeyRecords, type StaleKeyRecordsDeps } from '../../names/cache-key
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
 import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
-import type { DamagedStore } from '../../store/gc/damage-evictor.js';
-import type { EvictableStore } from '../../store/gc/eviction-scan.js';
+import type { DamagedStore } from '../../store/eviction/damage-evictor.js';
+import type { EvictableStore } from '../../store/eviction/eviction-scan.js';
 import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
 import type { Evidence } from '../../store/trust/store-trust.js';
 import type { TierStores } from '../../tier/tier-stores.js';

@@ -6,7 +6,7 @@ import { BatchingStore } from '../../base/store/batching-store.js';
 import { dropStaleLocally } from '../../names/cache-key/stale-key-records.js';
 import type { SavingsBackend } from '../../savings/savings-backend.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
-import type { EvictableStore } from '../../store/gc/eviction-scan.js';
+import type { EvictableStore } from '../../store/eviction/eviction-scan.js';
 import { engineOf, isStateless } from '../config/config.js';
 import { diskSpaceCheck } from '../health/node-checks.js';
 import { bucketInventoryCheck, indexLoadCheck, otherBucketCheck, sortedRunsCheck } from '../health/watched-bucket.js';

@@ -8,7 +8,7 @@ import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import { formatBytes } from '../../base/text/quantities.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
-import { capacityOf } from '../../store/gc/evictor.js';
+import { capacityOf } from '../../store/eviction/evictor.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
 
 type SpaceConfig = Pick<ServerConfig, 'data' | 'cache'>;

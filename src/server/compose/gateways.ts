@@ -34,7 +34,7 @@ import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-
 import { storedLfsAccess } from '../../names/cache-key/stored-lfs-access.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { Savings } from '../../savings/savings.js';
-import { capacityOf } from '../../store/gc/evictor.js';
+import { capacityOf } from '../../store/eviction/evictor.js';
 import { uploadPeers } from '../backend/upload-peers.js';
 import { entryLimit } from '../backend/write-space.js';
 import type { ServerConfig } from '../config/config.js';

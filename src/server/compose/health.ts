@@ -18,7 +18,7 @@ import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { fileSyncs, nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { NamedTotal } from '../../names/namespace/named-total.js';
-import { idleSecondsBounds } from '../../store/gc/eviction-counts.js';
+import { idleSecondsBounds } from '../../store/eviction/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { Cache } from '../backend/open-cache.js';
 import { engineOf, isStateless } from '../config/config.js';

@@ -34,8 +34,8 @@ import { MaintenanceStore } from '../../cluster/maintenance-store.js';
 import { ChunkWritingStore } from '../../savings/chunk-writing-store.js';
 import { AdmittingStore, type WriteSpace } from '../../store/cas/admitting-store.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';
-import type { Leases, SharedLeases } from '../../store/gc/leases.js';
-import { LeasingStore } from '../../store/gc/leasing-store.js';
+import type { Leases, SharedLeases } from '../../store/eviction/leases.js';
+import { LeasingStore } from '../../store/eviction/leasing-store.js';
 import { maintenanceGuard } from '../threads/maintenance.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 

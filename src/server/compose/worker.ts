@@ -41,7 +41,7 @@ import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { type KeyCommitter, putValue } from '../../names/cache-key/put-value.js';
 import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { WorkerStore } from '../../store/cas/worker-store.js';
-import type { Leases } from '../../store/gc/leases.js';
+import type { Leases } from '../../store/eviction/leases.js';
 import type { KeyRecordCalls } from '../../store/replicated/key-records/node-key-records.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { WorkerReplication } from '../backend/worker-replication.js';

@@ -11,8 +11,8 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import { count, formatBytes } from '../../base/text/quantities.js';
 import { mib } from '../../base/units.js';
 import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
-import { describeObstacle, type Obstacle } from '../../store/gc/eviction-obstacle.js';
-import type { Evictor } from '../../store/gc/evictor.js';
+import { describeObstacle, type Obstacle } from '../../store/eviction/eviction-obstacle.js';
+import type { Evictor } from '../../store/eviction/evictor.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 import { unclassifiedRemedy } from './retention-checks.js';
 

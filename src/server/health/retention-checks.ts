@@ -2,8 +2,8 @@
 
 import type { Clock } from '../../base/clock.js';
 import type { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
+import type { Evictor } from '../../store/eviction/evictor.js';
 import type { Collector } from '../../store/gc/collector.js';
-import type { Evictor } from '../../store/gc/evictor.js';
 import type { Reachability } from '../../store/gc/reachability.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import type { Finding, HealthCheck } from './health-monitor.js';

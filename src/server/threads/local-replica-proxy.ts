@@ -16,8 +16,8 @@ import type {
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
 import type { KeyRecordStore } from '../../base/store/key-record-store.js';
 import type { ReplicaStatOptions, ReplicaStore } from '../../base/store/replica-store.js';
-import { replicaBase } from '../../store/gc/durable-lease-store.js';
-import type { Leases } from '../../store/gc/leases.js';
+import { replicaBase } from '../../store/eviction/durable-lease-store.js';
+import type { Leases } from '../../store/eviction/leases.js';
 import type { NodeKeyRecords } from '../../store/replicated/key-records/node-key-records.js';
 import { writeAdmitted } from '../../store/replicated/quorum/deferred-blobs.js';
 import type { BegunWrite, LocalReplica } from '../../store/replicated/replica/local-replica.js';

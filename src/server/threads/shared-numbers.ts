@@ -3,8 +3,8 @@
 import { reclaimShare } from '../../base/async/byte-budget.js';
 import { type SharedEvictedKeys, shareEvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { shareLfsFilter } from '../../names/cache-key/lfs-filter.js';
+import type { SharedLeases } from '../../store/eviction/leases.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
-import type { SharedLeases } from '../../store/gc/leases.js';
 import { nameCountersCount } from './name-generations.js';
 
 export interface SharedNumbers {

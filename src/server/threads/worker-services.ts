@@ -25,7 +25,7 @@ import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
 import type { SharedChange, SharedDeps, StoreShare } from '../../store/cas/main-thread-store.js';
 import type { CommitOptions } from '../../store/cas/writes/write-blob.js';
-import type { Unrecord } from '../../store/gc/leases.js';
+import type { Unrecord } from '../../store/eviction/leases.js';
 import type { NodeKeyRecords } from '../../store/replicated/key-records/node-key-records.js';
 import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';

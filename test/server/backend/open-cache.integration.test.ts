@@ -5,9 +5,9 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { emptyDigest } from '../../../src/base/digest.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import { startServer } from '../../../src/server/server.js';
-import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
-import { readLeases, saveLeases } from '../../../src/store/gc/leases-file.js';
-import { restoreLeases } from '../../../src/store/gc/saved-leases.js';
+import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
+import { readLeases, saveLeases } from '../../../src/store/eviction/leases-file.js';
+import { restoreLeases } from '../../../src/store/eviction/saved-leases.js';
 
 let data: string;
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../support/find-planted-bug.js';
 import { itRandom, roundsFor } from '../../support/it-random.js';
 import { watchAssertions } from '../../support/watch-assertions.js';
-import { CacheLife, type PlantedBug } from './cache-life.js';
+import { CacheLife, type PlantedBug } from '../eviction/cache-life.js';
 
 watchAssertions();
 

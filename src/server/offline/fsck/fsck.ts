@@ -24,7 +24,7 @@ import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
 import { loadTable } from '../../../store/cas/rows/table-file.js';
 import { scrubFile } from '../../../store/cas/scrub-record.js';
 import { lockStore, readStoreId } from '../../../store/cas/store-file.js';
-import { readLeases } from '../../../store/gc/leases-file.js';
+import { readLeases } from '../../../store/eviction/leases-file.js';
 import { findDamagedTable } from '../../../store/trust/checked-tables.js';
 import { evidenceFiles } from '../../../store/trust/evidence-files.js';
 import { distrustMetadata, knownMetadataFile } from '../../../store/trust/known-metadata.js';

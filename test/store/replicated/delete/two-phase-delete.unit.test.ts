@@ -4,7 +4,7 @@ import { afterEach, expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { clusterLimits } from '../../../../src/base/limits/cluster.js';
-import { Leases, shareLeases } from '../../../../src/store/gc/leases.js';
+import { Leases, shareLeases } from '../../../../src/store/eviction/leases.js';
 import { holdersOf, TwoPhaseDeletes } from '../../../../src/store/replicated/delete/two-phase-delete.js';
 import { InFlightChanges } from '../../../../src/store/replicated/quorum/in-flight-changes.js';
 import type { DeleteParticipant } from '../../../../src/store/replicated/replica/delete-participant.js';

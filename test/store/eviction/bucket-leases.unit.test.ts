@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { BucketLeases } from '../../../src/store/gc/bucket-leases.js';
-import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
+import { BucketLeases } from '../../../src/store/eviction/bucket-leases.js';
+import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
 
 const [wanted, other] = ['wanted', 'other'].map((text) => digestBlob(Buffer.from(text)).hash);
 const blobs = [wanted!, other!];

@@ -12,7 +12,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
-import { raiseAt } from './shared-cells.js';
+import { raiseAt } from '../gc/shared-cells.js';
 import { field, flag, highKey, lowKey, type SharedUseTable, shareUseTable, shareWords, UseTable } from './use-table.js';
 
 export interface LeasePolicy {

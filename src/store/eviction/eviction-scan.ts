@@ -8,11 +8,11 @@ import { gcLimits } from '../../base/limits/gc.js';
 import type { Random } from '../../base/random.js';
 import type { PagedStore } from '../../base/store/blob-page.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
+import type { HashSet } from '../gc/hash-set.js';
+import type { RetainingStore, SweepOptions } from '../gc/retaining-store.js';
 import { CacheSurvey, type SurveyedBlob } from './cache-survey.js';
 import type { EvictionCounts } from './eviction-counts.js';
-import type { HashSet } from './hash-set.js';
 import type { Leases } from './leases.js';
-import type { RetainingStore, SweepOptions } from './retaining-store.js';
 import type { UnneededBlobs } from './unneeded-blobs.js';
 
 /** The lease clocks of two servers tick at different times, so their ranks for one use differ. */

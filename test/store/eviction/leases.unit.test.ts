@@ -1,11 +1,11 @@
 import { expect, it, vi } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
+import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
+import { LeasingStore } from '../../../src/store/eviction/leasing-store.js';
+import { resetLeases } from '../../../src/store/eviction/saved-leases.js';
+import { flag } from '../../../src/store/eviction/use-table.js';
 import { shareHolds } from '../../../src/store/gc/holds.js';
-import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
-import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
-import { resetLeases } from '../../../src/store/gc/saved-leases.js';
-import { flag } from '../../../src/store/gc/use-table.js';
 import { MemoryStore } from '../../support/memory-store.js';
 import { seededRandom } from '../../support/random.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Reservations } from '../../../src/store/gc/reservations.js';
+import { Reservations } from '../../../src/store/eviction/reservations.js';
 
 it('lets small writes overtake a large one, but by no more than its size', () => {
   const reservations = new Reservations(100);

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { toHash } from '../../../src/base/digest.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
-import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
+import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
 import {
   boundedCopy,
   copyLeases,
   mergeLeases,
   resetLeases,
   savedBlobWords,
-} from '../../../src/store/gc/saved-leases.js';
+} from '../../../src/store/eviction/saved-leases.js';
 import { lowerLimits } from '../../support/lower-limits.js';
 import { seededRandom } from '../../support/random.js';
 

@@ -16,8 +16,8 @@ import type {
   WriteResult,
 } from '../../base/store/blob-store.js';
 import { ForwardingStore } from '../../base/store/forwarding-store.js';
+import { holdBlobs, type SharedHolds } from '../gc/holds.js';
 import { DurableLeaseStore } from './durable-lease-store.js';
-import { holdBlobs, type SharedHolds } from './holds.js';
 import type { Leases } from './leases.js';
 
 export interface LeasingStoreDeps {

@@ -6,7 +6,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
-import { raiseAt } from './shared-cells.js';
+import { raiseAt } from '../gc/shared-cells.js';
 
 /** Entries in one chain. Further blobs share cells. */
 const useChainLengthMax = 64;

@@ -6,7 +6,7 @@ import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { earlyEvictionReportedSeconds } from '../../../src/store/gc/evictor.js';
+import { earlyEvictionReportedSeconds } from '../../../src/store/eviction/evictor.js';
 import { streamOf } from '../../support/file-service.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';

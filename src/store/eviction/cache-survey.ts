@@ -5,7 +5,7 @@ import { yieldTurn } from '../../base/async/interruptible.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { type PagedStore, readPage } from '../../base/store/blob-page.js';
-import type { HashSet } from './hash-set.js';
+import type { HashSet } from '../gc/hash-set.js';
 import type { Leases } from './leases.js';
 
 export interface CacheSurveyDeps {

@@ -3,7 +3,7 @@
 
 import { errorCode } from '../../base/errors.js';
 import type { UploadedFile } from './file-shapes.js';
-import type { ReadFrom, ResumableSession } from './resumable-session.js';
+import type { ReadFrom, ResumableSession } from './rereadable-session.js';
 import type { SessionCopy } from './upload-session.js';
 
 /** Attempts at a whole upload. */
@@ -24,7 +24,7 @@ export interface ResumableUpload {
   send(session: ResumableSession): Promise<UploadedFile>;
 }
 
-export async function resumableUpload(upload: ResumableUpload): Promise<UploadedFile> {
+export async function resumeOrStart(upload: ResumableUpload): Promise<UploadedFile> {
   for (let attempt = 1; ; attempt++) {
     const isLast = attempt === fileUploadsCountMax;
     try {
