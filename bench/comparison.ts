@@ -39,12 +39,12 @@ const choices: readonly Choice[] = [
     conditions: 'Both compress. Only Cairn checks a token and checksums.',
   },
   {
-    label: 'HTTP cache hit of 50 KiB, µs of CPU time',
+    label: 'Replay of a ccache build that hits, µs of CPU time',
     peer: 'bazel-remote',
-    conditions: 'From the page cache. Only Cairn checks a token and checksums.',
+    conditions: 'Replayed requests to the HTTP cache. Only Cairn checks a token and checksums.',
   },
   {
-    label: 'Sync of an edited directory of 4 GiB, seconds',
+    label: 'Sync of 4 GiB after a later edit (not the first), seconds',
     peer: 'restic',
     conditions: 'Both keep each version. Only restic encrypts, and only Cairn has a server.',
   },

@@ -51,6 +51,12 @@ const headlines: readonly Headline[] = [
     'bazel-remote',
     columns('HTTP cache: single', 'µs', 'GET 50 KiB', '3 workers'),
   ],
+  [
+    'Replay of a ccache build that hits, µs of CPU time',
+    'lower',
+    'bazel-remote',
+    columns('HTTP cache: replays', 'µs', 'ccache 4.7.5, hit', '3 workers'),
+  ],
   ['HTTP GETs of 4 KiB, per second', 'higher', 'bazel-remote', rows('Small reads over HTTP', 'GET, by default')],
   [
     'gRPC downloads of 4 KiB, per second',
@@ -96,7 +102,7 @@ const headlines: readonly Headline[] = [
   ],
   ['Replay of DuckDB over TLS, ms', 'lower', 'nginx', columns('Ranges of real readers, with TLS', 'ms', 'DuckDB')],
   [
-    'Sync of an edited directory of 4 GiB, seconds',
+    'Sync of 4 GiB after a later edit (not the first), seconds',
     'lower',
     'restic',
     steps('Large files: a directory', 'later edits'),
