@@ -109,7 +109,8 @@ async function withFixtures(round: (fixtures: Fixtures) => Promise<unknown>): Pr
   // A forced delete of the blob may overtake a download of the file that consists of it.
   const forced = `chunk c_${hashHex(digestBlob(blob).hash)} is missing`;
   const lines = log.split('\n').filter((line) => !line.includes(forced));
-  expect(lines.filter((line) => /"level":[56]0|Warning/.test(line))).toEqual([]);
+  const errors = lines.filter((line) => /"level":[56]0|Warning/.test(line));
+  expect(errors, errors.join('\n')).toEqual([]);
   if (process.platform !== 'linux') return;
   const status = await readFile(`/proc/${server.child.pid}/status`, 'utf8');
   expect(Number(/VmHWM:\s*(\d+)/.exec(status)![1]) / 1024).toBeLessThan(memoryMebibytesMax);

@@ -3,10 +3,16 @@
 
 import type { ChildProcess } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
 import { ForksPoolWorker, type PoolRunnerInitializer } from 'vitest/node';
 
 const name = 'recycling';
 const residentKibibytesMax = 900 * 1024;
+/**
+ * Each store reserves about 1 % of the machine's memory without touching it. Linux merges such mappings, and refuses to fork
+ * a process in which one mapping exceeds the memory.
+ */
+const reservedKibibytesMax = totalmem() / 1024 / 3;
 
 class RecyclingWorker extends ForksPoolWorker {
   override readonly name = name;
@@ -17,7 +23,9 @@ class RecyclingWorker extends ForksPoolWorker {
   canReuse(task: object): boolean {
     const status = `/proc/${(Reflect.get(this, 'fork') as ChildProcess).pid}/status`;
     if (task === this.#accepted || !existsSync(status)) return true;
-    if (Number(/VmRSS:\s*(\d+)/.exec(readFileSync(status, 'utf8'))?.[1]) > residentKibibytesMax) return false;
+    const text = readFileSync(status, 'utf8');
+    const kibibytes = (field: string) => Number(new RegExp(`${field}:\\s*(\\d+)`).exec(text)?.[1]);
+    if (kibibytes('VmRSS') > residentKibibytesMax || kibibytes('VmData') > reservedKibibytesMax) return false;
     this.#accepted = task;
     return true;
   }
