@@ -87,12 +87,16 @@ async function readObject(
   oid: BlobHash,
 ): Promise<HttpResponse> {
   const serve = ({ sha256 }: GatewayRouteDeps) => serveIfPresent(deps, sha256, exchange, oid);
-  const response =
-    (await serve(forCaller(deps, exchange.principal))) ??
-    ((await deps.lfsObjects.confirm(repository, oid)) ? await serve(deps) : undefined);
-  if (response !== undefined) return response;
+  const found = await serve(forCaller(deps, exchange.principal));
+  if (found !== undefined) return found;
   const object = `object sha256:${hashHex(oid)}`;
-  if (await deps.lfsObjects.has(repository, oid)) throw lostContent(`the server has lost the ${object}: push it again`);
+  // A push or a delete may run meanwhile, so an object is lost only if its row exists before and after the failed read.
+  if (await deps.lfsObjects.confirm(repository, oid)) {
+    const recorded = await serve(deps);
+    if (recorded !== undefined) return recorded;
+    if (await deps.lfsObjects.has(repository, oid))
+      throw lostContent(`the server has lost the ${object}: push it again`);
+  }
   throw new CairnError('not_found', `there is no ${object}`);
 }
 

@@ -1,10 +1,13 @@
 // The Batch API and the File Locking API of git-lfs, on a server with accounts.
 
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { createHash } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { lfsObjectsCountMax } from '../../../../src/api/gateway/git-lfs/batch.js';
 import { lfsLockPathCharactersMax } from '../../../../src/api/gateway/git-lfs/lock-routes.js';
 import { connect } from '../../../../src/client/connect.js';
+import { LfsObjects } from '../../../../src/names/cache-key/lfs-objects.js';
 import { password } from '../../../support/accounts.js';
+import { withDirectory } from '../../../support/local-store.js';
 import { type Served, serve } from '../../../support/served.js';
 import { suiteDirectory } from '../../../support/suite-directory.js';
 
@@ -91,6 +94,23 @@ describe('batches', () => {
     expect((await call('reader', `a/objects/${oid}`)).json.message).toContain(`sha256:${oid}`);
   });
 });
+
+it('does not call an object lost whose push ends during the download', () =>
+  withDirectory(async (data) => {
+    const { server, url } = await serve(undefined, { data, gateways: ['lfs'], workers: 0 });
+    const object = `${url}/lfs/a/objects/${createHash('sha256').update('content').digest('hex')}`;
+    const confirm = vi.spyOn(LfsObjects.prototype, 'confirm').mockImplementationOnce(async () => {
+      await fetch(object, { method: 'PUT', body: 'content' });
+      return false;
+    });
+    onTestFinished(() => confirm.mockRestore());
+    try {
+      expect((await fetch(object)).status).toBe(404);
+      expect(await (await fetch(object)).text()).toBe('content');
+    } finally {
+      await server.close();
+    }
+  }));
 
 describe('locks', () => {
   const lock = async (caller: Caller, repository: string, path: string): Promise<Lock> =>
