@@ -140,7 +140,8 @@ describe.each([
 
 it('measures the namespaces for the metrics unasked, and keeps labels for those with hits', () =>
   withDirectory((data) =>
-    withServer({ data }, async ({ put, get, metrics }) => {
+    // Each thread has its own labels, so the counts hold for one thread.
+    withServer({ data, workers: 0 }, async ({ put, get, metrics }) => {
       for (let index = 0; index < 300; index++) await get(`cache/unknown${index}/key`);
       await put('cache/real/key', 'value');
       await get('cache/real/key');
