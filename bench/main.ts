@@ -11,6 +11,7 @@ import { concurrently, type Effort } from './harness.js';
 import { editedDirectory } from './large-files/directory.js';
 import { largeFileDeletion, largeFileSeeks, largeFileSegments, largeFilesOnFullDisk } from './large-files/disk.js';
 import { largeFileEdits } from './large-files/edits.js';
+import { storedVersions } from './large-files/versions.js';
 import { type Corpus, fetchedCorpus, smallCorpus, withoutCorpus } from './less-data/corpus.js';
 import { compare, formatRecorded, record } from './report.js';
 import { backups } from './scenarios/backups.js';
@@ -174,6 +175,7 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
   'file-growth': (directory) => fileGrowth(directory, quick ? 50 : 20_000, effort),
   'large-files/edits': (directory) => largeFileEdits(directory, quick ? 24 : 8192),
   'large-files/directory': (directory) => editedDirectory(directory, quick ? 12 : 4096, quick ? 0.2 : 5),
+  'large-files/versions': (directory) => storedVersions(directory, join(project, 'sdk/delta-cases.json'), quick),
   'large-files/seeks': (directory) => largeFileSeeks(directory, quick ? 8 : 256),
   'large-files/deletion': (directory) => largeFileDeletion(directory, quick ? 4 : 512),
   'large-files/full-disk': () => (quick ? largeFilesOnFullDisk(64, 2) : largeFilesOnFullDisk(4096, 10)),

@@ -1,6 +1,6 @@
 // What each client sends, and what the server writes, for the edits of sdk/delta-cases.json.
 
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type Digest, formatHash } from '../../src/base/digest.js';
@@ -10,23 +10,19 @@ import { connect, FileClient } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { noise } from '../support/edits.js';
+import { type EditedContent, writeVersions } from '../support/delta-shapes.js';
 import { describeWith } from '../support/shared.js';
 import { readProjectFile } from '../support/source-tree.js';
 import { suiteDirectory } from '../support/suite-directory.js';
-import { installed, run } from './toolchains.js';
+import { installed } from './toolchains.js';
 import { sdkClients } from './transfer-clients.js';
 
 const routes = ['sync', 'like', 'file'] as const;
 type Route = (typeof routes)[number];
 type Upload = (url: string, step: readonly ['sync' | 'like' | 'put', string, string]) => Promise<unknown>;
 
-interface Shape {
-  readonly name: string;
-  readonly needs: string;
+interface Shape extends EditedContent {
   readonly isImageOrArray: boolean;
-  readonly create: readonly string[];
-  readonly edits: readonly string[];
   readonly releasedBytes: Record<string, Record<Route, readonly number[]>>;
 }
 
@@ -52,17 +48,9 @@ const command: Upload = async (server, [action, name, path]) => {
 
 const clients = [{ client: 'TypeScript', needs: 'node', prepare: async () => command }, ...sdkClients];
 
-async function makeVersions({ create, edits }: Shape, cwd: string): Promise<Version[]> {
-  const env = { ...process.env, E2FSPROGS_FAKE_TIME: '1700000000' };
-  const versions: Version[] = [];
-  writeFileSync(join(cwd, 'noise'), noise(1, 16 * mib));
-  for (const script of [create.join('\n'), ...edits]) {
-    await run('sh', ['-ec', script], [0], { cwd, env });
-    const folder = join(cwd, `version-${versions.length}`);
-    mkdirSync(folder);
-    copyFileSync(join(cwd, 'content'), join(folder, 'content'));
-    versions.push({ folder, digest: digestBlob(readFileSync(join(cwd, 'content'))) });
-  }
+async function makeVersions(shape: Shape, cwd: string): Promise<Version[]> {
+  const folders = await writeVersions(shape, cwd);
+  const versions = folders.map((folder) => ({ folder, digest: digestBlob(readFileSync(join(folder, 'content'))) }));
   expect(new Set(versions.map(({ digest }) => formatHash(digest.hash))).size).toBe(versions.length);
   return versions;
 }
