@@ -48,7 +48,7 @@ export function addSyncCommand(program: Command): void {
     summary: 'upload a directory as a tree',
     details: [
       'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete.',
-      'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory.',
+      'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory. The bytes that the summary calls saved are traffic, not space on the server.',
       'A new version has only what the directory has. The command names the paths that it removes, and warns if the directory is a partial checkout, or if the name has moved since. To cache dependencies or a build directory, use "cairn cache save".',
     ],
     examples: ['cairn sync ./site --name site', 'cairn sync . --exclude node_modules --exclude .git --watch'],

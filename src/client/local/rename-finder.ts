@@ -40,10 +40,17 @@ export class RenameFinder {
   }
 }
 
-/** Ignores files of less than half or more than twice the size. */
-function closestInSize(files: readonly TreeFile[], size: number): TreeFile | undefined {
+/** Whether the file has more than half and less than twice this size. */
+export function hasSimilarSize({ digest }: TreeFile, size: number): boolean {
+  return 2 * digest.size > size && digest.size < 2 * size;
+}
+
+/** Ignores files that do not have a similar size. */
+export function closestInSize(files: readonly TreeFile[], size: number): TreeFile | undefined {
   const distance = ({ digest }: TreeFile) => Math.abs(Math.log2(digest.size / size));
   let closest: TreeFile | undefined;
-  for (const file of files) if (distance(file) < (closest === undefined ? 1 : distance(closest))) closest = file;
+  for (const file of files) {
+    if (closest === undefined ? hasSimilarSize(file, size) : distance(file) < distance(closest)) closest = file;
+  }
   return closest;
 }

@@ -1,5 +1,6 @@
 // Chooses the base against which a sync uploads a changed file: the file at the same path in an earlier tree, or else
-// the file that it was probably renamed from. Nothing is requested before the first large file has changed or is missing.
+// the file that it was probably renamed or copied from. Nothing is requested before the first large file has changed or
+// is missing.
 
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
@@ -10,10 +11,11 @@ import { canBeBase, rememberedBase } from '../local/remembered-bases.js';
 import { RenameFinder, type TreeFile } from '../local/rename-finder.js';
 import type { BaseInput } from '../transport/delta-calls.js';
 import { isGone } from './kept-entries.js';
+import { canHaveRelative, RelativeFinder } from './relative-finder.js';
 import { checkoutRecordPath, StatCache } from './stat-cache.js';
 
-/** Sync lists the earlier tree to find a renamed file only if the file has this many bytes for each of its entries. */
-const renameSearchBytesPerEntry = 512;
+/** Sync lists the earlier tree to find the base of a new path only if the file has this many bytes for each of its entries. */
+const searchBytesPerEntry = 512;
 
 export interface SyncBasesDeps {
   readonly client: DirectoryClient;
@@ -28,16 +30,32 @@ export interface SyncBasesDeps {
   readonly last?: BlobHash | undefined;
 }
 
+interface Finders {
+  readonly renames: RenameFinder;
+  readonly relatives: RelativeFinder;
+}
+
 export class SyncBases {
   #earlier: Promise<TreeReader | undefined> | undefined;
-  #renames: Promise<RenameFinder> | undefined;
+  #finders: Promise<Finders | undefined> | undefined;
 
   constructor(private readonly deps: SyncBasesDeps) {}
 
   /** Throws only `canceled`. */
   async find(file: TreeFile): Promise<BaseInput | undefined> {
     const { directory, signal } = this.deps;
-    return (await orFallBack(this.#findInTree(file), signal)) ?? rememberedBase(`${directory}/${file.path}`);
+    const before = await this.findAt(file.path);
+    if (before !== undefined) return before;
+    const tree = await this.#earlier;
+    // Listing a large tree could cost more than uploading the file.
+    if (tree !== undefined && file.digest.size >= tree.itemCount * searchBytesPerEntry) {
+      this.#finders ??= orFallBack(this.#list(tree), signal);
+    }
+    const finders = await this.#finders;
+    const removed = finders?.renames.find(file);
+    const remembered = removed === undefined ? rememberedBase(`${directory}/${file.path}`) : undefined;
+    if (finders === undefined || remembered !== undefined) return remembered;
+    return ((await orFallBack(finders.relatives.find(file, removed, signal), signal)) ?? removed)?.digest;
   }
 
   /** Returns the file at this path in the earlier tree. Throws only `canceled`. */
@@ -46,15 +64,6 @@ export class SyncBases {
     const tree = await this.#earlier;
     const before = tree && (await orFallBack(tree.find(path), this.deps.signal));
     return before?.kind === 'file' ? before.digest : undefined;
-  }
-
-  async #findInTree(file: TreeFile): Promise<Digest | undefined> {
-    const before = await this.findAt(file.path);
-    const tree = await this.#earlier;
-    if (before !== undefined || tree === undefined) return before;
-    // Listing a large tree could cost more than uploading the file.
-    if (file.digest.size >= tree.itemCount * renameSearchBytesPerEntry) this.#renames ??= this.#listRemoved(tree);
-    return (await this.#renames)?.find(file)?.digest;
   }
 
   /** Opens the first of the candidate trees that the server has. */
@@ -74,13 +83,15 @@ export class SyncBases {
     return undefined;
   }
 
-  async #listRemoved(tree: TreeReader): Promise<RenameFinder> {
+  async #list(tree: TreeReader): Promise<Finders> {
+    const { directory } = this.deps;
     const removed: TreeFile[] = [];
+    const remaining: TreeFile[] = [];
     for await (const item of tree.items()) {
-      if (item.kind === 'file' && canBeBase(item.digest.size) && isGone(`${this.deps.directory}/${item.path}`)) {
-        removed.push(item);
-      }
+      if (item.kind !== 'file' || !canBeBase(item.digest.size)) continue;
+      if (isGone(`${directory}/${item.path}`)) removed.push(item);
+      else if (canHaveRelative(item.digest.size)) remaining.push(item);
     }
-    return new RenameFinder(removed);
+    return { renames: new RenameFinder(removed), relatives: new RelativeFinder(directory, remaining) };
   }
 }
