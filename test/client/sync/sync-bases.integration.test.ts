@@ -78,11 +78,12 @@ it('makes no further call for unrelated files, and reads little more of the disk
     const traffic = await add(files);
     const results = await Promise.all(reads.mock.results.map(({ value }) => value));
     const readBytes = results.reduce((sum, { bytesRead }) => sum + bytesRead, 0);
-    return { traffic, readBytes, methods: calls.mock.calls.map(([headers]) => headers?.[':path']).sort() };
+    const methods = calls.mock.calls.map(([headers]) => `${headers?.[':path']}`);
+    // How presence checks are batched depends on timing. They count in the traffic.
+    return { traffic, readBytes, methods: methods.filter((method) => !method.endsWith('/FindMissing')).sort() };
   };
   const withoutCandidates = await costOf(unrelated('mkv', 8, 9));
   const sampled = await costOf(unrelated('mp4', 6, 7));
-  console.log(withoutCandidates, sampled);
   expect(sampled.methods).toContainEqual(expect.stringMatching(/Upload$/));
   expect(sampled.methods).toEqual(withoutCandidates.methods);
   expect(sampled.traffic - withoutCandidates.traffic).toBeLessThan(kib);
