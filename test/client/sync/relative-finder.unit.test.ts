@@ -2,11 +2,12 @@ import { expect, it } from 'vitest';
 import { toDigest } from '../../../src/base/digest.js';
 import { mib } from '../../../src/base/units.js';
 import { RelativeFinder } from '../../../src/client/sync/relative-finder.js';
+import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 
 /** A path, and its MiB if they are not 20. */
 function file(text: string) {
   const [path, mebibytes = 20] = text.split(' ');
-  return { path: path!, digest: toDigest(new Uint8Array(32), Number(mebibytes) * mib) };
+  return { path: path!, digest: toDigest(hashBytes(Buffer.from(text)), Number(mebibytes) * mib) };
 }
 
 it.each([

@@ -30,7 +30,12 @@ it.each([
   { name: 'a long insertion', added: () => spliced(one, size / 4, 'x'.repeat(mib + 1)), want: 1 },
   { name: 'a long deletion', added: () => spliced(one, 0, '', mib + 1), want: 7 / 8 },
   { name: 'insertions throughout', added: () => grown(one), want: 1 },
-  { name: 'empty space at the same offsets', earlier: () => Buffer.alloc(size), added: () => Buffer.alloc(size), want: 1 },
+  {
+    name: 'empty space at the same offsets',
+    earlier: () => Buffer.alloc(size),
+    added: () => Buffer.alloc(size),
+    want: 1,
+  },
   { name: 'only padding in common', earlier: () => padded(one, 1500), added: () => padded(other, 11_500), want: 0 },
 ])('estimates $want for $name', async ({ earlier = () => one, added, want }) => {
   const directory = await testDirectory();
