@@ -13,11 +13,11 @@ function file(text: string) {
 it.each([
   {
     name: 'the predecessor in a series, by the value of its number',
-    files: ['step-1000.pt 21', 'step-900.pt 21', 'step-2000.pt 21', 'step-80.pt 21', 'other.pt'],
-    added: 'step-1100.pt',
-    want: ['step-1000.pt', 'other.pt'],
+    files: ['step-900.pt 21', 'step-2000.pt 21', 'step-80.pt 21', 'other.pt'],
+    added: 'step-1000.pt',
+    want: ['step-900.pt', 'other.pt'],
   },
-  { name: 'the successor of the first', files: ['c-3.pt', 'c-2.pt'], added: 'c-1.pt', want: ['c-2.pt'] },
+  { name: 'the successor of the first', files: ['c-3', 'c-2 21'], added: 'c-1', want: ['c-2', 'c-3'] },
   {
     name: 'the same shard of the previous folder, and no more than two',
     files: ['1/shard-1', '1/shard-2', '2/shard-1', '2/shard-2'],
