@@ -4,10 +4,13 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cp, mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { fileWatchMilliseconds } from '../../src/base/monitoring/file-watch.js';
+import { createCutter, defaultChunking } from '../../src/format/chunk/chunking.js';
+import { wholeChunks } from '../../src/format/chunk/cutter.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { blobOf, unreadable, upload } from '../fault/uploads.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
@@ -166,6 +169,8 @@ describe('a cache without names', () => {
     const data = await testDirectory();
     const first = await start(data, flags);
     await upload(first.url, uploads);
+    // A new store creates this file after some seconds. If the directory has been emptied before, it then looks foreign.
+    await expect.poll(() => readdir(data)).toContain('reserve');
     await removeBelow(data, pattern);
     await expect.poll(() => first.child.exitCode).toBe(1);
     const { url } = await start(data, flags);
@@ -211,7 +216,12 @@ describe('an upload repairs a blob whose file is missing', () => {
   it.each([0, 1])('if it is that of one chunk, with %i workers', async (workers) => {
     const data = await testDirectory();
     const { url } = await start(data, ['--workers', `${workers}`]);
-    const uploads = [blobOf(compressibleBytes(random, 2_200_000))];
+    const bytes = compressibleBytes(random, 2_200_000);
+    // A conversion writes new chunks to the log. Those that were uploaded as blobs have files.
+    for await (const chunk of wholeChunks(Readable.from([bytes]), createCutter(defaultChunking))) {
+      await upload(url, [blobOf(chunk)]);
+    }
+    const uploads = [blobOf(bytes)];
     await upload(url, uploads);
     await runCairn(['gc'], { server: url });
     const chunks = (await readdir(data, { recursive: true })).filter((path) => /^large\/..\/./.test(path));

@@ -237,7 +237,8 @@ describe('while the upstream has no quorum', () => {
 
   it.each([true, false])('serves and keeps its copies (a replica responds: %s)', async (hasReplica) => {
     const { central, tier, upstream, cut } = await startTiers({
-      central: { cache: { bytesMax: 2 ** 30, keepSeconds: 60 } },
+      // The spies do not reach a worker.
+      central: { cache: { bytesMax: 2 ** 30, keepSeconds: 60 }, workers: 0 },
     });
     await tier.put(key, 'value');
     await tier.put(casPath('blob'), 'blob');
