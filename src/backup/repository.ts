@@ -191,9 +191,14 @@ export class BackupRepository {
     return this.verify(skipped, signal);
   }
 
-  /** See `verifyBlobs`. */
-  verify(blobs: readonly Digest[], signal: AbortSignal): Promise<Digest[]> {
-    return verifyBlobs({ store: this.store, savings: this.deps.savings, signal }, blobs);
+  /** See `verifyBlobs`. With `whole`, it hashes each chunked blob too. */
+  verify(
+    blobs: AsyncIterable<Digest> | Iterable<Digest>,
+    signal: AbortSignal,
+    { whole, progress }: { readonly whole?: boolean | undefined; readonly progress?: CopyProgress } = {},
+  ): Promise<Digest[]> {
+    const { store, savings, forms } = this.deps;
+    return verifyBlobs({ store, savings, forms: whole ? undefined : forms, signal, progress }, blobs);
   }
 
   /**
@@ -228,16 +233,17 @@ export class BackupRepository {
   }
 
   /** Verifies every blob. Returns the damaged ones, one error that lists them, and one for each incomplete snapshot. */
-  async check(signal: AbortSignal, progress: CopyProgress): Promise<{ damaged: Digest[]; errors: CairnError[] }> {
-    const { store, kv, savings } = this.deps;
+  async check(
+    signal: AbortSignal,
+    progress: CopyProgress,
+    whole?: boolean,
+  ): Promise<{ damaged: Digest[]; errors: CairnError[] }> {
+    const { store, kv } = this.deps;
     const kinds = this.#snapshotRoots;
     progress.expect((await store.usage()).bytes);
     const [listed, unusable] = [new HashSet(), new HashSet()];
     const known = await this.#knownDamaged();
-    const damaged = [
-      ...known,
-      ...(await verifyBlobs({ store, savings, signal, progress }, addingTo(allBlobs(store), listed))),
-    ];
+    const damaged = [...known, ...(await this.verify(addingTo(allBlobs(store), listed), signal, { whole, progress }))];
     for (const { hash } of damaged) unusable.add(hash);
     const incomplete: IncompleteRoot[] = [];
     const present = { has: (hash: BlobHash) => listed.has(hash) && !unusable.has(hash) };

@@ -75,7 +75,7 @@ export async function restoreBlobs({ snapshot, from, to, signal, progress }: Res
     lost.add(hash);
     lostNames.push(formatHash(hash));
   };
-  const copy = { from, to: to.store, signal, progress, onLost };
+  const copy = { from, to: to.store, signal, progress, onLost, verified: new HashSet() };
   await copyBlobs({ ...copy, collectable: undefined }, addingTo(snapshot.blobs('standalone'), listed));
   await copyBlobs({ ...copy, collectable: true }, addingTo(snapshot.blobs('collectable'), listed));
   for await (const page of pagesOf(allRows(snapshot.keyRecords))) {

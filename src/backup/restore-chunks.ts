@@ -25,7 +25,7 @@ export async function restoreChunks(
   deps: RestoreChunksDeps,
   hashes: readonly BlobHash[],
 ): Promise<Pick<HashSet, 'has'>> {
-  const restored = new HashSet();
+  const [restored, verified] = [new HashSet(), new HashSet()];
   const wanted = new Map(hashes.map((hash) => [hashKey(hash), hash]));
   await take(deps, 'standalone', wanted);
   await take(deps, 'collectable', wanted);
@@ -46,7 +46,8 @@ export async function restoreChunks(
           each,
           parts.filter((hash) => !restored.has(hash)),
         );
-      if (await restoreItem(deps, { blobs: [each.blob] })) for (const hash of parts) restored.add(hash);
+      if (await restoreItem({ ...deps, verified }, { blobs: [each.blob] }))
+        for (const hash of parts) restored.add(hash);
     } catch (error) {
       // Another blob of the backup may have the same chunks intact.
       if (errorCode(error) !== 'corrupt') throw error;

@@ -4,7 +4,7 @@ import { type BlobHash, type Digest, emptyDigest, formatHash, hashesEqual, hashK
 import { CairnError } from '../base/errors.js';
 import { absent, compareKeys, keyName, keyText } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore } from '../meta/kv.js';
-import { copyBlobs } from '../store/copy/copy-blobs.js';
+import { type CopyDeps, copyBlobs } from '../store/copy/copy-blobs.js';
 import type { Selection } from '../store/gc/data-kind.js';
 import { CallbackMarks } from '../store/gc/marks.js';
 import { summarizeNames } from './left-out.js';
@@ -13,7 +13,7 @@ import type { RestoreDeps } from './restore-all.js';
 /** Rows in one transaction that restores a single item. */
 const restoredRowsCountMax = 16;
 
-export interface RestoreItemDeps extends RestoreDeps {
+export interface RestoreItemDeps extends RestoreDeps, Pick<CopyDeps, 'verified'> {
   /** Whether the blob is reachable from a GC root on the server. */
   isReachable(blob: BlobHash): Promise<boolean>;
 }
@@ -105,13 +105,13 @@ export async function take(
 }
 
 async function copy(
-  { from, to, signal, progress }: RestoreDeps,
+  { from, to, signal, progress, verified }: RestoreItemDeps,
   digests: readonly Digest[],
   collectable: true | undefined,
 ) {
   const lost: BlobHash[] = [];
   const onLost = ({ hash }: Digest) => void lost.push(hash);
-  await copyBlobs({ from, to: to.store, collectable, signal, progress, onLost }, digests);
+  await copyBlobs({ from, to: to.store, collectable, signal, progress, onLost, verified }, digests);
   if (lost.length > 0) throw damaged(lost);
 }
 

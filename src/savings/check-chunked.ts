@@ -1,17 +1,17 @@
 // Checks one chunked blob of this store against its chunks and its claim, and repairs what does not match:
 //   - a blob that lacks a chunk is marked as damaged, so that clients store it again;
-//   - a damaged blob whose chunks are all back is verified, and loses the mark;
+//   - a damaged blob whose chunks are all back loses the mark. It is hashed whole first, unless a lost chunk explains the mark;
 //   - a cache evicts a blob whose claimed manifest is lost, because that would stop all eviction;
 //   - a claim that the metadata has lost, as after a restore, is written again;
 //   - a record that the log has lost is written again from its claim.
 
 import { yieldTurn } from '../base/async/interruptible.js';
-import { type BlobHash, type Digest, formatHash, hashesEqual, toDigest } from '../base/digest.js';
-import { CairnError, damagedContent, errorCode } from '../base/errors.js';
+import { type BlobHash, type Digest, formatHash, hashesEqual, hashKey, toDigest } from '../base/digest.js';
+import { damagedContent, errorCode } from '../base/errors.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
 import type { BlobStore } from '../base/store/blob-store.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
-import { manifestNodes } from '../format/chunk/manifest-nodes.js';
+import { MissingNode, verifyManifest } from '../format/chunk/verify-manifest.js';
 import { createHasher } from '../lib/blake3/hasher.js';
 import { ChunkedBlob } from '../store/cas/encoding/chunked-blob.js';
 import type { ChunkSource, Pause } from '../store/cas/encoding/encodable-store.js';
@@ -29,11 +29,8 @@ export interface CheckChunkedDeps {
   readonly evict?: ((hash: BlobHash) => Promise<boolean>) | undefined;
 }
 
-/** Unlike a missing chunk, a missing node hides which chunks the claim protects, and so suspends GC and eviction. */
-class MissingNode extends CairnError {}
-
-/** Returns false if the blob is left damaged. */
-export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Pause): Promise<boolean> {
+/** Returns false if the blob is left damaged. With `whole`, it hashes the blob in any case. */
+export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Pause, whole = false): Promise<boolean> {
   const { backend, claims } = deps;
   const { store } = backend;
   return claims.whileLocked(hash, async () => {
@@ -44,19 +41,23 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
     const isClaimed = claimed.some((claim) => claims.covers(claim, manifest.root));
     // The cluster may have collected unclaimed chunks while this node was offline. Its own copies then prove nothing.
     const asksCluster = !isClaimed && backend.replicas() !== undefined && deps.trust.state === 'trusted';
-    const check = () => refuseMissing(deps, manifest, pause, asksCluster);
+    const check = () =>
+      refuseMissing(deps, manifest, pause, asksCluster).catch((error: unknown) => {
+        if (errorCode(error) === 'corrupt') claims.incomplete.set(hashKey(hash), true);
+        throw error;
+      });
     try {
-      if (blob.isDamaged) {
-        await check();
-        await verifyChunks(backend.chunks, blob, manifest, pause);
-        await store.storeChunked(blob, manifest, { writer: await claims.add(hash, manifest, check) });
-      } else if (isClaimed) await check();
+      if (blob.isDamaged || isClaimed) await check();
       else await claims.add(hash, manifest, check);
+      const wasIncomplete = claims.incomplete.delete(hashKey(hash));
+      if (whole || (blob.isDamaged && !wasIncomplete)) await verifyChunks(backend.chunks, blob, manifest, pause);
+      if (blob.isDamaged) await store.storeChunked(blob, manifest, { writer: await claims.add(hash, manifest, check) });
       return true;
     } catch (error) {
       if (errorCode(error) !== 'corrupt') throw error;
       await store.markChunksLost(hash, manifest.root, error);
       const isRoot = claimed.some((claim) => hashesEqual(claim.manifest.root, manifest.root));
+      // A missing node suspends GC and eviction.
       if (error instanceof MissingNode && isRoot && (await deps.evict?.(hash))) return true;
     }
     // An old copy of a node's directory has records of blobs that were collected since, together with their chunks.
@@ -97,23 +98,22 @@ export function restoreChunked({ backend, claims }: CheckChunkedDeps, hash: Blob
 }
 
 /** Throws `corrupt` if a chunk or a manifest node is missing or known to be damaged. */
-async function refuseMissing(
-  { backend, blobs }: CheckChunkedDeps,
-  { root }: Manifest,
+export function refuseMissing(
+  { backend, blobs }: { readonly backend: Pick<SavingsBackend, 'store' | 'chunks'> } & Pick<CheckChunkedDeps, 'blobs'>,
+  manifest: Manifest,
   pause: Pause,
-  asksCluster: boolean,
+  asksCluster = false,
 ): Promise<void> {
-  const missing = (hash: BlobHash) => `its chunk ${formatHash(hash)} is missing or damaged`;
-  for await (const { hash, node } of manifestNodes(backend.chunks, root)) {
-    if (node === undefined) throw new MissingNode('corrupt', missing(hash));
+  const isHere = ({ hash, size }: Digest) => {
+    const stored = backend.store.findStored(hash);
+    return stored?.isDamaged === false && stored.size === size;
+  };
+  return verifyManifest(backend.chunks, manifest, async (node, chunks) => {
     await pause();
-    const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
-    const notHere = asksCluster
-      ? [hash, ...chunks]
-      : chunks.filter((chunk) => backend.store.findStored(chunk)?.isDamaged !== false);
-    const absent = notHere.length === 0 ? -1 : (await blobs.stat(notHere)).indexOf(undefined);
-    if (absent >= 0) throw damagedContent(missing(notHere[absent]!));
-  }
+    const asked = asksCluster ? [...chunks, { hash: node, size: undefined }] : chunks.filter((chunk) => !isHere(chunk));
+    const stats = asked.length === 0 ? [] : await blobs.stat(asked.map(({ hash }) => hash));
+    return asked.find(({ size }, at) => stats[at] === undefined || stats[at].size !== (size ?? stats[at].size))?.hash;
+  });
 }
 
 /** Reads all chunks, and throws `corrupt` unless they form the blob. */

@@ -12,6 +12,7 @@ import { NameLocks } from '../base/async/name-locks.js';
 import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import { assert, errorCode } from '../base/errors.js';
 import { savingsLimits } from '../base/limits/savings.js';
+import { boundedMap } from '../base/memory/bounded-map.js';
 import type { BlobStore } from '../base/store/blob-store.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { unchanged } from '../meta/keys.js';
@@ -32,6 +33,8 @@ export interface ChunkClaimsDeps {
 export class ChunkClaims {
   /** An estimate of all servers' claims: the last full count, with this server's changes since. */
   count = 0;
+  /** Damaged blobs that this process has seen without one of their chunks, by `hashKey`. That explains their marks. */
+  readonly incomplete = boundedMap<string, true>(savingsLimits.pendingClaimsCountMax);
   readonly #locks = new NameLocks();
   /** Blobs that the cluster has deleted, and that other nodes still claim, by `hashKey`. */
   readonly #deleted = new Set<string>();

@@ -6,6 +6,7 @@
 import { Semaphore } from '../base/async/semaphore.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../base/digest.js';
+import { errorCode, errorReason } from '../base/errors.js';
 import { savingsLimits } from '../base/limits/savings.js';
 import type { Task } from '../base/tasks/task.js';
 import type { TaskRunner } from '../base/tasks/task-runner.js';
@@ -142,14 +143,8 @@ export class ClaimTracker {
         this.#checkTask.progress();
         await pause();
       };
-      const { store } = this.deps.backend;
       this.#scheduleFullCheck(claimCheckMilliseconds);
-      for (let after: BlobHash | undefined; store.chunkedCount > 0; ) {
-        const { blobs, next } = await store.listStored({ after, chunkedOnly: true });
-        for (const { hash } of blobs) await attempt(this.#check(hash, pause));
-        if (next === undefined) break;
-        after = next;
-      }
+      for await (const hash of this.#chunkedBlobs()) await attempt(this.#check(hash, pause));
       let count = 0;
       let previous: BlobHash | undefined;
       for await (const { blob, writer } of allClaims(this.deps.kv, { pause })) {
@@ -166,8 +161,27 @@ export class ClaimTracker {
     });
   }
 
-  async #check(hash: BlobHash, pause: Pause): Promise<void> {
-    if (await checkChunked(this.deps, hash, pause)) {
+  /** For a scrub, which counts the blobs that it cannot read: checks every chunked blob. See `checkChunked` for `whole`. */
+  async checkBlobs(pause: Pause, whole?: boolean): Promise<void> {
+    for await (const hash of this.#chunkedBlobs()) {
+      await this.#check(hash, pause, whole).catch((error: unknown) => {
+        if (errorCode(error) !== 'storage' && errorReason(error) !== 'bucket_refused') throw error;
+      });
+    }
+  }
+
+  async *#chunkedBlobs(): AsyncGenerator<BlobHash> {
+    const { store } = this.deps.backend;
+    for (let after: BlobHash | undefined; store.chunkedCount > 0; ) {
+      const { blobs, next } = await store.listStored({ after, chunkedOnly: true });
+      for (const { hash } of blobs) yield hash;
+      if (next === undefined) return;
+      after = next;
+    }
+  }
+
+  async #check(hash: BlobHash, pause: Pause, whole?: boolean): Promise<void> {
+    if (await checkChunked(this.deps, hash, pause, whole)) {
       this.#damaged.delete(hashKey(hash));
       return;
     }

@@ -51,7 +51,7 @@ export class EditedBlobs implements BlobEdits {
     if ((await store.stat([edit.digest.hash]))[0] !== undefined) return undefined;
     const copies = backend.trustsCopies ? 'read' : 'verify';
     return new PendingBlob({ store, retention: retaining, copiesMin: edit.copiesMin, copies }, async (manifest) => {
-      const written = await this.#storeRecords(edit, manifest);
+      const written = await this.storeRecords(edit, manifest);
       if (!isReplicated && backend.replicas() !== undefined) {
         throw new CairnError('unavailable', 'replication began during the upload; try again');
       }
@@ -60,7 +60,11 @@ export class EditedBlobs implements BlobEdits {
     });
   }
 
-  async #storeRecords({ digest, collectable, copiesMin }: BlobEdit, manifest: Manifest): Promise<WriteResult> {
+  /** Gives each replica a claim and the record. The caller must have checked the manifest, and hold its chunks. */
+  async storeRecords(
+    { digest, collectable, copiesMin }: Pick<BlobEdit, 'digest' | 'collectable' | 'copiesMin'>,
+    manifest: Manifest,
+  ): Promise<WriteResult> {
     const { backend, config, self } = this.deps;
     const storeOn = async (nodeId: string, signal?: AbortSignal): Promise<WriteResult> => {
       const node = nodeId === config.nodeId ? self : backend.replicas()?.others.find((one) => one.nodeId === nodeId);

@@ -57,7 +57,11 @@ export class OfflineSavings {
     this.#claims = new ChunkClaims({ backend, kv, blobs: store, retention: soleWriterRetention(kv) });
     this.target = {
       open: (hash) => store.open(hash),
-      stat: (...call) => store.stat(...call),
+      stat: async (hashes, options) => {
+        if (options?.verifies && backend.trustsCopies)
+          await concurrently(hashes, taskLimits.backupLookupsCountMax, undefined, (hash) => this.verify(hash));
+        return store.stat(hashes, options);
+      },
       write: (...call) => store.write(...call),
       writeMany: (...call) => store.writeMany(...call),
       writeFramed: (...call) => writeFramed(store, ...call),
@@ -128,7 +132,7 @@ export class OfflineSavings {
   }
 
   /** See `EncodableStore.verify`. */
-  async verify(hash: BlobHash, signal: AbortSignal): Promise<void> {
+  async verify(hash: BlobHash, signal?: AbortSignal): Promise<void> {
     await this.deps.backend.store.verify(hash, () => yieldTurn(signal));
   }
 

@@ -1,7 +1,7 @@
 // The entry point of compression at rest and chunk sharing on one server. It owns the background tasks, runs this node's
 // steps of `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
 
-import { unlessCanceled } from '../base/async/interruptible.js';
+import { unlessCanceled, yieldTurn } from '../base/async/interruptible.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
@@ -17,7 +17,7 @@ import type { StoreChunked } from '../store/copy/copy-target.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
 import type { StoreTrust } from '../store/trust/store-trust.js';
 import { type AdoptOptions, adoptChunks } from './adopt-chunks.js';
-import { confirmClaim } from './check-chunked.js';
+import { confirmClaim, refuseMissing } from './check-chunked.js';
 import { ChunkClaims } from './chunk-claims.js';
 import { ChunkSharing } from './chunk-sharing.js';
 import { ClaimTracker } from './claim-tracker.js';
@@ -241,9 +241,11 @@ export class Savings implements NodeSavings {
     return { frames, chunks: await this.#mayShare() };
   }
 
-  /** For a restore or a move: stores a blob in the whole deployment, by a splice of the chunks. */
-  readonly storeChunked: StoreChunked = async (digest, manifest, options) => {
-    const { backend } = this.deps;
+  /** For a restore or a move: stores a blob in the whole deployment. Unless its manifest is trusted, this is a splice. */
+  readonly storeChunked = async (
+    ...[digest, manifest, options, isTrusted]: [...Parameters<StoreChunked>, boolean?]
+  ) => {
+    const { backend, store } = this.deps;
     const { chunks } = backend;
     const lengths: number[] = [];
     if (manifest.chunkCount <= copiedChunksCountMax) {
@@ -252,13 +254,22 @@ export class Savings implements NodeSavings {
     // A replica that got the blob after the others would miss the conversion.
     const copiesMin = backend.replicas()?.required;
     const read = () => blobPieces(new ChunkedBlob({ digest, manifest, chunks }));
+    const allAgree = backend.replicas()?.others.every(({ takesChunked }) => takesChunked) ?? true;
+    if (isTrusted && allAgree && this.#sharing.accepts(lengths) && (await this.#mayShare())) {
+      const write = async () => {
+        await refuseMissing({ backend, blobs: this.deps.blobs }, manifest, () => yieldTurn(options.signal));
+        return this.edits.storeRecords({ digest, collectable: options.collectable }, manifest);
+      };
+      await store.write(read(), { ...options, expect: digest, asChunks: { newBytes: undefined, write } });
+      return;
+    }
     try {
       await this.splice(read(), lengths, { ...options, expect: digest, copiesMin });
     } catch (error) {
       if (copiesMin === undefined || !['replication_failed', 'too_few_replicas', 'no_node'].includes(errorCode(error)))
         throw error;
       // A replica has just failed. A quorum is enough for a whole blob.
-      await this.deps.store.write(read(), { ...options, expect: digest });
+      await store.write(read(), { ...options, expect: digest });
     }
   };
 

@@ -1,10 +1,25 @@
-// What blobs take of a cache's size limit, which applies after compression and chunk sharing.
+// What blobs take once they are converted: of a cache's size limit, and in the usage of names.
 
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import type { BlobSizes, SizedBlob } from '../base/store/blob-sizes.js';
+import type { BlobStore } from '../base/store/blob-store.js';
 import { manifestNodes } from '../format/chunk/manifest-nodes.js';
+import type { KvStore } from '../meta/kv.js';
+import { manifestsReferrer } from '../names/file/file-roots.js';
+import type { FindChunks } from '../store/gc/usage.js';
+import { allClaims } from './claim-rows.js';
 import type { SavingsBackend } from './savings-backend.js';
+
+/** Reads the claims, which name the manifests of all chunked blobs, also on other nodes. */
+export async function claimedChunks(kv: Pick<KvStore, 'range'>, store: Pick<BlobStore, 'open'>): Promise<FindChunks> {
+  const roots = new Map<string, BlobHash>();
+  for await (const { blob, manifest } of allClaims(kv)) roots.set(hashKey(blob), manifest.root);
+  return (blob) => {
+    const root = roots.size === 0 ? undefined : roots.get(hashKey(blob));
+    return root && manifestsReferrer(store, [root]);
+  };
+}
 
 export function storedSizes({ store, chunks }: Pick<SavingsBackend, 'store' | 'chunks'>): BlobSizes {
   /** Undefined if another node has the blob, or a bucket has no session. */

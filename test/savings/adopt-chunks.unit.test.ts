@@ -40,12 +40,22 @@ it('claims nothing if the chunks are collected just before', async () => {
   expect([await writers(), local.has(digest.hash)]).toEqual([[], false]);
 });
 
-it('releases its claim if the chunks form another blob', async () => {
+it('releases its claim if a chunk is missing', async () => {
   const { local, savings, manifest, writers, pass } = await runReplica();
-  const other = blobOfParts(2, 1, 0).digest;
-  await expect(savings.storeChunkedReplica(other, manifest, {})).rejects.toMatchObject({ code: 'corrupt' });
+  await local.delete([named(parts[1]!).digest.hash]);
+  await expect(savings.storeChunkedReplica(digest, manifest, {})).rejects.toMatchObject({ code: 'corrupt' });
   await pass(1);
-  expect([await writers(), local.has(other.hash)]).toEqual([['other'], false]);
+  expect([await writers(), local.has(digest.hash)]).toEqual([['other'], false]);
+});
+
+it('keeps a record marked once a whole check has found that its chunks form another blob', async () => {
+  const { savings, manifest, isPresent } = await runReplica();
+  const other = blobOfParts(2, 1, 0);
+  const check = (whole: boolean) => savings.tracker.checkBlobs(async () => {}, whole).then(() => isPresent(other));
+  await savings.storeChunkedReplica(other.digest, manifest, {});
+  expect([await check(false), await check(true), await check(false)]).toEqual([true, false, false]);
+  await expect(savings.storeChunkedReplica(other.digest, manifest, {})).rejects.toMatchObject({ code: 'corrupt' });
+  expect(await isPresent(other)).toBe(false);
 });
 
 it('stores a restored blob whole if it cannot reach all replicas', async () => {

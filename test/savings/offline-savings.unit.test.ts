@@ -13,7 +13,7 @@ import { localSavings } from '../../src/server/backend/local-backend.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { localForms } from '../../src/store/copy/local-forms.js';
-import { inferredForms } from '../../src/store/copy/stored-forms.js';
+import { inferredForms, type StoredForms } from '../../src/store/copy/stored-forms.js';
 import { type Disk, emptyDisk } from '../fault/machine.js';
 import { backUp, openRepositoryIn } from '../support/backups.js';
 import { compressibleBytes, named, openStoreOn, readBlob } from '../support/converted-blobs.js';
@@ -43,6 +43,12 @@ const storedBytes = (store: LocalStore) => store.encodings.space.storedBytes;
 function damage({ fs }: Disk, { digest }: NamedBlob): void {
   const path = fs.paths().find((each) => each.includes(hashHex(digest.hash).slice(4)))!;
   fs.damage(path, (bytes) => bytes.fill(0, 100, 110));
+}
+
+function withManifestOfFirst(forms: StoredForms): StoredForms {
+  const describe: StoredForms['describe'] = (digests) =>
+    forms.describe(digests.map((digest) => (digest.size === first.digest.size ? first.digest : digest)));
+  return { ...forms, describe };
 }
 
 async function start() {
@@ -181,12 +187,22 @@ it('reports a blob whose chunk is damaged on the server, and keeps the earlier c
   await restore([first, small]);
 });
 
-it('stores no record whose chunks form another blob', async () => {
-  const { kv, serverForms, convert, backUp, restore } = await start();
+it('finds a record whose chunks form another blob with a whole check, and then replaces it', async () => {
+  const { repository, serverForms, convert, backUp, restore } = await start();
   await convert(first, second);
-  const describe: typeof serverForms.describe = (digests) =>
-    serverForms.describe(digests.map((digest) => (digest.size === first.digest.size ? first.digest : digest)));
-  await backUp({ forms: { ...serverForms, describe } });
+  await backUp({ forms: withManifestOfFirst(serverForms) });
+  const [{ signal }, progress] = [new AbortController(), { expect() {}, advance() {} }];
+  expect((await repository.check(signal, progress, true)).damaged).toEqual([second.digest]);
+  await backUp({ forms: withManifestOfFirst(serverForms) });
+  await restore(all);
+});
+
+it('gives up no plain copy for chunks that form another blob', async () => {
+  const { server, kv, serverForms, convert, backUp, restore } = await start();
+  await server.store.write(second.bytes);
+  await backUp();
+  await convert(first, second);
+  await backUp({ forms: withManifestOfFirst(serverForms) });
   expect(await listClaims(kv)).toHaveLength(1);
   await restore(all);
 });

@@ -29,6 +29,18 @@ export async function flipInLog(data: string, bytes: Uint8Array): Promise<void> 
   throw new Error('the log does not have these bytes');
 }
 
+/** Changes the first of these bytes in every file of the directory that has them. */
+export async function flipWherever(directory: string, bytes: Uint8Array): Promise<void> {
+  let count = 0;
+  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
+    const path = join(entry.parentPath, entry.name);
+    // A running server may have removed the file.
+    const at = entry.isFile() ? (await readFile(path).catch(() => Buffer.alloc(0))).indexOf(bytes) : -1;
+    if (at >= 0) await flipByte(path, at).then(() => count++);
+  }
+  if (count === 0) throw new Error('no file has these bytes');
+}
+
 /** Changes the first byte of a blob or file that is stored plain. */
 export async function flipStored(data: string, content: Uint8Array): Promise<void> {
   const file = existsSync(join(data, 'large')) ? await blobFileOf(data, content) : undefined;

@@ -16,12 +16,14 @@ import { addKeepRule, hasKeepRule, type KeepFlags, keepRuleOf } from '../command
 import { loadServer } from '../command/load-server.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { damagedAt } from './damaged-blobs.js';
+import { wholeHelp } from './scrub.js';
 import { sourceAt } from './server-copies.js';
 
 interface BackupFlags extends KeepFlags {
   readonly list?: boolean;
   readonly contents?: boolean;
   readonly check?: boolean;
+  readonly whole?: boolean;
   readonly at?: string;
   readonly acceptRollback?: boolean;
 }
@@ -46,10 +48,12 @@ export function addBackupCommand(program: Command): void {
     .option('--contents', 'list the items of a backup instead, as "kind<tab>name"')
     .option('--at <backup>', `with --contents: ${atHelp}`)
     .option('--check', 'read all backups instead and report damage; the next backup repairs what it can')
+    .option('--whole', `with --check: ${wholeHelp}`)
     .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups');
   addKeepRule(backup, 'backup').action(
     withBackgroundContext(async (context, repository: string, flags: BackupFlags) => {
-      const { list, contents, check, at } = flags;
+      const { list, contents, check, whole, at } = flags;
+      if (whole && !check) throw new CairnError('invalid_argument', '--whole requires --check');
       if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
         throw new CairnError(
           'invalid_argument',
@@ -57,7 +61,7 @@ export function addBackupCommand(program: Command): void {
         );
       }
       const rule = hasKeepRule(flags) ? keepRuleOf(flags) : undefined;
-      if (check) await checkRepository(context, repository);
+      if (check) await checkRepository(context, repository, whole);
       else if (contents) await withRepository(repository, false, (opened) => showContents(context, opened, at));
       else if (list) {
         await withRepository(repository, false, async (opened) => {
@@ -162,11 +166,12 @@ async function backUpMakingSpace(
 async function checkRepository(
   { signal, startProgress, fail, output, json }: CommandContext,
   repository: string,
+  whole: boolean | undefined,
 ): Promise<void> {
   const progress = startProgress('checking');
   const { damaged, errors, usage } = await withRepository(repository, false, async (opened) => {
     await opened.find();
-    return { usage: await opened.store.usage(), ...(await opened.check(signal, progress)) };
+    return { usage: await opened.store.usage(), ...(await opened.check(signal, progress, whole)) };
   }).finally(() => progress.stop());
   for (const error of errors) fail(error);
   const result = errors.length === 0 ? 'all backups are intact' : 'some backups are damaged';
@@ -174,7 +179,7 @@ async function checkRepository(
   else output.line(`${count(usage.blobs, 'blob', 'blobs')}, ${formatBytes(usage.bytes)}: ${result}`);
   if (damaged.length === 0 || !repository.startsWith('s3://')) return;
   // A bucket opened read-only cannot record damage, so reopen it for writing: the next backup repairs what is recorded.
-  await withRepository(repository, true, (opened) => opened.verify(damaged, signal));
+  await withRepository(repository, true, (opened) => opened.verify(damaged, signal, { whole }));
 }
 
 async function showContents(

@@ -10,7 +10,7 @@ export function addDuCommand(program: Command): void {
   addClientCommand(program, 'du', {
     summary: 'show the space used by each file, named tree, pin and cache namespace',
     details: [
-      'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, unfinished upload, named tree, pin, numbered file, stream and git-lfs repository, largest first, then for each namespace of cache keys, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references. Names and cache keys are counted apart, so a blob that both reference counts twice.',
+      'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, unfinished upload, named tree, pin, numbered file, stream and git-lfs repository, largest first, then for each namespace of cache keys, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references. A chunk that several versions share counts once. Names and cache keys are counted apart, so a blob that both reference counts twice.',
       'These sizes are before compression. On a cache, a line of the kind "keyless" has the blobs that no key or name references. There, or once the server has compressed or shared blobs, a last line gives the size of all its blobs, and the space that they take.',
     ],
     examples: ['cairn du'],

@@ -7,6 +7,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { type Copied, type CopyDeps, copyBlobs } from '../../store/copy/copy-blobs.js';
+import { HashSet } from '../../store/gc/hash-set.js';
 import { damagedAt } from './damaged-blobs.js';
 import { sourceAt, targetAt } from './server-copies.js';
 
@@ -21,6 +22,7 @@ export async function moveBlobs(
     to: await targetAt(to, signal),
     signal,
     progress,
+    verified: new HashSet(),
     onLost(_: Digest, error: CairnError | undefined) {
       // Without an error, the blob was deleted concurrently.
       if (error !== undefined) throw error;

@@ -3,6 +3,7 @@
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import type { DamagedBlob, ScrubClient, ScrubState } from '../../client/services/scrub-client.js';
 import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { exitCodes } from '../terminal/exit-codes.js';
@@ -10,7 +11,10 @@ import { count } from '../terminal/format.js';
 
 interface ScrubFlags {
   readonly now?: boolean;
+  readonly whole?: boolean;
 }
+
+export const wholeHelp = 'also hash each blob that shares chunks, which reads its full size';
 
 export function addScrubCommand(program: Command): void {
   addClientCommand(program, 'scrub', {
@@ -19,13 +23,15 @@ export function addScrubCommand(program: Command): void {
     examples: ['cairn scrub', 'cairn scrub --now'],
   })
     .option('--now', 'read and verify all blobs now, at full disk speed')
+    .option('--whole', `with --now: ${wholeHelp}`)
     .action(withBackgroundContext(scrub));
 }
 
-async function scrub(context: CommandContext, { now = false }: ScrubFlags): Promise<void> {
+async function scrub(context: CommandContext, { now = false, whole = false }: ScrubFlags): Promise<void> {
+  if (whole && !now) throw new CairnError('invalid_argument', '--whole requires --now');
   const { client, signal, json, output, endWith } = context;
   const scrub = await client.scrub();
-  if (now) await checkAll(context, scrub);
+  if (now) await checkAll(context, scrub, whole);
   const found: DamagedBlob[] = [];
   for await (const blob of scrub.damaged({ signal, withUnreadable: true })) {
     if (!json) output.line(describe(blob));
@@ -37,12 +43,12 @@ async function scrub(context: CommandContext, { now = false }: ScrubFlags): Prom
   if (state.damaged + state.unreadable > 0) endWith(exitCodes.unwell);
 }
 
-async function checkAll({ signal, startProgress }: CommandContext, scrub: ScrubClient): Promise<void> {
+async function checkAll({ signal, startProgress }: CommandContext, scrub: ScrubClient, whole: boolean): Promise<void> {
   const progress = startProgress('checking');
   try {
     let done = 0;
     let expected = 0;
-    for await (const { bytes, totalBytes } of scrub.checkAll({ signal })) {
+    for await (const { bytes, totalBytes } of scrub.checkAll({ signal, whole })) {
       progress.expect(totalBytes - expected);
       expected = totalBytes;
       progress.advance(bytes - done);

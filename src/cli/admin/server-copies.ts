@@ -1,6 +1,7 @@
 // A running server as the source or the target of a copy. A server of an older release sends no frames, and takes only
 // plain blobs.
 
+import { concurrently } from '../../base/async/concurrently.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { hashKey, toDigest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
@@ -8,9 +9,12 @@ import type { BlobStore, Collectable } from '../../base/store/blob-store.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { RemoteStore } from '../../client/remote-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
-import type { CopySource } from '../../store/copy/copy-source.js';
+import { type CopySource, lossIn } from '../../store/copy/copy-source.js';
 import type { CopyTarget } from '../../store/copy/copy-target.js';
 import { inferredForms, withFallback } from '../../store/copy/stored-forms.js';
+
+/** Concurrent downloads from a target that does not verify its own copies. */
+const verifyingReadsConcurrencyMax = 8;
 
 export async function sourceAt(client: CairnClient, signal: AbortSignal): Promise<CopySource> {
   const store = new RemoteStore({ client, durability: 'disk' });
@@ -55,16 +59,22 @@ export async function targetAt(
 ): Promise<CopyTarget & Pick<BlobStore, 'open'>> {
   const store = new RemoteStore({ client, durability: 'disk' });
   const copies = await client.copies({ signal });
-  const { frames, chunks } = await copies.acceptedForms().catch((error: unknown) => {
+  const { frames, chunks, trustsCopies } = await copies.acceptedForms().catch((error: unknown) => {
     // A writer that is no admin may still restore a tree.
     if (!['unimplemented', 'permission_denied'].includes(errorCode(error))) throw error;
-    return { frames: false, chunks: false };
+    return { frames: false, chunks: false, trustsCopies: false };
   });
   const flagOf = (collectable: Collectable | undefined) => (collectable && !chunks ? true : collectable);
   const written = (digest: Digest) => ({ digest, existed: false, durability: 'disk' }) as const;
   return {
     open: (hash) => store.open(hash),
-    stat: (...call) => store.stat(...call),
+    async stat(hashes, options) {
+      const stats = await store.stat(hashes, options);
+      if (!options?.verifies || !trustsCopies) return stats;
+      return concurrently(hashes, verifyingReadsConcurrencyMax, signal, async (hash, at) =>
+        stats[at] && (await isReadable(client, toDigest(hash, stats[at].size), signal)) ? stats[at] : undefined,
+      );
+    },
     async write(source, options = {}) {
       const { expect, isFrames } = options;
       const collectable = flagOf(options.collectable);
@@ -80,7 +90,18 @@ export async function targetAt(
     },
     writeFramed: frames ? (blobs, collectable) => copies.writeBatch(blobs, flagOf(collectable)) : undefined,
     storeChunked: chunks
-      ? (digest, { root }, { collectable }) => copies.writeChunked(digest, root, collectable)
+      ? (digest, { root }, { collectable }) => copies.writeChunked(digest, root, collectable, { isTrusted: true })
       : undefined,
   };
+}
+
+/** A failed read makes the server mark the blob as damaged, so that a write replaces it. */
+async function isReadable(client: CairnClient, digest: Digest, signal: AbortSignal): Promise<boolean> {
+  try {
+    for await (const _ of client.get(digest, { signal }));
+    return true;
+  } catch (error) {
+    lossIn(error);
+    return false;
+  }
 }

@@ -49,9 +49,12 @@ export class CopyClient {
     });
   }
 
-  async acceptedForms(): Promise<{ readonly frames: boolean; readonly chunks: boolean }> {
-    const { frames, chunks } = await called(this.#service.getAcceptedForms({}, this.#options), this.#signal);
-    return { frames, chunks };
+  async acceptedForms(): Promise<{ readonly frames: boolean; readonly chunks: boolean; readonly trustsCopies?: true }> {
+    const { frames, chunks, trustsCopies } = await called(
+      this.#service.getAcceptedForms({}, this.#options),
+      this.#signal,
+    );
+    return { frames, chunks, ...(trustsCopies && { trustsCopies }) };
   }
 
   async writeBatch(
@@ -93,8 +96,14 @@ export class CopyClient {
     });
   }
 
-  async writeChunked(digest: Digest, manifest: BlobHash, collectable: Collectable | undefined): Promise<void> {
-    const request = { digest: encodeDigest(digest), manifest, retention: retentionOf(collectable) };
+  /** With `isTrusted`, the server does not hash the whole blob, so the manifest must come from a store. */
+  async writeChunked(
+    digest: Digest,
+    manifest: BlobHash,
+    collectable: Collectable | undefined,
+    { isTrusted = false }: { readonly isTrusted?: boolean } = {},
+  ): Promise<void> {
+    const request = { digest: encodeDigest(digest), manifest, retention: retentionOf(collectable), isTrusted };
     let isDone = false;
     try {
       for await (const { done } of streamed((options) => this.#service.writeChunked(request, options), this.#signal))

@@ -57,9 +57,15 @@ export class ScrubClient {
     };
   }
 
-  /** Scrubs all blobs now, at full speed. Yields running totals, ending with the final one. */
-  async *checkAll({ signal }: CallOptions = {}): AsyncGenerator<ScrubProgress> {
-    const checking = streamed((options) => this.#service.checkBlobs({}, options), signal);
+  /**
+   * Scrubs all blobs now, at full speed. Yields running totals, ending with the final one. `whole` also hashes each blob that
+   * is stored as chunks, which reads a chunk again for every blob that has it.
+   */
+  async *checkAll({
+    signal,
+    whole = false,
+  }: CallOptions & { readonly whole?: boolean } = {}): AsyncGenerator<ScrubProgress> {
+    const checking = streamed((options) => this.#service.checkBlobs({ whole }, options), signal);
     for await (const { blobCount, blobBytes, totalBytes } of checking) {
       yield { blobs: Number(blobCount), bytes: Number(blobBytes), totalBytes: Number(totalBytes) };
     }

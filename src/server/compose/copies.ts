@@ -16,6 +16,7 @@ export function composeCopies(
 ): { readonly ofClients: CopyCalls; readonly ofNodes: CopyCalls } | undefined {
   if (savings === undefined || backend.savings === undefined) return undefined;
   const { replication } = backend;
+  const { trustsCopies = false } = backend.savings;
   const local = localForms(backend.nodeStore, backend.savings.store);
   const ofNodes: CopyCalls = {
     forms: local,
@@ -23,7 +24,8 @@ export function composeCopies(
     async acceptedForms() {
       const { frames, chunks } = await savings.acceptedForms();
       const replicas = replication === undefined ? [] : nodeView.nodes.list();
-      return { frames: frames && replicas.every(({ capabilities }) => capabilities.includes(takesFrames)), chunks };
+      const allTakeFrames = replicas.every(({ capabilities }) => capabilities.includes(takesFrames));
+      return { frames: frames && allTakeFrames, chunks, trustsCopies };
     },
   };
   const forms = replication && clusterForms({ local, map: replication.map, formsAt: replication.formsAt });

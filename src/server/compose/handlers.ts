@@ -25,6 +25,7 @@ import { mib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import type { VersionPruner } from '../../names/namespace/version-pruner.js';
+import { ChunkedScrubber } from '../../savings/scrub-chunked.js';
 import type { Scrubbing } from '../backend/backend.js';
 import { openOutboards } from '../backend/outboards.js';
 import { admittingReplica } from '../backend/write-space.js';
@@ -201,7 +202,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: deps.retentionCalls,
-    scrub: deps.scrub,
+    scrub: withChunkedBlobs(deps),
     delta: { files, edits: deps.retention.savings?.edits },
     keepPath: disk && ((hash: BlobHash) => disk.paths.keep(hash)),
     readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
@@ -209,4 +210,11 @@ function rpcDepsOf(deps: HandlersDeps) {
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
     completeTrees: soleStore && new CompleteTrees(() => soleStore.deletedCount),
   };
+}
+
+/** A tier has no chunked blobs. */
+function withChunkedBlobs({ scrub, backend, retention: { savings } }: HandlersDeps) {
+  if (savings === undefined || backend.savings === undefined) return scrub;
+  const { scrubber } = scrub;
+  return { ...scrub, scrubber: new ChunkedScrubber({ scrubber, backend: backend.savings, tracker: savings.tracker }) };
 }

@@ -21,6 +21,7 @@ import { Pins } from '../../names/pin/pins.js';
 import { collectAndSave } from '../../savings/collect-and-save.js';
 import { ChunkEviction } from '../../savings/evict-chunked.js';
 import type { Savings } from '../../savings/savings.js';
+import { claimedChunks } from '../../savings/stored-sizes.js';
 import { evictDamaged } from '../../store/eviction/damage-evictor.js';
 import type { EvictionStores } from '../../store/eviction/eviction-scan.js';
 import { Collector } from '../../store/gc/collector.js';
@@ -181,7 +182,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     readHolds,
     unclassified: { allowEviction: () => unclassified.allowEviction().then(() => cache?.evictor.forgetObstacle()) },
     pins: new Pins({ store: blobs, retention: retaining, kv, clock, rules: deps.namespaces.rules }),
-    usage: new UsageMeter({ kv, store: blobs, kinds }),
+    usage: new UsageMeter({ kv, store: blobs, kinds, chunked: () => claimedChunks(kv, blobs) }),
     async referrersOf(blob) {
       const root = await retaining.referrersOf(blob);
       if (root !== undefined || cache === undefined || !(await unclassified.find()).has(blob)) return root;

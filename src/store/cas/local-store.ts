@@ -52,7 +52,7 @@ import { isHidden, unlessKeyRecord } from './rows/table-slot.js';
 import { serveThreads } from './serve-threads.js';
 import type { SpaceGate } from './space-gate.js';
 import type { StoreReport } from './store-report.js';
-import { type BlobCondition, isIntactNow, type OnRead, verifyBlob } from './verify-blob.js';
+import { type BlobCondition, isIntactNow, type OnRead, verifyBlob, verifyRecord } from './verify-blob.js';
 import { BlobCommits, type BlobCommitsDeps } from './writes/blob-commits.js';
 import type { CommitQueue } from './writes/commit-queue.js';
 import { CopyChecks } from './writes/copy-checks.js';
@@ -424,6 +424,13 @@ export class LocalStore implements BlobStore {
     if (condition === 'whole' && row?.damaged)
       await this.#writes.track(liftQuarantine(this.deps, this.#commits, hash, row));
     return condition;
+  }
+
+  /** Like `verify`, for a walk over all blobs: a chunked blob has only its record to verify. */
+  async scrub(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
+    if (this.#findBlob(hash)?.encoding !== 'chunked') return this.verify(hash, onRead);
+    await onRead(0);
+    return verifyRecord(this.#locator, hash);
   }
 
   /** The stored size of all blobs and key records. */

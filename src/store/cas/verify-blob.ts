@@ -12,7 +12,7 @@ import { type BlobLocator, isSameRow, openBlob } from './files/open-blob.js';
 import type { BlobRow } from './rows/blob-table.js';
 
 /** Damaged ranges reported per blob. */
-const damagedRangesCountMax = 100;
+export const damagedRangesCountMax = 100;
 
 export type BlobCondition = 'whole' | 'damaged' | 'absent';
 
@@ -35,6 +35,14 @@ export function isIntactNow(store: Pick<BlobStore, 'readNow'>, hash: BlobHash): 
 /** `verifyCopy` on a disk. */
 export function verifyBlob(locator: BlobLocator, hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
   return verifyCopy({ open: () => openBlob(locator, hash), ...locator }, hash, onRead);
+}
+
+/** Reads only the record of a chunked blob. Its chunks are blobs, and the check of claims applies their condition to it. */
+export async function verifyRecord(locator: BlobLocator, hash: BlobHash): Promise<BlobCondition> {
+  const handle = await unlessCorrupt(openBlob(locator, hash));
+  if (handle === 'corrupt') return 'damaged';
+  await handle?.close();
+  return handle === undefined ? 'absent' : 'whole';
 }
 
 /** Throws `storage` on an I/O error; the blob may still be intact. */
@@ -87,13 +95,20 @@ async function readAll(handle: BlobHandle, take: (bytes: Uint8Array) => Promise<
   });
 }
 
-/** The ranges that fail their checksums, at most `damagedRangesCountMax`. Empty if only the blob's hash is wrong. */
-export async function damagedRanges(store: Pick<BlobStore, 'open'>, { hash, size }: Digest): Promise<ByteRange[]> {
+/**
+ * The ranges that fail their checksums, at most `damagedRangesCountMax`. Empty if only the blob's hash is wrong, and undefined
+ * if the blob is missing.
+ */
+export async function damagedRanges(
+  store: Pick<BlobStore, 'open'>,
+  { hash, size }: Digest,
+): Promise<ByteRange[] | undefined> {
   const found: { start: number; end: number }[] = [];
   const handle = await unlessCorrupt(store.open(hash));
+  if (handle === undefined) return undefined;
   if (handle === 'corrupt') return [{ start: 0, end: size }];
   try {
-    for (let start = 0; handle !== undefined && start < size; start += storeLimits.blockBytes) {
+    for (let start = 0; start < size; start += storeLimits.blockBytes) {
       const end = Math.min(start + storeLimits.blockBytes, size);
       if ((await unlessCorrupt(handle.read({ start, end }))) !== 'corrupt') continue;
       const last = found.at(-1);
@@ -102,7 +117,7 @@ export async function damagedRanges(store: Pick<BlobStore, 'open'>, { hash, size
       else break;
     }
   } finally {
-    await handle?.close();
+    await handle.close();
   }
   return found;
 }

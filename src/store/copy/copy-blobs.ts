@@ -2,18 +2,23 @@
 // chunked blob as the chunks that the target lacks, and then its record. Blobs that the target has are skipped, so an
 // interrupted copy resumes. An unreadable blob is reported, and does not stop the copy.
 //
+// A copy hashes each chunk once: when it arrives, or else when the first blob relies on the target's own copy of it.
+//
 // The caller must keep the target from collecting chunks that no record claims yet, as by a hold.
 
 import { inBatches } from '../../base/async/in-batches.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import { TaskGroup } from '../../base/async/task-group.js';
-import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashesEqual, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import { blobPieces } from '../../base/store/blob-pieces.js';
 import type { Collectable } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
+import { ManifestReader } from '../../format/chunk/manifest-reader.js';
+import { HashSet } from '../gc/hash-set.js';
 import { copyCompressed, copyPlain, type TransferDeps } from './copy-content.js';
 import { type CopySource, type Loss, lossIn } from './copy-source.js';
 import type { StoredForm } from './stored-forms.js';
@@ -21,13 +26,23 @@ import type { StoredForm } from './stored-forms.js';
 /** Blobs that a copy looks up with one call, and the batches that it transfers concurrently. */
 const copyPageCountMax = 1024;
 const copyBatchesConcurrencyMax = 4;
-/** How often a copy replaces damaged chunks of a blob, before it copies the blob plain. */
+/** Chunks that the target verifies in one call. */
+const verifiedPageCountMax = 64;
+/** How often a copy replaces lost chunks of a blob, before it copies the blob plain. */
 const chunkedCopyRoundsCountMax = 4;
 
 export interface CopyDeps extends TransferDeps {
   /** Stores the blobs as collectable rather than standalone. */
   readonly collectable: true | undefined;
   readonly progress?: CopyProgress | undefined;
+  /** The chunks that the target has verified. A job that makes several copies passes the same set to each. */
+  readonly verified?: HashSet | undefined;
+}
+
+interface Copy extends CopyDeps {
+  readonly verified: HashSet;
+  /** The blobs are the chunks and nodes of a manifest. */
+  readonly areChunks?: true;
 }
 
 /** Counts the uncompressed size of what is transferred. */
@@ -51,7 +66,11 @@ interface Batch {
   bytes: number;
 }
 
-export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
+export function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
+  return copyAll({ ...deps, verified: deps.verified ?? new HashSet() }, digests);
+}
+
+async function copyAll(deps: Copy, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
   const total = { blobs: 0, bytes: 0 };
   const copies = new TaskGroup(copyBatchesConcurrencyMax);
   // Versions of a blob take turns, so that their common chunks are transferred once.
@@ -82,10 +101,17 @@ export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> |
   return total;
 }
 
-async function findMissing({ to, collectable }: CopyDeps, page: readonly Digest[]): Promise<Digest[]> {
-  const hashes = page.map(({ hash }) => hash);
-  const stats = await to.stat(hashes, { intent: collectable ? 'hold' : 'keep' });
-  const missing = page.filter((_, index) => stats[index] === undefined);
+async function findMissing({ to, collectable, verified, areChunks }: Copy, page: readonly Digest[]): Promise<Digest[]> {
+  const asked = areChunks ? page.filter(({ hash }) => !verified.has(hash)) : page;
+  const missing: Digest[] = [];
+  for await (const some of inBatches(asked, areChunks ? verifiedPageCountMax : copyPageCountMax)) {
+    const hashes = some.map(({ hash }) => hash);
+    const stats = await to.stat(hashes, { intent: collectable ? 'hold' : 'keep', verifies: areChunks });
+    for (const [at, digest] of some.entries()) {
+      if (stats[at] === undefined) missing.push(digest);
+      else if (areChunks) verified.add(digest.hash);
+    }
+  }
   return [...new Map(missing.map((digest) => [hashKey(digest.hash), digest])).values()];
 }
 
@@ -115,33 +141,66 @@ function batchesOf(
   return batches;
 }
 
-async function copyWhole(deps: CopyDeps, { digests, collectable, isCompressed, bytes }: Batch): Promise<void> {
+async function copyWhole(deps: Copy, { digests, collectable, isCompressed, bytes }: Batch): Promise<void> {
   throwIfCanceled(deps.signal);
-  await (isCompressed ? copyCompressed : copyPlain)({ ...deps, collectable }, digests);
+  const copied = new Set(digests);
+  const onLost = (digest: Digest, loss: Loss) => {
+    copied.delete(digest);
+    deps.onLost(digest, loss);
+  };
+  await (isCompressed ? copyCompressed : copyPlain)({ ...deps, collectable, onLost }, digests);
+  if (deps.areChunks || collectable === 'chunk') for (const { hash } of copied) deps.verified.add(hash);
   deps.progress?.advance(bytes);
 }
 
 /** Falls back to a plain copy, which also decides whether the blob is lost. */
-async function copyChunked(deps: CopyDeps, { digests, manifest, collectable }: Batch, lock: Semaphore): Promise<void> {
-  const { to, signal } = deps;
+async function copyChunked(deps: Copy, { digests, manifest, collectable }: Batch, lock: Semaphore): Promise<void> {
+  const { from, to, signal } = deps;
   const digest = digests[0]!;
   const losses = new Map<Digest, Loss>();
-  // The verification may find chunks of the target damaged. They then count as missing, and the next round copies them.
+  let lostChunk: BlobHash | undefined;
+  // The target may have lost a chunk since it verified it. The next round therefore looks up all chunks again.
   for (let round = 0; round < (to.hasChunks ? 1 : chunkedCopyRoundsCountMax); round++) {
     throwIfCanceled(signal);
     const onLost = (loss: Loss) => void losses.set(digest, losses.get(digest) ?? loss);
-    const parts = { ...deps, collectable: true, onLost: (_: Digest, loss: Loss) => onLost(loss) } as const;
-    if (!to.hasChunks) await lock.run(() => copyBlobs(parts, chunksAndNodes(deps.from, manifest!, onLost)));
+    const parts: Copy = {
+      ...deps,
+      collectable: true,
+      areChunks: true,
+      verified: round === 0 ? deps.verified : new HashSet(),
+      onLost({ hash }, loss) {
+        lostChunk ??= hash;
+        onLost(loss);
+      },
+    };
+    if (!to.hasChunks) await lock.run(() => copyAll(parts, chunksAndNodes(from, manifest!, onLost)));
     if (losses.size > 0) break;
     try {
       return await to.storeChunked!(digest, manifest!, { collectable, signal });
     } catch (error) {
-      // The target cannot read one of its chunks, which nevertheless counts as present.
+      // The target cannot read a node or a chunk, which nevertheless counts as present.
       if (errorCode(error) === 'storage') break;
       if (!['corrupt', 'conflict', 'digest_mismatch'].includes(errorCode(error))) throw error;
     }
   }
-  await copyPlain({ ...deps, collectable }, digests, losses);
+  const loss = lostChunk && (await readAtChunk(from, digest, manifest!, lostChunk).catch(lossIn));
+  if (loss === undefined) await copyPlain({ ...deps, collectable }, digests, losses);
+  else deps.onLost(digest, loss);
+}
+
+/** Reads the blob where it has this chunk. A plain copy would read all that comes before, to meet the same error. */
+async function readAtChunk(from: CopySource, blob: Digest, manifest: Manifest, chunk: BlobHash): Promise<undefined> {
+  const handle = await from.open(blob.hash);
+  if (handle === undefined) return;
+  try {
+    for await (const { digest, offset } of new ManifestReader(from, manifest).chunksFrom(0)) {
+      if (!hashesEqual(digest.hash, chunk)) continue;
+      for await (const _ of blobPieces(handle, { start: offset, end: offset + digest.size }));
+      return;
+    }
+  } finally {
+    await handle.close();
+  }
 }
 
 /** Calls `onLost` and ends if a node is missing or unreadable. */

@@ -1,4 +1,4 @@
-// What a copy writes to. A target verifies each blob against its digest, in whichever form it arrives.
+// What a copy writes to. A target verifies the bytes that it receives against their digest, and trusts the source's manifests.
 
 import { concurrently } from '../../base/async/concurrently.js';
 import type { Digest } from '../../base/digest.js';
@@ -15,7 +15,7 @@ export interface FramedBlob {
   readonly frames: readonly Uint8Array[];
 }
 
-/** Verifies and claims chunks that are stored, and then writes the record. Throws `corrupt` unless they form the blob. */
+/** Checks a manifest, claims its chunks, and then writes the record. Throws `corrupt` or `conflict` if a chunk is missing. */
 export type StoreChunked = (
   digest: Digest,
   manifest: Manifest,

@@ -1,5 +1,4 @@
-// How a store keeps its blobs, as far as a copy needs to know. A form is only a hint: it may be outdated when it is used,
-// and the receiver verifies whatever it stores.
+// How a store keeps its blobs, as far as a copy needs to know. A form is only a hint: it may be outdated when it is used.
 
 import { concurrently } from '../../base/async/concurrently.js';
 import type { BlobHash, Digest } from '../../base/digest.js';

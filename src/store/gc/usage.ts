@@ -1,6 +1,6 @@
 // Space usage by name: the bytes that are reachable from all versions of a name, and the bytes that no other name
 // shares. One pass over the roots computes both. It takes about 40 bytes of memory per blob, so passes run one at a
-// time.
+// time. A chunked blob counts as its chunks and its manifest, like a file.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
@@ -12,7 +12,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import { HashNumbers } from './hash-set.js';
 import { CallbackMarks } from './marks.js';
-import type { Holder, RootKind } from './root.js';
+import type { Holder, Referrer, RootKind } from './root.js';
 import { rootRows } from './root-rows.js';
 
 export interface NameUsage {
@@ -31,10 +31,15 @@ export interface Usage {
   readonly totalBytes: number;
 }
 
+/** Returns the chunks and the manifest of a chunked blob, and undefined for any other blob. */
+export type FindChunks = (blob: BlobHash) => Referrer | undefined;
+
 export interface UsageMeterDeps {
   readonly kv: Pick<KvStore, 'range'>;
   readonly store: Pick<BlobStore, 'stat'>;
   readonly kinds: readonly RootKind[];
+  /** Called once for each pass. */
+  readonly chunked?: (() => Promise<FindChunks>) | undefined;
 }
 
 export class UsageMeter {
@@ -45,7 +50,7 @@ export class UsageMeter {
   /** Missing blobs count as zero bytes. Fails with `canceled` if the signal aborts. */
   measure(signal?: AbortSignal, { within }: Within = {}): Promise<Usage> {
     return this.#lock.run(async () => {
-      const tally = new UsageTally(this.deps.store, signal);
+      const tally = new UsageTally(this.deps.store, await this.deps.chunked?.(), signal);
       for await (const { root, first } of this.#roots(within)) {
         if (first !== undefined) tally.beginName(first);
         await root.mark(tally.marks);
@@ -98,10 +103,13 @@ class UsageTally {
   #totalBytes = 0;
   /** Blobs whose size has to be looked up. These are tree nodes, so there are few. */
   #unsized: BlobHash[] = [];
+  /** Chunked blobs whose chunks are not yet counted. */
+  readonly #chunked: Referrer[] = [];
   marks = new CallbackMarks(() => {});
 
   constructor(
     private readonly store: Pick<BlobStore, 'stat'>,
+    private readonly findChunks: FindChunks | undefined,
     private readonly signal: AbortSignal | undefined,
   ) {}
 
@@ -109,13 +117,16 @@ class UsageTally {
     this.#names.push({ ...name, bytes: 0, aloneBytes: 0 });
     this.marks = new CallbackMarks((blob, size) => {
       throwIfCanceled(this.signal);
-      if (size !== undefined) this.#count(blob, size);
+      const chunks = this.findChunks?.(blob);
+      if (chunks !== undefined) this.#chunked.push(chunks);
+      else if (size !== undefined) this.#count(blob, size);
       // A copy, because the hash may be a view of a whole node.
       else this.#unsized.push(blob.slice() as BlobHash);
     });
   }
 
   async settle(): Promise<void> {
+    for (let next = this.#chunked.pop(); next !== undefined; next = this.#chunked.pop()) await next.mark(this.marks);
     const blobs = this.#unsized;
     this.#unsized = [];
     for (let at = 0; at < blobs.length; at += callLimits.lookupSliceCountMax) {

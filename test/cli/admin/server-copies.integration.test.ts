@@ -7,10 +7,10 @@ import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
 import { copyBlobs } from '../../../src/store/copy/copy-blobs.js';
 import { compressibleBytes } from '../../support/converted-blobs.js';
-import { blobFileOf, flipByte } from '../../support/damage-blobs.js';
+import { blobFileOf, flipByte, flipWherever } from '../../support/damage-blobs.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
-import { startTestServer } from '../../support/tiers.js';
+import { directoryWithAccounts, startTestServer } from '../../support/tiers.js';
 
 const { signal } = new AbortController();
 const large = compressibleBytes(seededRandom(1), 4_500_000);
@@ -49,6 +49,33 @@ it.each([true, false])('keeps the stored form into a bucket and back, with chunk
   const usage = await source.usage();
   expect(usage.storedBytes).toBeLessThan(large.length);
   expect([await onBucket.usage(), await onDisk.usage()]).toEqual([usage, usage]);
+});
+
+it.each(['disk', 'bucket'])('replaces a chunk with unnoticed damage on a %s, before a blob shares it', async (kind) => {
+  const bytes = Buffer.from(seededRandom(2).bytes(2_500_000));
+  const versions = [bytes, bytes.subarray(1000)];
+  const objects = new MemoryObjectStore();
+  const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects };
+  const [source, server] = [
+    await start(),
+    await startTestServer(kind === 'disk' ? {} : { bucket, durability: 'disk' }),
+  ];
+  const target = server.client();
+  for (const each of versions) await source.put(each);
+  await collect(source, true);
+  const [from, to] = [await sourceAt(source, signal), await targetAt(target, signal)];
+  const release = await (await target.retention()).holdParts();
+  const copyOne = (content: Uint8Array) =>
+    copyBlobs({ from, to, collectable: undefined, onLost: () => expect.unreachable() }, [digestBlob(content)]);
+  await copyOne(bytes);
+  const victim = bytes.subarray(-100);
+  for (const object of objects.objects.values()) {
+    const at = Buffer.from(object).indexOf(victim);
+    if (at >= 0) object[at]! ^= 1;
+  }
+  await flipWherever(server.data, victim);
+  await copyOne(versions[1]!).finally(release);
+  for (const each of versions) expect(each.equals(await target.bytes(digestBlob(each)))).toBe(true);
 });
 
 it('writes plain blobs to a server that neither compresses nor shares, which refuses frames', async () => {
@@ -100,4 +127,26 @@ it('refuses requests that do not fit their blobs or the limits', async () => {
   await expect(copies.writeChunked(other, other.hash, undefined)).rejects.toMatchObject({ code: 'corrupt' });
   await expect(copies.writeStream(other, [], { isFrames: true })).rejects.toMatchObject({ code: 'digest_mismatch' });
   expect(await client.stat([other.hash])).toEqual([undefined]);
+});
+
+it('trusts a manifest only from an admin who says so, until a whole scrub', async () => {
+  const { data, root, writer } = await directoryWithAccounts();
+  const server = await startTestServer({ data });
+  const admin = server.client(root);
+  for (const bytes of contents) await admin.put(bytes);
+  await collect(admin, true);
+  const [ofAdmin, ofWriter] = [await admin.copies(), await server.client(writer).copies()];
+  const manifest = (await ofAdmin.describe([digests[0]!]))[0]!.manifest!.root;
+  const other = digestBlob(new Uint8Array(large.length));
+  const isPresent = async () => (await admin.stat([other.hash]))[0] !== undefined;
+  const refused = ofWriter.writeChunked(other, manifest, undefined, { isTrusted: true });
+  await expect(refused).rejects.toMatchObject({ code: 'permission_denied' });
+  await expect(ofAdmin.writeChunked(other, manifest, undefined)).rejects.toMatchObject({ code: 'digest_mismatch' });
+  expect((await targetAt(server.client(writer), signal)).storeChunked).toBeUndefined();
+  expect(await isPresent()).toBe(false);
+
+  await ofAdmin.writeChunked(other, manifest, undefined, { isTrusted: true });
+  expect(await isPresent()).toBe(true);
+  for await (const _ of (await admin.scrub()).checkAll({ whole: true }));
+  expect(await isPresent()).toBe(false);
 });

@@ -26,8 +26,9 @@ import { untilDone } from '../call/until-done.js';
 export interface CopyCalls {
   /** Those of the whole deployment for clients, and those of the local replica for other nodes. */
   readonly forms: StoredForms;
-  acceptedForms(): Promise<{ readonly frames: boolean; readonly chunks: boolean }>;
-  readonly storeChunked: StoreChunked;
+  acceptedForms(): Promise<{ readonly frames: boolean; readonly chunks: boolean; readonly trustsCopies?: boolean }>;
+  /** Hashes the whole blob, unless the manifest `isTrusted`. */
+  storeChunked(...call: [...Parameters<StoreChunked>, isTrusted: boolean]): Promise<void>;
 }
 
 interface CopyServiceDeps extends CopyCalls {
@@ -96,7 +97,12 @@ export function copyService(deps: CopyServiceDeps): ServiceImpl<typeof CopyServi
       const { bytes, chunkCount } = await loadManifestNode(store, root);
       if (bytes !== digest.size) throw new CairnError('digest_mismatch', `the manifest has ${bytes} bytes`);
       const collectable = await admit(deps, request.retention, false);
-      const storing = deps.storeChunked(digest, { root, bytes, chunkCount }, { collectable, signal });
+      const storing = deps.storeChunked(
+        digest,
+        { root, bytes, chunkCount },
+        { collectable, signal },
+        request.isTrusted,
+      );
       for await (const done of untilDone(storing, clock)) yield { done };
     },
   };

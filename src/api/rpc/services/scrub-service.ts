@@ -9,14 +9,16 @@ import { taskLimits } from '../../../base/limits/task.js';
 import { formatRootLabel, type RootLabel } from '../../../base/names/root-label.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { ScrubService } from '../../../gen/cairn/v1/scrub_service_pb.js';
+import type { ChunkedScrubber } from '../../../savings/scrub-chunked.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
-import type { Scrubbed, Scrubber } from '../../../store/cas/scrub/scrubber.js';
+import type { Scrubbed } from '../../../store/cas/scrub/scrubber.js';
 import { damagedRanges } from '../../../store/cas/verify-blob.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { untilDone } from '../call/until-done.js';
 
 export interface ScrubDeps {
-  readonly scrubber: Pick<Scrubber, 'state' | 'checkedSince' | 'scrubNow'>;
+  readonly scrubber: Pick<ChunkedScrubber, 'state' | 'checkedSince' | 'scrubNow'> &
+    Partial<Pick<ChunkedScrubber, 'damageLocator'>>;
   /** The undecorated store, so that these reads do not count as uses. */
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
   /** The blobs whose reads failed at their last check. Undefined on a disk, whose scrubber logs them. */
@@ -53,13 +55,13 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
         unreadableCount: BigInt(unreadable),
       };
     },
-    async *checkBlobs(_request, { signal }) {
+    async *checkBlobs({ whole }, { signal }) {
       const { bytes: totalBytes } = await store.usage();
       let latest: Pick<Scrubbed, 'blobs' | 'bytes'> = { blobs: 0, bytes: 0 };
       const onProgress = (scrubbed: Scrubbed) => {
         latest = scrubbed;
       };
-      for await (const done of untilDone(scrubber.scrubNow({ signal, onProgress }), clock)) {
+      for await (const done of untilDone(scrubber.scrubNow({ signal, onProgress, whole }), clock)) {
         yield {
           blobCount: BigInt(latest.blobs),
           blobBytes: BigInt(latest.bytes),
@@ -69,12 +71,13 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
       }
     },
     async *listDamagedBlobs({ withUnreadable }, { signal }) {
+      const locateInChunks = scrubber.damageLocator?.();
       let after: BlobHash | undefined;
       for (let left = scrubber.state.damaged; left > 0; ) {
         const limit = Math.min(left, taskLimits.scrubListCountMax);
         const found = await damaged.listDamaged({ after, limit });
         for (const digest of found) {
-          const ranges = await damagedRanges(damaged, digest);
+          const ranges = (await locateInChunks?.(digest)) ?? (await damagedRanges(damaged, digest)) ?? [];
           yield {
             ...(await describe(digest, signal)),
             damaged: ranges.map(({ start, end }) => ({ start: BigInt(start), length: BigInt(end - start) })),

@@ -30,7 +30,7 @@ const scrubConcurrencyMax = 8;
 const scrubUnreadableLoggedCountMax = 10;
 
 export interface ScrubberDeps {
-  readonly store: Pick<LocalStore, 'list' | 'listDamaged' | 'verify' | 'damagedCount'>;
+  readonly store: Pick<LocalStore, 'list' | 'listDamaged' | 'scrub' | 'damagedCount'>;
   readonly place: ScrubRecordStorage;
   readonly clock: Clock;
   readonly tasks: TaskRunner;
@@ -219,14 +219,14 @@ export class Scrubber {
     await this.#saveSometimes();
   }
 
-  /** A blob may have been marked while its file, or a chunk's, was away only briefly. */
+  /** A blob may have been marked while its file was away only briefly. */
   async #recheckDamaged(range: number, rest: (bytes: number) => Promise<void>): Promise<void> {
     const { store } = this.deps;
     const [limit, end] = [taskLimits.scrubListCountMax, hashBeforeRange(range + 1)];
     for (let after = hashBeforeRange(range); store.damagedCount > 0; ) {
       const digests = (await store.listDamaged({ after, limit, end })).filter(({ hash }) => hash[0] === range);
       for (const { hash } of digests) {
-        await store.verify(hash, rest).catch((error: unknown) => {
+        await store.scrub(hash, rest).catch((error: unknown) => {
           if (errorCode(error) !== 'storage') throw error;
         });
         await rest(0);
@@ -240,7 +240,7 @@ export class Scrubber {
     const { store, repair, report } = this.deps;
     const found = { blobs: 1, bytes: size, damaged: 0, unreadable: 0 };
     try {
-      if ((await store.verify(hash, rest)) !== 'damaged') return found;
+      if ((await store.scrub(hash, rest)) !== 'damaged') return found;
       await repair?.(hash);
       return { ...found, damaged: 1 };
     } catch (err) {

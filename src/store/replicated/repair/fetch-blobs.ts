@@ -75,10 +75,21 @@ export async function fetchBlobs(
   const isCollectable = (hash: BlobHash) => !standalone.has(hashKey(hash)) || undefined;
   const copying = batchesOf(deps, blobs, isCollectable).map(async (batch) => {
     // Throttle before taking a permit, so that a throttled move does not block a repair.
-    await unlessCanceled(deps.throttle(batch.bytes, signal), signal);
+    if (!(await isRecordOnly(deps, batch.nodeId, batch.blobs[0]!.digest)))
+      await unlessCanceled(deps.throttle(batch.bytes, signal), signal);
     return deps.transfers.run(() => copy(batch));
   });
   return (await allDone<Digest[][]>(copying)).flat();
+}
+
+/** Whether a fetch from that node would transfer only a chunked record. False if the node does not respond. */
+export async function isRecordOnly(deps: FetchBlobsDeps, nodeId: string, digest: Digest): Promise<boolean> {
+  if (digest.size <= storeLimits.packedBlobBytesMax || deps.acceptedForms().storeChunked === undefined) return false;
+  const forms = await deps
+    .formsAt(nodeId)
+    ?.describe([digest])
+    .catch(() => undefined);
+  return forms?.[0]?.manifest !== undefined;
 }
 
 function batchesOf(

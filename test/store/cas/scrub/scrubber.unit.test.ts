@@ -42,7 +42,7 @@ class AskedStore {
     return [];
   }
 
-  async verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
+  async scrub(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
     this.read.push(hashHex(hash));
     const { size } = this.digests.find((digest) => digest.hash === hash)!;
     for (let at = 0; at < size; at += storeLimits.readBytesMax) {
