@@ -1,13 +1,18 @@
 // Compression at rest and chunk sharing with real servers: alone, as a cluster, and next to release 0.2.0.
 
-import { appendFile, open, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { appendFile, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
+import { createCutter } from '../../src/format/chunk/chunking.js';
+import { wholeChunks } from '../../src/format/chunk/cutter.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { flipCompressedInLog } from '../support/damage-blobs.js';
 import { convertBothWays } from '../support/folder-conversions.js';
+import { imageChunking } from '../support/image-versions.js';
 import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
@@ -181,18 +186,13 @@ describe('one server', () => {
   it('marks every blob that has a damaged chunk, and clears the marks when one of them is stored again', () =>
     withDirectory(async (data) => {
       await withServer(data, [], async (url) => {
-        await put(url, first);
+        await put(url, first, second);
         await gc(url);
       });
-      const ofFirst = await largeFiles(data);
-      await withServer(data, [], async (url) => {
-        await put(url, second);
-        await gc(url);
-      });
-      // At most two chunks of the first blob differ in the second.
-      for (const path of ofFirst.slice(0, 3)) {
-        const file = await open(path, 'r+');
-        await file.write('damage', 1000).finally(() => file.close());
+      for await (const chunk of wholeChunks(Readable.from([first]), createCutter(imageChunking))) {
+        if (!second.includes(Buffer.from(chunk))) continue;
+        await flipCompressedInLog(data, chunk);
+        break;
       }
       expect((await runCairn(['fsck', '--data', data])).stdout).toMatch(/referenced by the chunked blob blake3:/);
       await withServer(data, [], async (url) => {
