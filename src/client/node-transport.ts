@@ -70,6 +70,16 @@ export function openNodeTransport(
         (call.envelopes instanceof Uint8Array || call.envelopes.canRepeat) && mayRetry(call.method, failure),
       signal: call.signal,
     });
+  const failover: Failover = {
+    retryCount,
+    call(attempt, policy) {
+      const wasClosed = attempts.pending.begin();
+      // An attempt makes several calls, which must not reconnect a closed client.
+      const openOn = (server: Server) => (call: StreamedCall) =>
+        wasClosed() ? Promise.reject(closedError()) : server.open(call);
+      return attempts.call((server) => attempt(openOn(server)), policy);
+    },
+  };
   let deltaClient: Promise<DeltaClient> | undefined;
   const transport: ClientTransport = {
     settings: { ...options, addresses: [urls].flat(), retryCount, retryIntervalMilliseconds },
@@ -88,20 +98,13 @@ export function openNodeTransport(
       });
       return watch?.during(envelope, calling) ?? calling;
     },
-    ...transfersOver(open, {
-      retryCount,
-      call(attempt, policy) {
-        const wasClosed = attempts.pending.begin();
-        // An attempt makes several calls, which must not reconnect a closed client.
-        const openOn = (server: Server) => (call: StreamedCall) =>
-          wasClosed() ? Promise.reject(closedError()) : server.open(call);
-        return attempts.call((server) => attempt(openOn(server)), policy);
-      },
-    }),
+    ...transfersOver(open, failover),
     deltas: {
       isEnabled: options.delta !== false,
       client() {
-        deltaClient ??= import('./delta/delta-client.js').then(({ DeltaClient }) => new DeltaClient(transport));
+        deltaClient ??= import('./delta/delta-client.js').then(
+          ({ DeltaClient }) => new DeltaClient({ ...transport, failover }),
+        );
         return deltaClient;
       },
     },

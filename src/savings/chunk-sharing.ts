@@ -4,22 +4,23 @@
 
 import { createHash } from 'node:crypto';
 import { TaskGroup } from '../base/async/task-group.js';
-import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
+import { type BlobHash, type Digest, hashesEqual } from '../base/digest.js';
 import { assert, CairnError, errorCode } from '../base/errors.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { savingsLimits } from '../base/limits/savings.js';
 import { storeLimits } from '../base/limits/store.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
-import type { BlobStore, Collectable, WriteOptions } from '../base/store/blob-store.js';
+import type { BlobHandle, BlobStore, WriteOptions } from '../base/store/blob-store.js';
 import { mib } from '../base/units.js';
 import type { Chunk } from '../format/chunk/chunk.js';
 import { blobAverageBytes, type Chunking, createCutter } from '../format/chunk/chunking.js';
 import { type Cutter, wholeChunks } from '../format/chunk/cutter.js';
 import { fastCdcSizes } from '../format/chunk/fastcdc.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
-import { manifestNodes } from '../format/chunk/manifest-nodes.js';
+import { ManifestReader } from '../format/chunk/manifest-reader.js';
 import { digestBlob } from '../lib/blake3/hasher.js';
 import { verified } from '../lib/blake3/verified.js';
-import type { ChunkBatch, ChunkSink } from '../names/file/chunk-sink.js';
+import type { ChunkBatch, StoringSink } from '../names/file/chunk-sink.js';
 import { refuseMissingChunks } from '../names/file/missing-chunks.js';
 import type { ChunkedWrite, Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoredBlob } from '../store/cas/encoding/stored-blobs.js';
@@ -27,12 +28,10 @@ import type { Retention } from '../store/gc/retaining-store.js';
 import { verifyChunks } from './check-chunked.js';
 import type { ChunkClaims } from './chunk-claims.js';
 import { PendingBlob } from './pending-blob.js';
-import type { SavingsBackend } from './savings-backend.js';
+import type { CopiedRange, SavingsBackend } from './savings-backend.js';
 
 /** The chunks that a conversion looks up and stores together. */
 const sharedChunkBatchBytesMax = 8 * mib;
-/** The chunks of a similar blob that a conversion keeps in memory: those of about 64 GiB. */
-const knownChunksCountMax = 2 ** 17;
 
 export interface ChunkSharingDeps {
   readonly backend: SavingsBackend;
@@ -45,12 +44,13 @@ export interface ChunkSharingDeps {
   onUnused(blob: BlobHash): void;
 }
 
-/** The stream of a blob, and where to cut it. */
-interface Source {
-  readonly pieces: AsyncIterable<Uint8Array>;
-  readonly lengths: readonly number[] | undefined;
-  /** The SHA-256 of chunks that need not be hashed again, by `hashKey`. */
-  readonly known?: ReadonlyMap<string, Uint8Array>;
+/** The chunks of a blob in order: the bytes of each, or a chunk that is stored already. */
+type Chunks = AsyncIterable<Uint8Array | Chunk>;
+
+/** A chunked blob that was made from the one to convert. */
+interface Edit {
+  readonly manifest: Manifest;
+  readonly copies: readonly CopiedRange[];
 }
 
 export class ChunkSharing {
@@ -77,19 +77,19 @@ export class ChunkSharing {
   }
 
   /**
-   * Converts a blob of this node's store. `lengths`, if given, must be accepted. `like` is a chunked blob that has most of
-   * its chunks. Does nothing if the blob is gone.
+   * Converts a blob of this node's store. `lengths`, if given, must be accepted. Otherwise the blob takes the chunks that
+   * `edit` has copied from it, and only the rest is read and cut. Does nothing if the blob is gone.
    */
-  async convert(hash: BlobHash, lengths: readonly number[] | undefined, pause: Pause, like?: BlobHash): Promise<void> {
+  async convert(hash: BlobHash, lengths: readonly number[] | undefined, pause: Pause, edit?: Edit): Promise<void> {
     const { backend, claims } = this.deps;
     await claims.whileLocked(hash, async () => {
       const blob = backend.store.findStored(hash);
       if (blob === undefined || blob.encoding === 'chunked' || blob.isPathKnown) return;
-      const known = await this.#chunksOf(like);
       const handle = await backend.store.openStored(hash);
       if (handle === undefined) return;
       const { digest } = handle;
-      await this.#withChunks({ pieces: blobPieces(handle), lengths, known }, pause, async (manifest) => {
+      const chunks = edit && !lengths ? this.#chunksOfBase(handle, edit) : this.#cut(blobPieces(handle), lengths);
+      await this.#withChunks(chunks, pause, async (manifest) => {
         // An existing chunk may have damage that nothing has noticed yet. It must not replace good bytes.
         await verifyChunks(backend.chunks, digest, manifest, pause);
         await this.#commit(digest, manifest, {});
@@ -97,28 +97,40 @@ export class ChunkSharing {
     });
   }
 
-  async #chunksOf(blob: BlobHash | undefined): Promise<ReadonlyMap<string, Uint8Array>> {
-    const known = new Map<string, Uint8Array>();
-    const [claim] = blob === undefined ? [] : await this.deps.claims.of(blob);
-    for await (const { node } of claim ? manifestNodes(this.deps.backend.chunks, claim.manifest.root) : []) {
-      for (const { digest, sha256 } of node && 'chunks' in node ? node.chunks : [])
-        known.set(hashKey(digest.hash), sha256);
-      if (known.size >= knownChunksCountMax) break;
+  #cut(pieces: AsyncIterable<Uint8Array>, lengths?: readonly number[]): Chunks {
+    const { averageBytes } = this;
+    return wholeChunks(pieces, lengths ? new ListedCutter(lengths) : createCutter({ kind: 'fastcdc', averageBytes }));
+  }
+
+  /** Yields the edit's chunks that are wholly within a copied range, and cuts each gap between them by itself. */
+  async *#chunksOfBase(base: BlobHandle, { manifest, copies }: Edit): Chunks {
+    const reader = new ManifestReader(this.deps.backend.chunks, manifest);
+    let at = 0;
+    for (const { start, baseStart, length } of copies.toSorted((a, b) => a.baseStart - b.baseStart)) {
+      const shift = baseStart - start;
+      const range = { start: Math.max(start, at - shift), end: Math.min(start + length, base.digest.size - shift) };
+      for await (const { offset, digest, sha256 } of reader.chunksIn(range)) {
+        if (offset < range.start || offset + digest.size > range.end) continue;
+        if (offset + shift > at) yield* this.#cut(blobPieces(base, { start: at, end: offset + shift }));
+        yield { digest, sha256 };
+        at = offset + shift + digest.size;
+      }
     }
-    return known;
+    if (at < base.digest.size) yield* this.#cut(blobPieces(base, { start: at, end: base.digest.size }));
   }
 
   /** Stores a new blob as chunks, without a plain copy. Only for a store without replicas. */
   create(
-    { pieces, lengths, expect }: Source & Pick<WriteOptions, 'expect'>,
+    pieces: AsyncIterable<Uint8Array>,
+    lengths: readonly number[],
     pause: Pause,
-    collectable?: Collectable,
+    { expect, collectable }: Pick<WriteOptions, 'expect' | 'collectable'>,
   ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
     let digest: Digest;
     const hashed = verified(pieces, expect, (actual) => {
       digest = actual;
     });
-    return this.#withChunks({ pieces: hashed, lengths }, pause, async (manifest) => {
+    return this.#withChunks(this.#cut(hashed, lengths), pause, async (manifest) => {
       const isNew = await this.deps.claims.whileLocked(digest.hash, () =>
         this.#commit(digest, manifest, { creates: true, collectable }),
       );
@@ -138,7 +150,7 @@ export class ChunkSharing {
   }
 
   /** Stores the chunks and their manifest, and protects them from GC while `use` runs. */
-  async #withChunks<T>(source: Source, pause: Pause, use: (manifest: Manifest) => Promise<T>): Promise<T> {
+  async #withChunks<T>(source: Chunks, pause: Pause, use: (manifest: Manifest) => Promise<T>): Promise<T> {
     const { store, backend } = this.deps;
     const replicas = backend.replicas();
     // Each chunk goes to all its replicas, so a conversion never lowers the redundancy of a blob.
@@ -161,28 +173,40 @@ export class ChunkSharing {
   }
 
   /** Cuts the next batch while the sink stores one. Returns the last batch, which it does not write. */
-  async #writeChunks({ pieces, lengths, known }: Source, sink: ChunkSink, pause: Pause): Promise<ChunkBatch> {
-    const cutter = lengths
-      ? new ListedCutter(lengths)
-      : createCutter({ kind: 'fastcdc', averageBytes: this.averageBytes });
+  async #writeChunks(source: Chunks, sink: StoringSink, pause: Pause): Promise<ChunkBatch> {
     const writes = new TaskGroup(1);
-    const [chunks, parts]: [Chunk[], Uint8Array[]] = [[], []];
+    const [chunks, parts, reused]: [Chunk[], Uint8Array[], Chunk[]] = [[], [], []];
     const takeBatch = () => ({ chunks: chunks.splice(0), bytes: Buffer.concat(parts.splice(0)) });
+    const writeBatch = async () => {
+      if (chunks.length === 0) return;
+      const batch = takeBatch();
+      await writes.start(() => sink.write(batch));
+    };
+    const listReused = async () => {
+      if (reused.length === 0) return;
+      const listed = reused.splice(0);
+      await writes.start(() => sink.reuse(listed));
+    };
+    let last: Chunk | undefined;
     try {
-      for await (const bytes of wholeChunks(pieces, cutter)) {
-        if (
-          parts.reduce((sum, part) => sum + part.length, bytes.length) > sharedChunkBatchBytesMax &&
-          parts.length > 0
-        ) {
-          const batch = takeBatch();
-          await writes.start(() => sink.write(batch));
+      for await (const next of source) {
+        if (next instanceof Uint8Array) {
+          await listReused();
+          if (parts.reduce((sum, part) => sum + part.length, next.length) > sharedChunkBatchBytesMax)
+            await writeBatch();
+          const digest = digestBlob(next);
+          // Empty space is a run of equal chunks, and SHA-256 is the slowest step.
+          if (last === undefined || !hashesEqual(last.digest.hash, digest.hash))
+            last = { digest, sha256: new Uint8Array(createHash('sha256').update(next).digest()) };
+          chunks.push(last);
+          parts.push(next);
+        } else {
+          await writeBatch();
+          if (reused.push(next) === protocolLimits.manifestRowsCountMax) await listReused();
         }
-        const digest = digestBlob(bytes);
-        const sha256 = known?.get(hashKey(digest.hash)) ?? new Uint8Array(createHash('sha256').update(bytes).digest());
-        chunks.push({ digest, sha256 });
-        parts.push(bytes);
         await pause();
       }
+      await listReused();
       await writes.drain();
       return takeBatch();
     } catch (error) {

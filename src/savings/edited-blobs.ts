@@ -1,22 +1,42 @@
 // Stores an edited blob as the chunks that it shares with its base, without a plain copy. This is the main thread's half:
-// it stores the chunks like those of a file, and then gives each replica a claim and the blob's record. A base that is
-// still whole is converted afterwards. `write-edited.ts` has the half that receives and verifies the bytes.
+// it stores the chunks like those of a file, and then gives each replica a claim and the blob's record. A task then converts
+// what is still whole: the base, or an edit that met an obstacle. `write-edited.ts` has the half that verifies the bytes.
 
-import { Semaphore } from '../base/async/semaphore.js';
+import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashKey } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import type { BlobStore, Durability, WriteResult } from '../base/store/blob-store.js';
+import type { Task } from '../base/tasks/task.js';
+import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import type { Retention } from '../store/gc/retaining-store.js';
 import { PendingBlob } from './pending-blob.js';
-import type { NodeSavings, SavingsBackend, ShareOptions } from './savings-backend.js';
+import type { CopiedRange, NodeSavings, SavingsBackend, ShareOptions } from './savings-backend.js';
 import type { BlobEdit, BlobEdits, BlobSink } from './write-edited.js';
 
-/** Bases that wait for their conversion. Further ones wait until they are cold. */
-const pendingBasesCountMax = 65_536;
+/** Blobs that wait for their conversion. Further ones wait until they are cold. */
+const pendingConversionsCountMax = 65_536;
+/** The pause after an obstacle or a failure. The failures must outlast the time in which a dead node still counts as online. */
+const editConversionRetryMilliseconds = 5000;
+const editConversionFailuresCountMax = 12;
+
+interface PendingConversion {
+  readonly hash: BlobHash;
+  relative: ShareOptions['relative'];
+  /** A monotonic time. */
+  dueAt: number;
+  failuresCount: number;
+}
 
 export interface EditedBlobsDeps {
-  readonly config: { readonly nodeId: string; readonly durability: Durability };
+  readonly config: {
+    readonly nodeId: string;
+    readonly durability: Durability;
+    readonly chunkSharing: boolean;
+    readonly sharesEdits: boolean;
+  };
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly tasks: TaskRunner;
   readonly backend: Pick<SavingsBackend, 'replicas' | 'store' | 'trustsCopies'>;
   /** The top of the store stack. */
   readonly store: BlobStore;
@@ -24,15 +44,23 @@ export interface EditedBlobsDeps {
   readonly self: NodeSavings;
   mayShare(): Promise<boolean>;
   find(hash: BlobHash): Promise<Manifest | undefined>;
-  convert(hash: BlobHash, relative: ShareOptions['relative']): Promise<void>;
-  onFailed(error: unknown): void;
+  /** Converts the blob on all its replicas. */
+  readonly convert: NodeSavings['shareBlob'];
 }
 
 export class EditedBlobs implements BlobEdits {
-  readonly #conversions = new Semaphore(1);
-  readonly #pendingBases = new Set<string>();
+  readonly #task: Task;
+  /** By `hashKey`. */
+  readonly #pending = new Map<string, PendingConversion>();
 
-  constructor(private readonly deps: EditedBlobsDeps) {}
+  constructor(private readonly deps: EditedBlobsDeps) {
+    this.#task = deps.tasks.add({
+      name: 'edit-conversion',
+      retryMilliseconds: editConversionRetryMilliseconds,
+      backlog: () => this.#pending.size,
+      run: () => this.#convertPending(),
+    });
+  }
 
   async manifestOf(hash: BlobHash): Promise<Manifest | undefined> {
     const { backend, find } = this.deps;
@@ -41,21 +69,28 @@ export class EditedBlobs implements BlobEdits {
   }
 
   async beginBlob(edit: BlobEdit): Promise<BlobSink | undefined> {
-    const { backend, store, retaining, mayShare } = this.deps;
+    const { backend, config, store, retaining, mayShare } = this.deps;
+    if (!config.sharesEdits || !config.chunkSharing) return undefined;
     // A base whose path is known is never converted, so the blob would have no chunks to share.
     if (edit.wholeBase !== undefined && backend.store.findStored(edit.wholeBase)?.isPathKnown) return undefined;
     const isReplicated = backend.replicas() !== undefined;
     const allAgree = backend.replicas()?.others.every(({ takesChunked }) => takesChunked) ?? true;
-    if (!allAgree || !(await mayShare())) return undefined;
+    if (!allAgree) return undefined;
+    if (!(await mayShare())) {
+      for (const hash of [edit.wholeBase, edit.digest.hash]) if (hash) this.#convertLater(hash, undefined);
+      return undefined;
+    }
     // Only a whole write verifies or replaces a copy that exists.
     if ((await store.stat([edit.digest.hash]))[0] !== undefined) return undefined;
     const copies = backend.trustsCopies ? 'read' : 'verify';
-    return new PendingBlob({ store, retention: retaining, copiesMin: edit.copiesMin, copies }, async (manifest) => {
+    const deps = { store, retention: retaining, copiesMin: edit.copiesMin, copies } as const;
+    return new PendingBlob(deps, async (manifest, ranges: readonly CopiedRange[]) => {
       const written = await this.storeRecords(edit, manifest);
       if (!isReplicated && backend.replicas() !== undefined) {
         throw new CairnError('unavailable', 'replication began during the upload; try again');
       }
-      if (edit.wholeBase !== undefined) this.#convertLater(edit.wholeBase, edit);
+      const { wholeBase, digest, sharedBytes } = edit;
+      if (wholeBase !== undefined) this.#convertLater(wholeBase, { hash: digest.hash, sharedBytes, copies: ranges });
       return written;
     });
   }
@@ -76,19 +111,46 @@ export class EditedBlobs implements BlobEdits {
     return replicas?.writeEach(digest.hash, { collectable, copiesMin }, storeOn) ?? storeOn(config.nodeId);
   }
 
-  #convertLater(base: BlobHash, { digest, sharedBytes }: BlobEdit): void {
-    const key = hashKey(base);
-    if (this.#pendingBases.has(key) || this.#pendingBases.size >= pendingBasesCountMax) return;
-    this.#pendingBases.add(key);
-    this.#conversions
-      .run(() =>
-        this.deps.convert(base, { hash: digest.hash, sharedBytes }).finally(() => this.#pendingBases.delete(key)),
-      )
-      .catch(this.deps.onFailed);
+  #convertLater(hash: BlobHash, relative: ShareOptions['relative']): void {
+    const key = hashKey(hash);
+    if (!this.#pending.has(key) && this.#pending.size >= pendingConversionsCountMax) return;
+    // Without a relative, there is an obstacle now.
+    if (relative === undefined && this.#pending.has(key)) return;
+    const delay = relative === undefined ? editConversionRetryMilliseconds : 0;
+    this.#pending.set(key, { hash, relative, dueAt: this.deps.clock.monotonic() + delay, failuresCount: 0 });
+    this.#task.wake(delay);
   }
 
-  /** Resolves when the conversions that are pending now have ended. */
-  settled(): Promise<void> {
-    return this.#conversions.settled();
+  async #convertPending(): Promise<void> {
+    const { clock, mayShare } = this.deps;
+    const task = this.#task;
+    for (const [key, pending] of this.#pending) {
+      if (pending.dueAt > clock.monotonic()) continue;
+      if (task.isClosed || !(await mayShare())) break;
+      const hasEnded = await task.waitFor(this.#convert(pending));
+      pending.dueAt = clock.monotonic() + editConversionRetryMilliseconds;
+      // Another edit of the same base may have taken its place.
+      if (hasEnded && this.#pending.get(key) === pending) this.#pending.delete(key);
+    }
+    if (this.#pending.size > 0) task.wake(editConversionRetryMilliseconds);
+  }
+
+  /** Returns false if the conversion must be tried again. */
+  async #convert(pending: PendingConversion): Promise<boolean> {
+    const { hash, relative } = pending;
+    try {
+      return !(await this.deps.convert(hash, { relative, signal: this.#task.signal })).isDeferred;
+    } catch (error) {
+      if (!this.#task.isClosed) this.#task.warn(error);
+      // A chunk of the edit is damaged or gone. The base has the same bytes, so the next attempt writes them again.
+      if (relative && ['corrupt', 'conflict'].includes(errorCode(error)))
+        pending.relative = { ...relative, copies: [] };
+      return ++pending.failuresCount === editConversionFailuresCountMax;
+    }
+  }
+
+  /** Stops the conversion in flight. The blobs that still wait are left to the background pass. */
+  close(): Promise<void> {
+    return this.#task.close();
   }
 }

@@ -23,6 +23,7 @@ import { builderReferrer } from '../names/file/file-roots.js';
 import { withMinReplicas } from '../names/file/min-replicas-store.js';
 import type { Retention } from '../store/gc/retaining-store.js';
 import type { Referrer } from '../store/gc/root.js';
+import type { CopiedRange } from './savings-backend.js';
 
 export interface PendingBlobDeps {
   readonly store: BlobStore;
@@ -46,7 +47,7 @@ export class PendingBlob<Result> extends StoringSink {
   /** `storeRecords` runs when the chunks and their manifest are durable. */
   constructor(
     deps: PendingBlobDeps,
-    private readonly storeRecords: (manifest: Manifest) => Promise<Result>,
+    private readonly storeRecords: (manifest: Manifest, copies: readonly CopiedRange[]) => Promise<Result>,
   ) {
     const store = new BlobChunks(withMinReplicas(deps.store, deps.copiesMin), deps.copies);
     super(store, new ManifestBuilder(store), undefined, undefined);
@@ -55,8 +56,8 @@ export class PendingBlob<Result> extends StoringSink {
     this.#endHold = deps.retention.hold(this.#referrer);
   }
 
-  async commit(last: ChunkBatch): Promise<Result> {
-    const result = await this.storeRecords(await this.finish(last));
+  async commit(last: ChunkBatch, copies: readonly CopiedRange[] = []): Promise<Result> {
+    const result = await this.storeRecords(await this.finish(last), copies);
     this.#isCommitted = true;
     return result;
   }

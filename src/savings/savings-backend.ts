@@ -86,19 +86,29 @@ export interface StepResult extends StoredSpace {
   readonly obstacle: string | undefined;
 }
 
+/** Bytes that an edited blob has copied from its base. */
+export interface CopiedRange {
+  /** The offset in the edited blob. */
+  readonly start: number;
+  readonly baseStart: number;
+  readonly length: number;
+}
+
 export interface ShareOptions {
   /** The sizes of the chunks, if a client chose them. */
   readonly lengths?: readonly number[] | undefined;
-  /** A chunked blob, and about how many bytes of its chunks this one has too. */
-  readonly relative?: { readonly hash: BlobHash; readonly sharedBytes: number } | undefined;
+  /** A chunked edit of this blob, about how many bytes of its chunks this one has too, and where. */
+  readonly relative?:
+    | { readonly hash: BlobHash; readonly sharedBytes: number; readonly copies: readonly CopiedRange[] }
+    | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 /** The calls that act on one node's store. */
 export interface NodeSavings {
   runStep(step: SavingStep, options: StepOptions): Promise<StepResult>;
-  /** Stores a blob as chunks now, if the node has it and may. */
-  shareBlob(hash: BlobHash, options: ShareOptions): Promise<void>;
+  /** Stores a blob as chunks now, if the node has it and may. `isDeferred` says that it has met an obstacle that may pass. */
+  shareBlob(hash: BlobHash, options: ShareOptions): Promise<{ readonly isDeferred: boolean }>;
   /** Stores a new blob. The caller has verified that the chunks form it, and holds them. */
   takeChunked(
     digest: Digest,

@@ -99,14 +99,17 @@ export class Savings implements NodeSavings {
     });
     const { task } = this.#saver;
     const find = async (hash: BlobHash) => (await claims.of(hash))[0]?.manifest;
-    const convert = async (hash: BlobHash, relative?: ShareOptions['relative']) => {
-      if (task.isClosed || !(await this.#mayShare())) return;
-      await this.#shareEverywhere(hash, { relative, signal: task.signal });
+    const convert = async (hash: BlobHash) => {
+      if (!task.isClosed && (await this.#mayShare())) await this.#tryToShare(hash, { signal: task.signal });
     };
-    const onFailed = (error: unknown) => task.warn(error);
-    this.#splits = new Splits({ clock: deps.clock, find, convert, onFailed });
-    const mayShare = async () => config.sharesEdits && (await this.#mayShare());
-    this.edits = new EditedBlobs({ ...deps, self: this, mayShare, find, convert, onFailed });
+    this.#splits = new Splits({ clock: deps.clock, find, convert, onFailed: (error) => task.warn(error) });
+    this.edits = new EditedBlobs({
+      ...deps,
+      self: this,
+      find,
+      mayShare: () => this.#mayShare(),
+      convert: (hash, options) => this.#shareEverywhere(hash, options),
+    });
   }
 
   start(): void {
@@ -173,34 +176,47 @@ export class Savings implements NodeSavings {
     return this.#saver.task.hurry(() => this.tracker.hurry(run));
   }
 
-  async shareBlob(hash: BlobHash, { lengths, relative, signal }: ShareOptions): Promise<void> {
-    const blob = this.deps.backend.store.findStored(hash);
+  async shareBlob(hash: BlobHash, { lengths, relative, signal }: ShareOptions) {
+    const { backend, config, space } = this.deps;
+    const blob = backend.store.findStored(hash);
     const isWhole = lengths !== undefined && lengths.reduce((sum, length) => sum + length, 0) === blob?.size;
     const chosen = isWhole && this.#sharing.accepts(lengths) ? lengths : undefined;
-    if (blob === undefined || (chosen === undefined && !this.#sharing.isCandidate(blob))) return;
-    if (relative !== undefined && (await this.claims.of(relative.hash)).length === 0) return;
+    const done = { isDeferred: false };
+    if (!config.chunkSharing || blob === undefined || (!chosen && !this.#sharing.isCandidate(blob))) return done;
+    const [claim] = relative === undefined ? [] : await this.claims.of(relative.hash);
+    if (relative !== undefined && claim === undefined) return done;
     const newBytes = blob.size - (relative?.sharedBytes ?? 0);
-    if (!(await this.#mayShare()) || newBytes > (await this.deps.space()).workingBytes) return;
+    if (!(await this.#mayShare()) || newBytes > (await space()).workingBytes) return { isDeferred: true };
     // A background pass may be converting the blob at its slow pace.
     await this.#saver.task.hurry(() => this.claims.whileLocked(hash, async () => {}));
-    await this.#sharing.convert(hash, chosen, this.#saver.task.pacer('now', signal), relative?.hash);
+    const edit = relative && claim && { manifest: claim.manifest, copies: relative.copies };
+    await this.#sharing.convert(hash, chosen, this.#saver.task.pacer('now', signal), edit);
+    return done;
   }
 
-  /** Asks every replica of the blob to store it as chunks. A failure only leaves that to the background pass. */
-  async #shareEverywhere(hash: BlobHash, options: ShareOptions): Promise<void> {
+  /** Asks every replica of the blob to store it as chunks. Waits for all of them, also if one fails. */
+  async #shareEverywhere(hash: BlobHash, options: ShareOptions): ReturnType<NodeSavings['shareBlob']> {
     const { backend, config } = this.deps;
     const replicas = backend.replicas();
     const holders = replicas?.holdersOf(hash) ?? [config.nodeId];
     const others = replicas?.others.filter(({ nodeId, isOnline }) => isOnline && holders.includes(nodeId)) ?? [];
     const nodes: NodeSavings[] = holders.includes(config.nodeId) ? [this, ...others] : others;
-    const failed = (error: unknown) => options.signal?.aborted || this.#saver.task.warn(error);
-    await Promise.all(nodes.map((node) => node.shareBlob(hash, options).catch(failed)));
+    const sharing = nodes.map((node) => node.shareBlob(hash, options));
+    await Promise.allSettled(sharing);
+    const results = await Promise.all(sharing);
+    return { isDeferred: nodes.length < holders.length || results.some(({ isDeferred }) => isDeferred) };
+  }
+
+  /** Like `#shareEverywhere`, but an obstacle or a failure only leaves the blob to the background pass. */
+  async #tryToShare(hash: BlobHash, options: ShareOptions): Promise<void> {
+    await this.#shareEverywhere(hash, options).catch(
+      (error) => options.signal?.aborted || this.#saver.task.warn(error),
+    );
   }
 
   /** Makes a stored blob share existing chunks of these sizes, if it can. */
   async shareChunks(hash: BlobHash, lengths: readonly number[], signal?: AbortSignal): Promise<void> {
-    if (this.#sharing.accepts(lengths) && (await this.#mayShare()))
-      await this.#shareEverywhere(hash, { lengths, signal });
+    if (this.#sharing.accepts(lengths) && (await this.#mayShare())) await this.#tryToShare(hash, { lengths, signal });
   }
 
   /** See `Splits.split`. */
@@ -224,13 +240,13 @@ export class Savings implements NodeSavings {
     if (isShared && backend.replicas() === undefined) {
       const write = async (pieces: AsyncIterable<Uint8Array>) => {
         const pause = this.#saver.task.pacer('now', signal);
-        const created = await this.#sharing.create({ pieces, lengths, expect }, pause, collectable);
+        const created = await this.#sharing.create(pieces, lengths, pause, { expect, collectable });
         return { ...created, durability: config.durability };
       };
       return store.write(pieces, { ...options, asChunks: { newBytes: undefined, write } });
     }
     const written = await store.write(pieces, options);
-    if (isShared) await this.#shareEverywhere(written.digest.hash, { lengths, signal });
+    if (isShared) await this.#tryToShare(written.digest.hash, { lengths, signal });
     return written;
   }
 
@@ -292,6 +308,6 @@ export class Savings implements NodeSavings {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.tracker.close(), this.#saver.close(), this.#splits.settled(), this.edits.settled()]);
+    await Promise.all([this.tracker.close(), this.#saver.close(), this.#splits.settled(), this.edits.close()]);
   }
 }

@@ -6,11 +6,16 @@ import type { BlobHash, Digest } from '../base/digest.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import type { WriteOptions, WriteResult } from '../base/store/blob-store.js';
 import type { Chunk } from '../format/chunk/chunk.js';
+import type { Chunking } from '../format/chunk/chunking.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { verified } from '../lib/blake3/verified.js';
 import type { ChunkBatch, ChunkSink, StoringSink } from '../names/file/chunk-sink.js';
 import { ChunkWriter, type ChunkWriterDeps } from '../names/file/chunk-writer.js';
 import type { Outboards } from '../store/cas/outboards/outboards.js';
+import type { CopiedRange } from './savings-backend.js';
+
+/** The copied ranges that an edit passes to the conversion of its base, which reads all else. */
+const copiedRangesCountMax = 16_384;
 
 export interface BlobEdit extends Pick<WriteOptions, 'collectable' | 'copiesMin'> {
   readonly digest: Digest;
@@ -30,11 +35,16 @@ export interface BlobEdits {
 
 export interface BlobSink extends ChunkSink, Pick<StoringSink, 'reuse'> {
   /** Stores the last chunks, the manifest and the blob. The caller must have checked the blob's digest. */
-  commit(last: ChunkBatch): Promise<WriteResult>;
+  commit(last: ChunkBatch, copies: readonly CopiedRange[]): Promise<WriteResult>;
 }
 
-/** The next bytes of a blob. `chunk` is set if the server has read exactly these bytes from that stored chunk. */
-export type BlobPiece = Uint8Array & { readonly chunk?: Chunk };
+/** The next bytes of a blob. */
+export type BlobPiece = Uint8Array & {
+  /** Set if the server has read exactly these bytes from that stored chunk. */
+  readonly chunk?: Chunk;
+  /** Set if the server has read them from this offset of the base. */
+  readonly baseStart?: number;
+};
 
 /** Like `BlobStore.write`. The caller closes the sink. The pieces must not exceed the expected size. */
 export async function writeEdited(
@@ -46,11 +56,13 @@ export async function writeEdited(
   const outboard = await deps.outboards?.beginUpload(expect.size);
   let writer: ChunkWriter | undefined;
   const reused: Chunk[] = [];
+  const copies = new CopiedRanges(deps.chunking);
   const listReused = () => (reused.length > 0 ? sink.reuse(reused.splice(0)) : undefined);
   try {
     const hasher = outboard?.createHasher();
     for await (const piece of verified<BlobPiece>(interruptible(pieces, signal), expect, undefined, hasher)) {
       if (outboard) await outboard.flush();
+      copies.add(piece);
       if (piece.chunk === undefined) {
         await listReused();
         writer ??= new ChunkWriter(deps);
@@ -66,11 +78,45 @@ export async function writeEdited(
     writer ??= new ChunkWriter(deps);
     const last = await writer.finish();
     throwIfCanceled(signal);
-    const written = await sink.commit(last);
+    const written = await sink.commit(last, copies.finish());
     if (outboard) await outboard.publish(expect);
     return written;
   } finally {
     if (outboard) await outboard.discard();
     await writer?.close();
+  }
+}
+
+/** Joins the pieces that continue each other in the base. It drops ranges that are too short to have a typical chunk. */
+class CopiedRanges {
+  readonly #ranges: CopiedRange[] = [];
+  readonly #lengthMin: number;
+  #open: CopiedRange | undefined;
+  #bytes = 0;
+
+  constructor(chunking: Chunking) {
+    this.#lengthMin = chunking.kind === 'fixed' ? chunking.chunkBytes : chunking.averageBytes;
+  }
+
+  add({ baseStart, length }: BlobPiece): void {
+    const open = this.#open;
+    if (open !== undefined && baseStart === open.baseStart + open.length) {
+      this.#open = { ...open, length: open.length + length };
+    } else {
+      this.#endRange();
+      if (baseStart !== undefined) this.#open = { start: this.#bytes, baseStart, length };
+    }
+    this.#bytes += length;
+  }
+
+  finish(): readonly CopiedRange[] {
+    this.#endRange();
+    return this.#ranges;
+  }
+
+  #endRange(): void {
+    const open = this.#open;
+    if (open && open.length >= this.#lengthMin && this.#ranges.length < copiedRangesCountMax) this.#ranges.push(open);
+    this.#open = undefined;
   }
 }

@@ -4,7 +4,7 @@
 import { createClient } from '@connectrpc/connect';
 import { interruptible } from '../../base/async/interruptible.js';
 import { type Digest, hashesEqual } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
+import { errorCode, errorReason } from '../../base/errors.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
@@ -12,6 +12,7 @@ import { mib } from '../../base/units.js';
 import { sharedBytesOf } from '../../format/delta/plan-delta.js';
 import { type AssembleResponse_Result, DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { verified } from '../../lib/blake3/verified.js';
+import type { Failover } from '../blobs/resume-upload.js';
 import { getUploadOffset } from '../blobs/upload.js';
 import { transportOver } from '../grpc/connect-transport.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
@@ -48,7 +49,7 @@ export class DeltaClient implements DeltaCalls {
   readonly #service: DeltaServiceClient;
 
   /** The caller closes the connection. */
-  constructor(private readonly calls: GrpcCalls) {
+  constructor(private readonly calls: GrpcCalls & { readonly failover: Failover }) {
     this.#service = createClient(DeltaService, transportOver(calls));
   }
 
@@ -64,26 +65,31 @@ export class DeltaClient implements DeltaCalls {
   async uploadBlob(...[digest, upload]: Parameters<DeltaCalls['uploadBlob']>): Promise<boolean | undefined> {
     const { compared, asParts: asPart = false, signal } = upload;
     const isResumable = digest.size >= gatewayLimits.resumableBlobBytesMin;
-    const getOffset = async () => (await orFallBack(getUploadOffset(this.calls.open, digest, upload), signal)) ?? 0;
+    const getOffset = (open: GrpcCalls['open']) => getUploadOffset(open, digest, upload);
+    let refusal: unknown;
     const send = async (attempt: number): Promise<boolean | undefined> => {
-      const [plan, offset] = await Promise.all([
+      const [plan, offset = 0] = await Promise.all([
         compared && attempt === 1 && !isBase(upload, digest) ? compared.plan : this.#planBlob(digest.size, upload),
-        isResumable && attempt === 1 ? getOffset() : 0,
+        isResumable && attempt === 1 ? orFallBack(getOffset(this.calls.open), signal) : 0,
       ]);
       if (plan === undefined) return undefined;
       const target = { digest: encodeDigest(digest), asPart, sharedBytes: BigInt(sharedBytesOf(plan.steps)) };
       try {
-        await sendDelta(this.#service, plan, target, upload, isResumable ? { offset, getOffset } : undefined);
+        await sendDelta(this.calls, plan, target, upload, isResumable ? { offset, getOffset } : undefined);
         return false;
       } catch (error) {
         if (errorCode(error) === 'already_exists') return true;
+        if (errorReason(error) === 'first_edit') refusal = error;
         // The server's next list leaves out the chunk that it has found damaged.
         const hasLostChunk = errorCode(error) === 'corrupt' && plan.steps.some(({ reusesChunks }) => reusesChunks);
         if (hasLostChunk && attempt < damagedBaseAttemptsCountMax) return send(attempt + 1);
         throw error;
       }
     };
-    return orFallBack(send(1), signal);
+    const existed = await orFallBack(send(1), signal);
+    // A whole upload needs the same space, and its refusal would explain less.
+    if (refusal !== undefined) throw refusal;
+    return existed;
   }
 
   /** `open` is for the one pass over the whole content. */
@@ -128,7 +134,7 @@ export class DeltaClient implements DeltaCalls {
       ...(contentType && { contentType }),
     };
     const target = { file, [digestField]: encodeDigest(digest) };
-    const stored = plan && (await orFallBack(sendDelta(this.#service, plan, target, { ...upload, check }), signal));
+    const stored = plan && (await orFallBack(sendDelta(this.calls, plan, target, { ...upload, check }), signal));
     if (stored !== undefined) return stored;
     await check();
     return undefined;

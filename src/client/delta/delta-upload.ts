@@ -2,6 +2,7 @@
 // base lacks. The server checks the digest of the result, so content that changes in between is never stored.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
+import { createClient } from '@connectrpc/connect';
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { concatBytes } from '../../base/bytes.js';
 import type { Digest } from '../../base/digest.js';
@@ -11,20 +12,22 @@ import { transferLimits } from '../../base/limits/transfer.js';
 import { mib } from '../../base/units.js';
 import { PieceReader } from '../../format/delta/piece-reader.js';
 import { isWorthADelta, planDelta, type Step } from '../../format/delta/plan-delta.js';
-import type {
-  AssembleRequest_HeaderSchema,
-  AssembleRequestSchema,
-  AssembleResponse_Result,
+import {
+  type AssembleRequest_HeaderSchema,
+  type AssembleRequestSchema,
+  type AssembleResponse_Result,
+  DeltaService,
 } from '../../gen/cairn/v1/delta_service_pb.js';
+import { type Failover, resumeUpload } from '../blobs/resume-upload.js';
+import { transportOver } from '../grpc/connect-transport.js';
+import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { streamed } from '../transport/called.js';
 import type { DeltaUpload, PlannedUpload } from '../transport/delta-calls.js';
-import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
+import { toCairnError } from '../transport/error-codes.js';
 import { type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
 
 /** Bytes of content that a client describes per Assemble message, so that the server never waits long for the next. */
 const deltaMessageSpanBytesMax = 64 * mib;
-/** Consecutive attempts at a delta upload that break without progress, before the client uploads the whole content. */
-const deltaUploadsCountMax = 2;
 /** A shorter distance between two runs of content is read, which costs less than to open the content again. */
 const seekBytesMin = mib / 4;
 
@@ -57,15 +60,15 @@ export function planCopy({ hash, size }: Digest): PlannedUpload {
 /** How many bytes of a blob the server has from interrupted uploads: before the first attempt, and on request. */
 interface Resumption {
   readonly offset: number;
-  getOffset(): Promise<number>;
+  getOffset(open: GrpcCalls['open']): Promise<number>;
 }
 
 /**
- * Calls Assemble, and calls it again if the connection breaks. Attempts that make progress are not counted. `check` runs
- * before the last message, so the server stores nothing if it throws.
+ * Calls Assemble, with the retries of a whole upload. `check` runs before the last message, so the server stores nothing if
+ * it throws.
  */
-export async function sendDelta(
-  service: DeltaServiceClient,
+export function sendDelta(
+  { call, failover }: Pick<GrpcCalls, 'call'> & { readonly failover: Failover },
   { base, steps, copiedBytes }: PlannedUpload,
   target: Pick<Header, 'digest' | 'chunksDigest' | 'asPart' | 'sharedBytes' | 'file'>,
   upload: DeltaUpload & { readonly check?: () => Promise<void> },
@@ -74,9 +77,8 @@ export async function sendDelta(
   const { copiesMin = 0, onSent, onReused, signal } = upload;
   const size = steps.reduce((sum, { length }) => sum + length, 0);
   const header = { ...target, base: encodeContent(base), copiesMin };
-  let offset = resumption?.offset ?? 0;
-  let furthest = offset;
-  for (let failures = 0; ; ) {
+  const send = async (open: GrpcCalls['open'], offset = resumption?.offset ?? 0) => {
+    const service = createClient(DeltaService, transportOver({ call, open }));
     // A step is repeated whole. The server skips what it has.
     const rest = steps.filter(({ start, length }) => start + length > offset);
     const resumeOffset = BigInt(rest[0]?.start ?? size);
@@ -98,16 +100,14 @@ export async function sendDelta(
     } catch (error) {
       // The server may stop waiting for a check that reads a large file. The next check is quick.
       await checking;
-      if (!isBrokenConnection(toCairnError(error))) throw error;
-      offset = (await resumption?.getOffset()) ?? 0;
-      failures = offset > furthest ? 0 : failures + 1;
-      furthest = Math.max(furthest, offset);
-      if (failures === deltaUploadsCountMax) throw error;
+      throw toCairnError(error, signal);
     } finally {
       // The source may be stalled, so do not wait for it.
       content.close().catch(() => {});
     }
-  }
+  };
+  const getOffset = resumption?.getOffset ?? (async () => 0);
+  return resumeUpload(failover, { send, getOffset, hasSourceFailed: () => false, signal });
 }
 
 /** Reads a stream of keepalives that ends with a result. */

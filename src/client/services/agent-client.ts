@@ -15,7 +15,13 @@ import { holdUntil } from './hold-until.js';
 
 interface ShareOptions extends Pick<WriteOptions, 'signal'> {
   readonly lengths?: readonly number[] | undefined;
-  readonly relative?: { readonly hash: BlobHash; readonly sharedBytes: number } | undefined;
+  readonly relative?:
+    | {
+        readonly hash: BlobHash;
+        readonly sharedBytes: number;
+        readonly copies: readonly Readonly<Record<'start' | 'baseStart' | 'length', number>>[];
+      }
+    | undefined;
 }
 
 /** Implements `DeleteParticipant` and `NodeKeyRecords` of store/replicated, and `NodeSavings`. */
@@ -100,13 +106,22 @@ export class AgentClient {
     throw new CairnError('unavailable', 'a node did not finish converting its blobs');
   }
 
-  async shareBlob(hash: BlobHash, { lengths = [], relative, signal }: ShareOptions): Promise<void> {
+  async shareBlob(
+    hash: BlobHash,
+    { lengths = [], relative, signal }: ShareOptions,
+  ): Promise<{ readonly isDeferred: boolean }> {
     const request = {
       hash,
       chunkSizes: [...lengths],
       ...(relative && { like: relative.hash, sharedBytes: BigInt(relative.sharedBytes) }),
+      copies: (relative?.copies ?? []).map(({ start, baseStart, length }) => ({
+        start: BigInt(start),
+        baseStart: BigInt(baseStart),
+        length: BigInt(length),
+      })),
     };
-    for await (const { done } of this.#service.shareBlob(request, signal && { signal })) if (done) return;
+    for await (const { done, deferred } of this.#service.shareBlob(request, signal && { signal }))
+      if (done) return { isDeferred: deferred };
     throw new CairnError('unavailable', 'a node did not finish converting a blob');
   }
 

@@ -38,12 +38,12 @@ export function planDelta(base: ChunkList, target: ChunkList): Delta {
   const index = new BaseIndex(base);
   const steps: DeltaStep[] = [];
   let copiedBytes = 0;
-  let found: number | undefined;
+  let next = 0;
   for (let chunk = 0, start = 0; chunk < target.count; start += target.lengthOf(chunk++)) {
     const length = target.lengthOf(chunk);
     const mayCopy = copiedBytes + length <= transferLimits.deltaCopyFactorMax * base.bytes;
-    found = mayCopy ? index.find(target, chunk, found === undefined ? 0 : found + 1) : undefined;
-    if (found !== undefined) copiedBytes += length;
+    const found = mayCopy ? index.find(target, chunk, next) : undefined;
+    if (found !== undefined) [next, copiedBytes] = [found + 1, copiedBytes + length];
     appendStep(steps, { chunk, start, length, baseStart: found === undefined ? undefined : index.startOf(found) });
   }
   return { steps, copiedBytes };

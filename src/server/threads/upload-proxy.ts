@@ -21,6 +21,7 @@ import type { UploadRepeats } from '../../names/file/session/upload-repeats.js';
 import type { AppendOptions, CreateUploadOptions, UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { type UploadFileDeps, uploadFile } from '../../names/file/upload-file.js';
 import type { UploadInfo, UploadRow } from '../../names/file/upload-rows.js';
+import type { CopiedRange } from '../../savings/savings-backend.js';
 import type { BlobEdit, BlobEdits, BlobSink } from '../../savings/write-edited.js';
 import type { Channel } from './channel.js';
 import { receivedInfo, type SentInfo, sentInfo } from './file-proxy.js';
@@ -57,7 +58,12 @@ export interface UploadService extends SessionCalls, Pick<BlobEdits, 'manifestOf
   ): Promise<UploadRow>;
   /** Returns whether there is a sink. */
   beginBlob(id: number, edit: BlobEdit): Promise<boolean>;
-  commitBlob(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<WriteResult>;
+  commitBlob(
+    id: number,
+    bytes: ArrayBuffer,
+    chunks: readonly SentChunk[],
+    copies: readonly CopiedRange[],
+  ): Promise<WriteResult>;
   write(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[]): Promise<void>;
   spill(id: number, bytes: ArrayBuffer): Promise<void>;
   endSpill(id: number, sha256: Uint8Array): Promise<void>;
@@ -134,8 +140,8 @@ export function uploadService({ files, sessions, edits }: SharedUploads): Upload
       if (hasExited) await close(id);
       return sink !== undefined;
     },
-    commitBlob: (id, bytes, last) =>
-      call(id, (sink: BlobSink) => withBatch(bytes, last, (batch) => sink.commit(batch))),
+    commitBlob: (id, bytes, last, copies) =>
+      call(id, (sink: BlobSink) => withBatch(bytes, last, (batch) => sink.commit(batch, copies))),
     write: (id, bytes, chunks) => call(id, (sink) => withBatch(bytes, chunks, (batch) => sink.write(batch))),
     spill: (id, bytes) => call(id, (sink) => withBytes(bytes, (piece) => sink.spill(piece))),
     endSpill: (id, sha256) => call(id, (sink) => sink.endSpill(sha256)),
@@ -242,7 +248,7 @@ export function uploadProxy(
     const id = nextId();
     if (!(await remote.beginBlob(id, edit))) return undefined;
     return {
-      commit: (last) => remote.commitBlob(id, memoryOf(last), last.chunks.map(sentChunk)),
+      commit: (last, copies) => remote.commitBlob(id, memoryOf(last), last.chunks.map(sentChunk), copies),
       close: () => remote.close(id),
       ...sinkOf(id),
     };

@@ -19,6 +19,7 @@ import type { NamedFiles } from '../../../names/file/named-files.js';
 import type { OpenFileDeps } from '../../../names/file/open-file.js';
 import type { UploadOptions } from '../../../names/file/pending-version.js';
 import { type FilePiece, uploadChanges } from '../../../names/file/upload-changes.js';
+import type { BlobPiece } from '../../../savings/write-edited.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import { writerOf } from '../../auth/writers.js';
@@ -118,7 +119,7 @@ async function* assembled<Reused>(
       let dataAt = 0;
       for (const { length, baseStart, reusesChunks } of message.steps) {
         if (reusesChunks) yield* reuse(resolveRange(base.size, baseStart!, length));
-        else if (baseStart !== undefined) yield* copied.take(Number(length));
+        else if (baseStart !== undefined) yield* withOffsets(copied.take(Number(length)), Number(baseStart));
         else {
           yield message.data.subarray(dataAt, dataAt + Number(length));
           dataAt += Number(length);
@@ -127,6 +128,16 @@ async function* assembled<Reused>(
     } finally {
       await copied.close();
     }
+  }
+}
+
+/** Tells an edited blob where in its base the pieces are. */
+async function* withOffsets(pieces: AsyncIterable<Uint8Array>, start: number): AsyncGenerator<BlobPiece> {
+  let baseStart = start;
+  for await (const piece of pieces) {
+    const { length } = piece;
+    yield Object.assign(piece, { baseStart });
+    baseStart += length;
   }
 }
 

@@ -1,11 +1,14 @@
 // Lets the delta of a blob share the chunks of its base.
 
 import type { Digest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { savingsLimits } from '../../../base/limits/savings.js';
+import { storeLimits } from '../../../base/limits/store.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { BlobSource, BlobStore, ChunksWriter, WriteOptions, WriteResult } from '../../../base/store/blob-store.js';
 import { ForwardingStore } from '../../../base/store/forwarding-store.js';
+import { formatBytes } from '../../../base/text/quantities.js';
 import { blobAverageBytes, type Chunking } from '../../../format/chunk/chunking.js';
 import { PieceReader } from '../../../format/delta/piece-reader.js';
 import { type BlobEdit, type BlobPiece, writeEdited } from '../../../savings/write-edited.js';
@@ -43,13 +46,33 @@ class EditStore extends ForwardingStore {
     const sink = await edits?.beginBlob({ ...this.edit, collectable, copiesMin });
     if (sink === undefined) return super.write(source, options);
     const chunking: Chunking = { kind: 'fastcdc', averageBytes: blobAverageBytes(files.chunking) };
+    let isAdmitted = false;
     const asChunks: ChunksWriter = {
       // The chunks of a whole base do not exist yet.
       newBytes: digest.size - (wholeBase ? 0 : sharedBytes),
-      write: (pieces) => writeEdited({ sink, chunking, budget, outboards }, pieces, { expect: digest, signal }),
+      write(pieces) {
+        isAdmitted = true;
+        return writeEdited({ sink, chunking, budget, outboards }, pieces, { expect: digest, signal });
+      },
     };
-    return super.write(source, { ...options, asChunks }).finally(() => sink.close());
+    try {
+      return await super.write(source, { ...options, asChunks });
+    } catch (error) {
+      // The refusal by a quota has its namespace as the subject.
+      const isDiskFull = error instanceof CairnError && error.code === 'no_space' && error.subject === undefined;
+      throw isDiskFull && wholeBase && !isAdmitted ? firstEditRefusal(digest, error) : error;
+    } finally {
+      await sink.close();
+    }
   }
+}
+
+function firstEditRefusal({ size }: Digest, cause: CairnError): CairnError {
+  const needed = formatBytes(size + storeLimits.admissionStepBytes);
+  const message =
+    `the server's disk is too full for the first edit of this blob, which briefly needs ${needed} of free space; ` +
+    'later edits need space only for their changes';
+  return new CairnError('no_space', message, { cause, reason: 'first_edit' });
 }
 
 /**

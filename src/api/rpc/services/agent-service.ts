@@ -133,11 +133,16 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
         storedBytes: BigInt(storedBytes),
       };
     },
-    async *shareBlob({ hash, chunkSizes, sharedBytes, like }, { signal }) {
+    async *shareBlob({ hash, chunkSizes, sharedBytes, like, copies: ranges }, { signal }) {
       const lengths = chunkSizes.length === 0 ? undefined : chunkSizes;
-      const relative = like.length === 0 ? undefined : { hash: toHash(like), sharedBytes: Number(sharedBytes) };
+      const copies = ranges.map(({ start, baseStart, length }) => ({
+        start: Number(start),
+        baseStart: Number(baseStart),
+        length: Number(length),
+      }));
+      const relative = like.length === 0 ? undefined : { hash: toHash(like), sharedBytes: Number(sharedBytes), copies };
       const sharing = savings().shareBlob(toHash(hash), { lengths, relative, signal });
-      for await (const done of untilDone(sharing, clock)) yield { done };
+      for await (const done of untilDone(sharing, clock)) yield { done, deferred: done && (await sharing).isDeferred };
     },
     async *takeChunked({ hash, manifest: root, sizeBytes, chunkCount, asPart }, { signal }) {
       const digest = toDigest(toHash(hash), sizeBytes);
