@@ -26,10 +26,17 @@ export type RunningServer = Awaited<ReturnType<typeof runServer>>;
 export async function runServer(options: Partial<SavingServerOptions> = {}) {
   const clock = new TurnClock(20);
   const server = await openSavingServer({ disk: emptyDisk(1), random: seededRandom(1), clock, ...options });
-  onTestFinished(() => server.close().finally(() => clock.stop()));
+  let closing: Promise<void> | undefined;
+  const close = () => server.close().finally(() => clock.stop());
+  onTestFinished(() => closing ?? close());
   const { store, local, savings, kv } = server;
   return {
     ...server,
+    /** Closes the server early, also after a crash. */
+    stop() {
+      closing = close().catch(() => {});
+      return closing;
+    },
     pass: (seconds: number) => sleep(clock, 1000 * seconds),
     formOf: ({ digest }: NamedBlob) => local.encodings.findStored(digest.hash)?.encoding ?? 'plain',
     isPresent: async ({ digest }: NamedBlob) => (await store.stat([digest.hash]))[0] !== undefined,

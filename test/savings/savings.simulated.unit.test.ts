@@ -39,10 +39,11 @@ class SavingLife {
   constructor(
     private readonly random: SeededRandom,
     private readonly bug?: PlantedBug,
+    hasFirstEdits = false,
   ) {
-    this.#cache = random.chance(0.5) ? cache : undefined;
+    this.#cache = random.chance(0.5) ? { ...cache, ...(hasFirstEdits && { bytesMax: 1_200_000 }) } : undefined;
     const keepMilliseconds = 1000 * (this.#cache?.keepSeconds ?? Number.POSITIVE_INFINITY);
-    const world = { clock: this.#clock, keepMilliseconds, readsAfterDelete: true, deletesAreFinal: true };
+    const world = { clock: this.#clock, keepMilliseconds, readsAfterDelete: true, deletesAreFinal: true, hasFirstEdits };
     this.clients = new SharingClients(world, random);
   }
 
@@ -158,18 +159,22 @@ class SavingLife {
   }
 }
 
-const forms = new Set<string | undefined>();
-
-itRandom(
-  'loses no blob to conversions, GC, eviction or crashes, and frees all chunks',
-  roundsFor({ usual: 4, all: 12 }),
-  async (random) => {
-    const life = new SavingLife(random);
-    await life.run();
-    for (const form of life.clients.forms) forms.add(form);
-  },
-  () => expect([...forms]).toEqual(expect.arrayContaining(['compressed', 'chunked'])),
-);
+for (const [title, hasFirstEdits, wanted] of [
+  ['loses no blob to conversions, GC, eviction or crashes, and frees all chunks', false, ['compressed', 'chunked']],
+  ['does the same while first edits convert their base', true, ['converted base']],
+] as const) {
+  const forms = new Set<string | undefined>();
+  itRandom(
+    title,
+    roundsFor({ usual: 4, all: 12 }),
+    async (random) => {
+      const life = new SavingLife(random, undefined, hasFirstEdits);
+      await life.run();
+      for (const form of life.clients.forms) forms.add(form);
+    },
+    () => expect([...forms]).toEqual(expect.arrayContaining([...wanted])),
+  );
+}
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number; symptom: RegExp }>([

@@ -5,11 +5,11 @@
 import { hash } from 'node:crypto';
 import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { type Clock, sleep } from '../../src/base/clock.js';
-import { hashHex } from '../../src/base/digest.js';
+import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { Savings } from '../../src/savings/savings.js';
-import { writeEdited } from '../../src/savings/write-edited.js';
+import { type BlobPiece, writeEdited } from '../../src/savings/write-edited.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { type RetainingStore, referrerOf } from '../../src/store/gc/retaining-store.js';
 import { compressibleBytes, readBlob } from '../support/converted-blobs.js';
@@ -25,6 +25,12 @@ export const parts = Array.from({ length: 9 }, (_, seed) => {
 
 /** The first two chunks of a splice must exceed a small blob. */
 const heads = [1, 2, 3].map((seed) => compressibleBytes(seededRandom(100 + seed), 33_000));
+
+/** A blob that is large enough for the server to cut it. */
+export const editedBase = spliced(Array.from({ length: 17 }, (_, at) => parts[at % 8]!));
+/** For each part of the edit, the part of the base that it copies. The edit inserts one, and leaves one out. */
+const copiedParts = [0, 1, 2, undefined, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15, 16];
+export const firstEdit = spliced(copiedParts.map((at) => (at === undefined ? parts[8]! : editedBase.parts[at]!)));
 
 export interface SharingNode {
   /** Takes edited blobs, if `store` does not. */
@@ -42,6 +48,8 @@ export interface SharingWorld {
   readonly readsAfterDelete: boolean;
   /** False if a deleted blob may return for reasons of its own. */
   readonly deletesAreFinal: boolean;
+  /** Whether half of the blobs are `editedBase` and `firstEdit`, whose edits convert that base. */
+  readonly hasFirstEdits?: boolean;
 }
 
 interface TrackedBlob extends SplicedBlob {
@@ -61,10 +69,12 @@ export class SharingClients {
     private readonly random: SeededRandom,
   ) {
     const distinct = new Map<string, TrackedBlob>();
-    while (distinct.size < 6) {
-      const rest = Array.from({ length: random.between(1, 2) }, () => random.pick(parts));
-      const blob = spliced([random.pick(heads), ...rest]);
+    const track = (blob: SplicedBlob) =>
       distinct.set(hashHex(blob.digest.hash), { ...blob, state: 'absent', keptUntil: 0, isBusy: false });
+    for (const blob of world.hasFirstEdits ? [editedBase, firstEdit] : []) track(blob);
+    while (distinct.size < (world.hasFirstEdits ? 4 : 6)) {
+      const rest = Array.from({ length: random.between(1, 2) }, () => random.pick(parts));
+      track(spliced([random.pick(heads), ...rest]));
     }
     this.blobs = [...distinct.values()];
   }
@@ -72,20 +82,28 @@ export class SharingClients {
   /** One random operation. `isAlive` returns whether a response of the node would still reach its client. */
   async step(node: SharingNode, isAlive = () => true): Promise<void> {
     const { store, local, savings } = node;
+    if (this.world.hasFirstEdits && (await hasChunksOfEdit(node))) this.forms.add('converted base');
     const blob = this.random.pick(this.blobs);
     const { bytes, digest, lengths } = blob;
-    const change = (state: 'present' | 'absent', work: () => Promise<unknown>) =>
-      this.#alone(blob, async () => {
+    const change = (state: 'present' | 'absent', work: () => Promise<unknown>, changed = blob) =>
+      this.#alone(changed, async () => {
         const keptUntil = this.world.clock.monotonic() + this.world.keepMilliseconds;
-        if (blob.state !== state) blob.state = 'unknown';
+        if (changed.state !== state) changed.state = 'unknown';
         await work();
-        if (isAlive()) Object.assign(blob, { state, keptUntil });
+        if (isAlive()) Object.assign(changed, { state, keptUntil });
       });
     const write = () => change('present', () => store.write(bytes, { expect: digest }));
     const splice = () => change('present', () => savings.splice(streamOf(blob.parts), lengths, { expect: digest }));
     const edit = () => change('present', () => this.#edit(node, blob));
     const remove = () => change('absent', () => store.delete([digest.hash]));
     const check = () => this.#alone(blob, () => this.#check(node, blob));
+    const editBase = async () => {
+      const [base] = this.blobs;
+      await change('present', () => store.write(base!.bytes), base);
+      await change('absent', () => store.delete([digest.hash]));
+      await change('present', () => writeFirstEdit(node));
+    };
+    if (bytes === firstEdit.bytes && this.random.chance(0.5)) return editBase();
     const share = () => savings.shareBlob(digest.hash, { lengths });
     const expand = async () => {
       await local.paths.keep(digest.hash);
@@ -100,7 +118,8 @@ export class SharingClients {
   }
 
   /** As a delta does, it holds and reuses the chunks that are stored. */
-  async #edit({ store, stack = store, savings }: SharingNode, { digest, bytes, parts }: TrackedBlob): Promise<unknown> {
+  async #edit(node: SharingNode, blob: TrackedBlob): Promise<unknown> {
+    const [{ store }, { parts }] = [node, blob];
     const chunks = parts.map((part) => ({ digest: digestBlob(part), sha256: hash('sha256', part, 'buffer') }));
     const hashes = chunks.map((chunk) => chunk.digest.hash);
     const held = [...hashes];
@@ -109,14 +128,7 @@ export class SharingClients {
       const stored = await store.stat(hashes, { intent: 'hold' });
       held.splice(0, held.length, ...hashes.filter((_, at) => stored[at]));
       const pieces = parts.map((part, at) => Object.assign(part.subarray(), stored[at] && { chunk: chunks[at] }));
-      const sink = await savings.edits.beginBlob({ digest, wholeBase: undefined, sharedBytes: digest.size });
-      if (sink === undefined) return await store.write(bytes, { expect: digest });
-      const deps = { sink, chunking: { kind: 'fixed', chunkBytes: 33_000 }, budget: new ByteBudget(2 ** 24) } as const;
-      const write = (source: AsyncIterable<Uint8Array>) =>
-        writeEdited(deps, source, { expect: digest, signal: undefined });
-      return await stack
-        .write(streamOf(pieces), { expect: digest, asChunks: { newBytes: 0, write } })
-        .finally(() => sink.close());
+      return await writeEdit(node, blob, pieces, { chunkBytes: 33_000 });
     } finally {
       endHold();
     }
@@ -151,4 +163,31 @@ export class SharingClients {
   async checkAll(node: SharingNode): Promise<void> {
     for (const blob of this.blobs) await this.#check(node, blob);
   }
+}
+
+/** Writes `firstEdit` as a delta against `editedBase` does, which need not exist. */
+export function writeFirstEdit(node: SharingNode): Promise<unknown> {
+  const chunkBytes = parts[0]!.length;
+  const pieces = copiedParts.map((at, index) =>
+    Object.assign(firstEdit.parts[index]!.subarray(), at === undefined ? {} : { baseStart: at * chunkBytes }),
+  );
+  return writeEdit(node, firstEdit, pieces, { chunkBytes, wholeBase: editedBase.digest.hash });
+}
+
+async function writeEdit(
+  { store, stack = store, savings }: SharingNode,
+  { digest, bytes }: SplicedBlob,
+  pieces: readonly BlobPiece[],
+  { chunkBytes, wholeBase }: { readonly chunkBytes: number; readonly wholeBase?: BlobHash },
+): Promise<unknown> {
+  const sink = await savings.edits.beginBlob({ digest, wholeBase, sharedBytes: digest.size });
+  if (sink === undefined) return store.write(bytes, { expect: digest });
+  const deps = { sink, chunking: { kind: 'fixed', chunkBytes }, budget: new ByteBudget(2 ** 24) } as const;
+  const write = (source: AsyncIterable<Uint8Array>) => writeEdited(deps, source, { expect: digest, signal: undefined });
+  return stack.write(streamOf(pieces), { expect: digest, asChunks: { newBytes: 0, write } }).finally(() => sink.close());
+}
+
+/** Whether `editedBase` is stored in the chunks of its edit. The server itself would cut far fewer. */
+export async function hasChunksOfEdit({ local }: Pick<SharingNode, 'local'>): Promise<boolean> {
+  return (await local.encodings.manifestOf(editedBase.digest.hash))?.chunkCount === editedBase.parts.length;
 }

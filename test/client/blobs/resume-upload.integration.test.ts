@@ -67,6 +67,26 @@ it('resumes a cut delta upload', async () => {
   expect(proxy.bytesToServer).toBeLessThan(6 * mib + 2 * slackBytes);
 });
 
+it('waits for the server in a delta upload, as in a whole one', async () => {
+  const server = await startTestServer({});
+  const { digest: like } = await server.client().put(content.subarray(5 * mib));
+  const { proxy, offset } = await cutUploads(server.url, content);
+  proxy.stallAfterBytesToServer += mib;
+  const client = connect(proxy.url, { compression: 'never', retryCount: 1000, retryIntervalMilliseconds: 0.01 });
+  onTestFinished(() => client.close());
+  let reusedBytes = 0;
+  const putting = client.put(content, { like, onReused: (bytes) => (reusedBytes += bytes) });
+  await expect.poll(offset).toBeGreaterThanOrEqual(stepBytes);
+  // Each further attempt is cut before its first message ends.
+  Object.assign(proxy, { stallAfterBytesToServer: Number.POSITIVE_INFINITY, cutAfterBytesToServer: slackBytes });
+  const { connectionCount } = proxy;
+  proxy.cutAll();
+  await expect.poll(() => proxy.connectionCount).toBeGreaterThan(connectionCount + 5);
+  proxy.cutAfterBytesToServer = Number.POSITIVE_INFINITY;
+  await putting;
+  expect(reusedBytes).toBeGreaterThan(mib);
+});
+
 it("continues an earlier client's upload, and starts again if that had wrong bytes", async () => {
   const server = await startTestServer({});
   const wrong = Buffer.from(content).fill(0, 0, stepBytes);

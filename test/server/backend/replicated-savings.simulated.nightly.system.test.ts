@@ -111,14 +111,14 @@ async function collect({ store }: SharingNode): Promise<void> {
 }
 
 /** Returns the forms in which blobs were read. */
-async function simulate(random: SeededRandom, faultsCount: number): Promise<ReadonlySet<string | undefined>> {
+async function simulate(random: SeededRandom, faultsCount: number, hasFirstEdits: boolean): Promise<ReadonlySet<string | undefined>> {
   const cluster = new SimulatedCluster(random);
   const { clock } = cluster;
   const disks = new SavingDisks(cluster, random);
   cluster.disks = disks;
   // An old copy of a disk may bring back a blob that has just been deleted.
   const world = { clock, keepMilliseconds: Infinity, readsAfterDelete: false, deletesAreFinal: faultsCount === 0 };
-  const clients = new SharingClients(world, random);
+  const clients = new SharingClients({ ...world, hasFirstEdits }, random);
   const anyNode = () => random.pick([...disks.running.values()]);
   const repeat = async (work: (node: SharingNode) => Promise<void>, restMillisecondsMax: number) => {
     while (!cluster.isOver) {
@@ -157,13 +157,15 @@ async function simulate(random: SeededRandom, faultsCount: number): Promise<Read
   }
 }
 
-for (const [title, faultsCount] of [
-  ['replicas convert their blobs during GC, and free all chunks in the end', 0],
-  ['loses no chunked blob while nodes fail and are replaced', 3],
+for (const [title, faultsCount, hasFirstEdits] of [
+  ['replicas convert their blobs during GC, and free all chunks in the end', 0, false],
+  ['loses no chunked blob while nodes fail and are replaced', 3, false],
+  ['replicas convert the base of a first edit during GC', 0, true],
+  ['loses no base of a first edit while nodes fail and are replaced', 3, true],
 ] as const) {
   const forms = new Set<string | undefined>();
   const round = async (random: SeededRandom) => {
-    for (const form of await simulate(random, faultsCount)) forms.add(form);
+    for (const form of await simulate(random, faultsCount, hasFirstEdits)) forms.add(form);
   };
-  itRandom(title, 2, round, () => expect(forms).toContain('chunked'));
+  itRandom(title, 2, round, () => expect(forms).toContain(hasFirstEdits ? 'converted base' : 'chunked'));
 }

@@ -59,6 +59,18 @@ it.each([
   expect(await written.then(() => 'ok', errorCode)).toBe(code);
 });
 
+it.each([
+  { newBytes: 15 * mib, code: 'ok' },
+  { newBytes: 60 * mib, code: 'no_space' },
+])('an edit of $newBytes new bytes counts the space that compaction can free: $code', async ({ newBytes, code }) => {
+  const { source, diskSpace } = setUp({ freeBytes: 10 * mib }, 64);
+  const reclaimer = { capacityBytes: async () => 50 * mib, makeFree: async () => {} };
+  const space = { capacityBytes: undefined, diskSpace, compacts: true, reclaimer };
+  const store = new AdmittingStore(new MemoryStore(), () => space);
+  const written = store.write(source, { size: 64 * mib, asChunks: { newBytes, write: vi.fn() } });
+  expect(await written.then(() => 'ok', errorCode)).toBe(code);
+});
+
 it.each([mib, undefined])(
   'a small blob of the size %s fits exactly, without a measurement of the disk',
   async (size) => {

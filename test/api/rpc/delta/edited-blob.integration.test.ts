@@ -3,7 +3,7 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Code, createClient } from '@connectrpc/connect';
 import { expect, it, onTestFinished } from 'vitest';
-import { type Digest, formatHash } from '../../../../src/base/digest.js';
+import { type Digest, formatHash, hashHex } from '../../../../src/base/digest.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { mib } from '../../../../src/base/units.js';
 import { connect } from '../../../../src/client/client.js';
@@ -209,6 +209,25 @@ it('does not rely on a damaged chunk in a bucket for bytes that it has received'
     bucket: { ...bucket, objects: new MemoryObjectStore(objects.objects) },
   });
   await after.edit(second, smallEdits.append!(first));
+});
+
+it('downloads the base of a first edit twice from a bucket', async () => {
+  const image = noise(4, 24 * mib);
+  const like = digestBlob(image);
+  let downloadedBytes = 0;
+  const objects = new (class extends MemoryObjectStore {
+    override async get(...args: Parameters<MemoryObjectStore['get']>) {
+      const bytes = await super.get(...args);
+      if (args[0].includes(hashHex(like.hash))) downloadedBytes += bytes?.length ?? 0;
+      return bytes;
+    }
+  })();
+  const { client, chunksOf } = await start({ bucket: { url: 's3://test', cacheBytesMax: 4 * mib, objects } });
+  await client.put(image);
+  await client.put(smallEdits.insertion!(image), { like });
+  await expect.poll(async () => (await chunksOf(image)).bytes).toBe(image.length);
+  expect(downloadedBytes / image.length).toBeGreaterThan(1);
+  expect(downloadedBytes / image.length).toBeLessThan(2.1);
 });
 
 it('lists the stored chunks of a blob although files have chunks that cannot be listed', async () => {

@@ -1,0 +1,66 @@
+// What the first edit of a whole blob costs a server, with the conversion of its base.
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { diskSpaceOf } from '../../../../src/base/node/disk-space.js';
+import { mib } from '../../../../src/base/units.js';
+import { connect } from '../../../../src/client/client.js';
+import { startCairnServer } from '../../../support/cairn-process.js';
+import { noise, smallEdits, spliced } from '../../../support/edits.js';
+import { serve } from '../../../support/served.js';
+import { describeWith } from '../../../support/shared.js';
+import { makeSmallDisk, smallDisks } from '../../../support/small-disk.js';
+import { suiteDirectory } from '../../../support/suite-directory.js';
+
+const size = 32 * mib;
+const directory = suiteDirectory('first-edit');
+
+describeWith('the reads of a server', 'Linux', process.platform === 'linux', () => {
+  it('are at most 3.1 times the image', async () => {
+    const server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1'], { ownProcess: true });
+    const client = connect(server.url);
+    onTestFinished(async () => {
+      client.close();
+      await server.stop();
+    });
+    const readBytes = () => Number(/rchar: (\d+)/.exec(readFileSync(`/proc/${server.child.pid}/io`, 'utf8'))![1]);
+    const storedBytes = () => client.usage().then(({ bytes, storedBytes = bytes }) => storedBytes);
+    const thin = Buffer.concat([noise(3, size / 4), Buffer.alloc((3 * size) / 4)]);
+    const cases = [
+      [noise(1, size), smallEdits.insertion!],
+      [noise(2, size), smallEdits.overwrite!],
+      [thin, (bytes: Buffer) => spliced(bytes, size / 2, 'in empty space', 14)],
+    ] as const;
+    for (const [base, change] of cases) {
+      const { digest: like } = await client.put(base);
+      const before = { stored: await storedBytes(), read: readBytes() };
+      await client.put(change(base), { like });
+      await expect.poll(storedBytes).toBeLessThan(before.stored + size / 8);
+      process.stderr.write(`RATIO ${(readBytes() - before.read) / size}\n`);
+      expect.soft((readBytes() - before.read) / size).toBeLessThan(3.1);
+      expect(base.equals(await client.bytes(like))).toBe(true);
+    }
+  });
+});
+
+describeWith('a disk without space for a second copy', 'root and unshare', smallDisks, () => {
+  it('refuses the first edit, and says what it needs', async () => {
+    const disk = await makeSmallDisk('48m');
+    const { server, url } = await serve(undefined, { data: join(disk.directory, 'data') });
+    const client = connect(url);
+    onTestFinished(async () => {
+      client.close();
+      await server.close();
+      await disk.remove();
+    });
+    const base = noise(1, 24 * mib);
+    const { digest: like } = await client.put(base);
+    expect((await diskSpaceOf(disk.directory)).freeBytes).toBeLessThan(base.length);
+    await expect(client.put(smallEdits.overwrite!(base), { like })).rejects.toMatchObject({
+      code: 'no_space',
+      reason: 'first_edit',
+      message: expect.stringMatching(/28(\.0)? MiB.*later edits/),
+    });
+  });
+});

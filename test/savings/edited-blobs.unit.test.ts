@@ -1,0 +1,101 @@
+// The conversion of the base after a first edit: obstacles, damage and power failures.
+
+import { expect, it, vi } from 'vitest';
+import { damage } from '../fault/damage.js';
+import { crashDisk } from '../fault/machine.js';
+import { readBlob } from '../support/converted-blobs.js';
+import { ForgetfulRowDb } from '../support/forgetful-row-db.js';
+import { seededRandom } from '../support/random.js';
+import { memoryStorage } from '../support/retained.js';
+import type { SavingServerOptions } from '../support/saving-server.js';
+import { type RunningServer, runServer } from './running-server.js';
+import { editedBase, firstEdit, hasChunksOfEdit, parts, writeFirstEdit } from './sharing-clients.js';
+
+/** A server that has the base, and converts no blob because it is cold. */
+async function start(options: Partial<SavingServerOptions> = {}) {
+  const server = await runServer({ settings: { coldAfterSeconds: 3600 }, ...options });
+  await server.store.write(editedBase.bytes);
+  return server;
+}
+
+async function expectReadable({ store }: RunningServer): Promise<void> {
+  for (const { digest, bytes } of [editedBase, firstEdit]) {
+    expect(Buffer.from(bytes).equals((await readBlob(store, digest.hash))!)).toBe(true);
+  }
+}
+
+const spaceOf = (workingBytes: number) => async () => ({ isShort: false, workingBytes });
+
+it('converts the base once there is space for it', async () => {
+  const space = vi.fn(spaceOf(-1));
+  const server = await start({ space });
+  await writeFirstEdit(server);
+  await server.pass(100);
+  expect(server.formOf(editedBase)).toBe('plain');
+  space.mockImplementation(spaceOf(Number.POSITIVE_INFINITY));
+  await server.pass(10);
+  expect(await hasChunksOfEdit(server)).toBe(true);
+  await expectReadable(server);
+});
+
+it('writes an edit whole during an obstacle, and converts both versions after it', async () => {
+  const obstacle = vi.fn(async (): Promise<string | undefined> => 'a replica is missing');
+  const server = await start({ obstacle });
+  await writeFirstEdit(server);
+  await server.pass(100);
+  expect([editedBase, firstEdit].map(server.formOf)).toEqual(['plain', 'plain']);
+  obstacle.mockResolvedValue(undefined);
+  await server.pass(10);
+  expect([editedBase, firstEdit].map(server.formOf)).toEqual(['chunked', 'chunked']);
+  await expectReadable(server);
+});
+
+it('keeps the base if a chunk of the edit is damaged, and then cuts it from its own bytes', async () => {
+  const space = vi.fn(spaceOf(-1));
+  const server = await start({ space });
+  await writeFirstEdit(server);
+  await server.pass(1);
+  damage(server.disk, parts[3]!, (path) => path.startsWith('/data/large/'));
+  space.mockImplementation(spaceOf(Number.POSITIVE_INFINITY));
+  await server.pass(20);
+  expect(server.failures).toMatchObject([{ code: 'corrupt' }]);
+  expect([server.formOf(editedBase), await hasChunksOfEdit(server)]).toEqual(['chunked', false]);
+  expect(Buffer.from(editedBase.bytes).equals((await readBlob(server.store, editedBase.digest.hash))!)).toBe(true);
+});
+
+it('gives up a conversion that keeps failing', async () => {
+  const server = await start();
+  const shareBlob = vi.spyOn(server.savings, 'shareBlob').mockRejectedValue(new Error('planted'));
+  await writeFirstEdit(server);
+  await server.pass(200);
+  expect(shareBlob).toHaveBeenCalledTimes(12);
+});
+
+it('keeps both versions if the power fails at any step of the conversion', async () => {
+  const forms = new Set<string>();
+  for (let step = 1, hasCrashed = true; hasCrashed; step++) {
+    const [rows, storage, space] = [new ForgetfulRowDb(), memoryStorage(), vi.fn(spaceOf(-1))];
+    const server = await start({ rows, storage, space });
+    await writeFirstEdit(server);
+    await server.pass(1);
+    const { fs } = server.disk;
+    const crashAt = fs.operations + step;
+    fs.inject = ({ number }) => {
+      if (number !== crashAt) return undefined;
+      rows.failAfter(0);
+      return 'crash';
+    };
+    space.mockImplementation(spaceOf(Number.POSITIVE_INFINITY));
+    await server.pass(6);
+    hasCrashed = fs.crashed;
+    fs.stop();
+    const [disk, keptRows] = [crashDisk(server.disk, step), await rows.crash(seededRandom(step))];
+    await server.stop();
+    const restarted = await runServer({ disk, rows: keptRows, storage });
+    await restarted.collector.collectAll();
+    await expectReadable(restarted);
+    forms.add(restarted.formOf(editedBase));
+    await restarted.stop();
+  }
+  expect([...forms]).toEqual(['plain', 'chunked']);
+});
