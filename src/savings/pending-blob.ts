@@ -2,7 +2,7 @@
 // against GC until it is closed. A blob that is not committed leaves its new chunks to the collector.
 
 import { allDone } from '../base/async/all-done.js';
-import type { BlobHash } from '../base/digest.js';
+import { type BlobHash, hashKey } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { storeLimits } from '../base/limits/store.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
@@ -80,6 +80,9 @@ export class PendingBlob<Result> extends StoringSink {
 
 /** Marks what it writes as chunks, which do not count as usage. */
 class BlobChunks extends ForwardingStore {
+  /** The intact chunks of the last batch, by `hashKey`. Empty space repeats one chunk in every batch. */
+  #verified = new Set<string>();
+
   constructor(
     store: BlobStore,
     private readonly copies: PendingBlobDeps['copies'],
@@ -88,9 +91,14 @@ class BlobChunks extends ForwardingStore {
   }
 
   override async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    if (this.copies === 'trust') return super.stat(hashes, { ...options, verifies: undefined });
-    if (this.copies === 'read' && options?.verifies) await allDone(hashes.map((hash) => this.#findDamage(hash)));
-    return super.stat(hashes, options);
+    if (!options?.verifies) return super.stat(hashes, options);
+    if (this.copies === 'trust' || hashes.every((hash) => this.#verified.has(hashKey(hash)))) {
+      return super.stat(hashes, { ...options, verifies: undefined });
+    }
+    if (this.copies === 'read') await allDone(hashes.map((hash) => this.#findDamage(hash)));
+    const found = await super.stat(hashes, options);
+    this.#verified = new Set(hashes.filter((_, index) => found[index] !== undefined).map(hashKey));
+    return found;
   }
 
   override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {

@@ -4,9 +4,9 @@
 
 import { createHash, type Hash, hash } from 'node:crypto';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { hashOfKey } from '../../base/digest.js';
+import { hashesEqual, hashOfKey } from '../../base/digest.js';
 import { mib } from '../../base/units.js';
-import { digestChunk } from '../../format/chunk/chunk.js';
+import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, createCutter } from '../../format/chunk/chunking.js';
 import { StreamCutter } from '../../format/chunk/cutter.js';
 import { ChunkBuffer } from './chunk-buffer.js';
@@ -41,6 +41,7 @@ export class ChunkWriter {
   readonly #budget: ByteBudget;
   readonly #wholeHash: Hash | undefined;
   #isFirstChunk = true;
+  #last: Chunk | undefined;
   /** The expected bytes that no earlier buffer has taken. */
   #expectedBytes: number;
   #filling: ChunkBuffer;
@@ -128,9 +129,14 @@ export class ChunkWriter {
     const bytes = this.#filling.openChunk;
     if (bytes.length === 0) return;
     const whole = this.#wholeHash?.update(bytes);
-    // As text, because a buffer from native code costs more than the hash of a small chunk.
-    const sha256 = whole && isFirst ? whole.copy().digest('binary') : hash('sha256', bytes, 'binary');
-    this.#filling.endChunk({ digest: digestChunk(bytes), sha256: hashOfKey(sha256) });
+    const digest = digestChunk(bytes);
+    // Empty space is a run of equal chunks, and SHA-256 is the slowest step.
+    if (this.#last === undefined || !hashesEqual(this.#last.digest.hash, digest.hash)) {
+      // As text, because a buffer from native code costs more than the hash of a small chunk.
+      const sha256 = whole && isFirst ? whole.copy().digest('binary') : hash('sha256', bytes, 'binary');
+      this.#last = { digest, sha256: hashOfKey(sha256) };
+    }
+    this.#filling.endChunk(this.#last);
   }
 
   async #startWrite(): Promise<void> {
