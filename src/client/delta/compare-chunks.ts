@@ -18,6 +18,8 @@ export interface Comparison {
   readonly targetBytes: number;
   readonly local: AsyncIterable<Uint8Array>;
   readonly stored: readonly StoredContent[];
+  /** Asks the server only after the local content has been read without an error. */
+  readonly isLocalFirst?: boolean | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -30,7 +32,7 @@ export interface ChunkLists {
 /** Returns undefined, without reading all local content, if none of the stored content is usable. */
 export async function listBothSides(
   service: DeltaServiceClient,
-  { targetBytes, local, stored, signal }: Comparison,
+  { targetBytes, local, stored, isLocalFirst, signal }: Comparison,
 ): Promise<ChunkLists | undefined> {
   const ended = new AbortController();
   const localList = listChunks(local, {
@@ -41,6 +43,7 @@ export async function listBothSides(
   // The result is not awaited if the server has nothing to compare it with.
   localList.catch(() => {});
   try {
+    if (isLocalFirst) await localList;
     const lists = await Promise.all(
       stored.map((content) => orFallBack(listStored(service, content, targetBytes, signal), signal)),
     );

@@ -96,11 +96,11 @@ export class DeltaClient implements DeltaCalls {
   async #planBlob(size: number, upload: DeltaUpload, open = upload.open): Promise<PlannedUpload | undefined> {
     if (await this.looksUnrelated(size, upload)) return undefined;
     const listed = size < protocolLimits.editedBlobBytesMin ? [] : await this.#listStored(upload, 'blob');
+    const bases = listed.filter((base) => base.chunks.count > 0);
+    if (bases.length > 0) return (await planFile(this.#service, size, bases, { ...upload, open }))?.plan;
     // While its digest is unknown, the content may equal a base of its size, which the server then need not read.
-    const mayEqual = (base: StoredBase) => open !== upload.open && base.size === size;
-    const bases = listed.filter((base) => base.chunks.count > 0 || mayEqual(base));
-    if (bases.length === 0) return planUpload(this.#service, size, { ...upload, open });
-    return (await planFile(this.#service, size, bases, { ...upload, open }))?.plan;
+    const isLocalFirst = open !== upload.open && listed.some((base) => base.size === size);
+    return planUpload(this.#service, size, { ...upload, open, isLocalFirst });
   }
 
   /** True if a sample of large content shows that no base is worth comparing. Throws only `canceled`. */

@@ -24,7 +24,7 @@ import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { streamed } from '../transport/called.js';
 import type { DeltaUpload, PlannedUpload } from '../transport/delta-calls.js';
 import { toCairnError } from '../transport/error-codes.js';
-import { type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
+import { type Comparison, type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
 
 /** Bytes of content that a client describes per Assemble message, so that the server never waits long for the next. */
 const deltaMessageSpanBytesMax = 64 * mib;
@@ -38,9 +38,9 @@ type Request = MessageInitShape<typeof AssembleRequestSchema>;
 export async function planUpload(
   service: DeltaServiceClient,
   size: number,
-  { bases, open, signal }: DeltaUpload,
+  { bases, open, signal, isLocalFirst }: DeltaUpload & Pick<Comparison, 'isLocalFirst'>,
 ): Promise<PlannedUpload | undefined> {
-  const lists = await listBothSides(service, { targetBytes: size, local: piecesOf(open), stored: bases, signal });
+  const lists = await listBothSides(service, { targetBytes: size, local: piecesOf(open), stored: bases, signal, isLocalFirst });
   if (lists?.local.bytes !== size) return undefined;
   const best = lists.stored
     .map(({ content, list }) => ({ base: content, ...planDelta(list, lists.local) }))

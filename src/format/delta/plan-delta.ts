@@ -8,6 +8,8 @@ import type { ChunkList } from './chunk-list.js';
 
 /** Stored chunks are merged into steps of up to this size. Each step costs the server a walk of the manifest. */
 const reusedStepBytesMax = 256 * mib;
+/** How far beyond the expected place a repeated chunk is sought. */
+const searchedChunksCountMax = 256;
 /** At each end of a run of copies, about one stored chunk differs. */
 const unsharedRunBytes = mib;
 
@@ -43,7 +45,8 @@ export function planDelta(base: ChunkList, target: ChunkList): Delta {
     const length = target.lengthOf(chunk);
     const mayCopy = copiedBytes + length <= transferLimits.deltaCopyFactorMax * base.bytes;
     const found = mayCopy ? index.find(target, chunk, next) : undefined;
-    if (found !== undefined) [next, copiedBytes] = [found + 1, copiedBytes + length];
+    if (found !== undefined) copiedBytes += length;
+    next = (found ?? next) + 1;
     appendStep(steps, { chunk, start, length, baseStart: found === undefined ? undefined : index.startOf(found) });
   }
   return { steps, copiedBytes };
@@ -103,7 +106,11 @@ export class BaseIndex {
   find(list: ChunkList, chunk: number, preferred = Infinity): number | undefined {
     if (preferred < this.base.count && this.base.isSameChunk(preferred, list, chunk)) return preferred;
     const entry = this.#slots[this.#slotOf(list, chunk)]!;
-    return entry === 0 ? undefined : entry - 1;
+    if (entry === 0) return undefined;
+    // Empty space after an edit is copied from its own place. The conversion of the base reads all that no copy covers.
+    const end = entry <= preferred ? Math.min(this.base.count, preferred + searchedChunksCountMax) : 0;
+    for (let later = preferred + 1; later < end; later++) if (this.base.isSameChunk(later, list, chunk)) return later;
+    return entry - 1;
   }
 
   startOf(chunk: number): number {

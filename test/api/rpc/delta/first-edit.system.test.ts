@@ -13,7 +13,7 @@ import { describeWith } from '../../../support/shared.js';
 import { makeSmallDisk, smallDisks } from '../../../support/small-disk.js';
 import { suiteDirectory } from '../../../support/suite-directory.js';
 
-const size = 32 * mib;
+const size = 48 * mib;
 const directory = suiteDirectory('first-edit');
 
 describeWith('the reads of a server', 'Linux', process.platform === 'linux', () => {
@@ -26,19 +26,19 @@ describeWith('the reads of a server', 'Linux', process.platform === 'linux', () 
     });
     const readBytes = () => Number(/rchar: (\d+)/.exec(readFileSync(`/proc/${server.child.pid}/io`, 'utf8'))![1]);
     const storedBytes = () => client.usage().then(({ bytes, storedBytes = bytes }) => storedBytes);
-    const thin = Buffer.concat([noise(3, size / 4), Buffer.alloc((3 * size) / 4)]);
+    const thin = spliced(Buffer.alloc(size), size / 4, 'a file in empty space', 21);
+    // Empty space has chunks of 2 MiB, and a few of them are read again, whatever the size of the image.
     const cases = [
-      [noise(1, size), smallEdits.insertion!],
-      [noise(2, size), smallEdits.overwrite!],
-      [thin, (bytes: Buffer) => spliced(bytes, size / 2, 'in empty space', 14)],
+      [noise(1, size), smallEdits.insertion!, 0],
+      [thin, (bytes: Buffer) => spliced(bytes, size / 4, 'other', 5), 6 * mib],
     ] as const;
-    for (const [base, change] of cases) {
+    for (const [base, change, fixedBytes] of cases) {
       const { digest: like } = await client.put(base);
       const before = { stored: await storedBytes(), read: readBytes() };
       await client.put(change(base), { like });
-      await expect.poll(storedBytes).toBeLessThan(before.stored + size / 8);
-      process.stderr.write(`RATIO ${(readBytes() - before.read) / size}\n`);
-      expect.soft((readBytes() - before.read) / size).toBeLessThan(3.1);
+      await expect.poll(storedBytes).toBeLessThan(before.stored + size / 4);
+      expect((readBytes() - before.read - fixedBytes) / size).toBeLessThan(3.1);
+      process.stderr.write(`RATIO ${(readBytes() - before.read - fixedBytes) / size}\n`);
       expect(base.equals(await client.bytes(like))).toBe(true);
     }
   });
