@@ -1,9 +1,10 @@
 // What ten versions of a large blob cost, on each kind of deployment.
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { hashHex } from '../../src/base/digest.js';
 import { mib } from '../../src/base/units.js';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
@@ -173,5 +174,47 @@ describe('three replicas', () => {
       space,
     });
     for (const each of group.urls) await expectStored(each, last);
+  }, 300_000);
+
+  /** Stores a base, and counts the whole copies of it and of its edit. */
+  async function storeBase(base: Buffer) {
+    const { group, directory } = cluster();
+    const client = connect(group.urls[0]!);
+    onTestFinished(() => client.close());
+    const { digest: like } = await client.put(base, { copiesMin: 3 });
+    const edited = smallEdits.insertion!(base);
+    const hashes = [like, digestBlob(edited)].map(({ hash }) => hashHex(hash));
+    const wholeCopies = () =>
+      group.names
+        .flatMap((name) => readdirSync(join(directory, name, 'large'), { recursive: true }))
+        .filter((path) => hashes.some((hash) => path.includes(hash))).length;
+    expect(wholeCopies()).toBe(3);
+    return { client, edited, wholeCopies, edit: () => client.put(edited, { like }) };
+  }
+
+  it('read the image once each, and twice more, for a first edit', async () => {
+    const { edit, wholeCopies } = await storeBase(noise(2, size));
+    const readBytes = ioOf('rchar', ...cluster().group.pids);
+    const before = readBytes();
+    await edit();
+    await expect.poll(wholeCopies).toBe(0);
+    process.stderr.write(`RATIO ${(readBytes() - before) / size}\n`);
+    // Two replicas also receive the chunks, which counts as reading.
+    expect((readBytes() - before) / size).toBeLessThan(2 + 3 * 1.1 + 2 * 1.05);
+  }, 300_000);
+
+  it('convert an edit and its base when a missing replica has returned', async () => {
+    const { group } = cluster();
+    const base = noise(3, 16 * mib);
+    const { client, edited, edit, wholeCopies } = await storeBase(base);
+    const name = group.names[2]!;
+    await group.kill(name, 'SIGTERM');
+    const nodes = await client.cluster();
+    await expect.poll(() => nodes.nodes({})).toContainEqual(expect.objectContaining({ isOnline: false }));
+    await edit();
+    expect(wholeCopies()).toBe(5);
+    await group.start(name);
+    await expect.poll(wholeCopies, { timeout: 120_000, interval: 500 }).toBe(0);
+    for (const url of group.urls) await expectStored(url, base, edited);
   }, 300_000);
 });

@@ -43,7 +43,13 @@ class SavingLife {
   ) {
     this.#cache = random.chance(0.5) ? { ...cache, ...(hasFirstEdits && { bytesMax: 1_200_000 }) } : undefined;
     const keepMilliseconds = 1000 * (this.#cache?.keepSeconds ?? Number.POSITIVE_INFINITY);
-    const world = { clock: this.#clock, keepMilliseconds, readsAfterDelete: true, deletesAreFinal: true, hasFirstEdits };
+    const world = {
+      clock: this.#clock,
+      keepMilliseconds,
+      readsAfterDelete: true,
+      deletesAreFinal: true,
+      hasFirstEdits,
+    };
     this.clients = new SharingClients(world, random);
   }
 

@@ -184,7 +184,9 @@ async function writeEdit(
   if (sink === undefined) return store.write(bytes, { expect: digest });
   const deps = { sink, chunking: { kind: 'fixed', chunkBytes }, budget: new ByteBudget(2 ** 24) } as const;
   const write = (source: AsyncIterable<Uint8Array>) => writeEdited(deps, source, { expect: digest, signal: undefined });
-  return stack.write(streamOf(pieces), { expect: digest, asChunks: { newBytes: 0, write } }).finally(() => sink.close());
+  return stack
+    .write(streamOf(pieces), { expect: digest, asChunks: { newBytes: 0, write } })
+    .finally(() => sink.close());
 }
 
 /** Whether `editedBase` is stored in the chunks of its edit. The server itself would cut far fewer. */

@@ -40,7 +40,13 @@ export async function planUpload(
   size: number,
   { bases, open, signal, isLocalFirst }: DeltaUpload & Pick<Comparison, 'isLocalFirst'>,
 ): Promise<PlannedUpload | undefined> {
-  const lists = await listBothSides(service, { targetBytes: size, local: piecesOf(open), stored: bases, signal, isLocalFirst });
+  const lists = await listBothSides(service, {
+    targetBytes: size,
+    local: piecesOf(open),
+    stored: bases,
+    signal,
+    isLocalFirst,
+  });
   if (lists?.local.bytes !== size) return undefined;
   const best = lists.stored
     .map(({ content, list }) => ({ base: content, ...planDelta(list, lists.local) }))

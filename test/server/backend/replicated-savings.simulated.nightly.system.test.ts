@@ -111,7 +111,11 @@ async function collect({ store }: SharingNode): Promise<void> {
 }
 
 /** Returns the forms in which blobs were read. */
-async function simulate(random: SeededRandom, faultsCount: number, hasFirstEdits: boolean): Promise<ReadonlySet<string | undefined>> {
+async function simulate(
+  random: SeededRandom,
+  faultsCount: number,
+  hasFirstEdits: boolean,
+): Promise<ReadonlySet<string | undefined>> {
   const cluster = new SimulatedCluster(random);
   const { clock } = cluster;
   const disks = new SavingDisks(cluster, random);

@@ -1,8 +1,9 @@
 // What the first edit of a whole blob costs a server, with the conversion of its base.
 
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { hashHex } from '../../../../src/base/digest.js';
 import { diskSpaceOf } from '../../../../src/base/node/disk-space.js';
 import { mib } from '../../../../src/base/units.js';
 import { connect } from '../../../../src/client/client.js';
@@ -18,14 +19,14 @@ const directory = suiteDirectory('first-edit');
 
 describeWith('the reads of a server', 'Linux', process.platform === 'linux', () => {
   it('are at most 3.1 times the image', async () => {
-    const server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1'], { ownProcess: true });
+    const data = join(directory, 'data');
+    const server = await startCairnServer(['--data', data, '--workers', '1'], { ownProcess: true });
     const client = connect(server.url);
     onTestFinished(async () => {
       client.close();
       await server.stop();
     });
     const readBytes = () => Number(/rchar: (\d+)/.exec(readFileSync(`/proc/${server.child.pid}/io`, 'utf8'))![1]);
-    const storedBytes = () => client.usage().then(({ bytes, storedBytes = bytes }) => storedBytes);
     const thin = spliced(Buffer.alloc(size), size / 4, 'a file in empty space', 21);
     // Empty space has chunks of 2 MiB, and a few of them are read again, whatever the size of the image.
     const cases = [
@@ -34,11 +35,12 @@ describeWith('the reads of a server', 'Linux', process.platform === 'linux', () 
     ] as const;
     for (const [base, change, fixedBytes] of cases) {
       const { digest: like } = await client.put(base);
-      const before = { stored: await storedBytes(), read: readBytes() };
+      const isWhole = () => readdirSync(join(data, 'large'), { recursive: true }).join().includes(hashHex(like.hash));
+      expect(isWhole()).toBe(true);
+      const before = readBytes();
       await client.put(change(base), { like });
-      await expect.poll(storedBytes).toBeLessThan(before.stored + size / 4);
-      expect((readBytes() - before.read - fixedBytes) / size).toBeLessThan(3.1);
-      process.stderr.write(`RATIO ${(readBytes() - before.read - fixedBytes) / size}\n`);
+      await expect.poll(isWhole).toBe(false);
+      expect((readBytes() - before - fixedBytes) / size).toBeLessThan(3.1);
       expect(base.equals(await client.bytes(like))).toBe(true);
     }
   });
