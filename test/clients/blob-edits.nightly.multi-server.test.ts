@@ -186,7 +186,7 @@ describe('three replicas', () => {
     const hashes = [like, digestBlob(edited)].map(({ hash }) => hashHex(hash));
     const wholeCopies = () =>
       group.names
-        .flatMap((name) => readdirSync(join(directory, name, 'large'), { recursive: true }))
+        .flatMap((name) => readdirSync(join(directory, name, 'large'), { recursive: true, encoding: 'utf8' }))
         .filter((path) => hashes.some((hash) => path.includes(hash))).length;
     expect(wholeCopies()).toBe(3);
     return { client, edited, wholeCopies, edit: () => client.put(edited, { like }) };
@@ -198,7 +198,6 @@ describe('three replicas', () => {
     const before = readBytes();
     await edit();
     await expect.poll(wholeCopies).toBe(0);
-    process.stderr.write(`RATIO ${(readBytes() - before) / size}\n`);
     // Two replicas also receive the chunks, which counts as reading.
     expect((readBytes() - before) / size).toBeLessThan(2 + 3 * 1.1 + 2 * 1.05);
   }, 300_000);

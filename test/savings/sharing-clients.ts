@@ -127,7 +127,7 @@ export class SharingClients {
     try {
       const stored = await store.stat(hashes, { intent: 'hold' });
       held.splice(0, held.length, ...hashes.filter((_, at) => stored[at]));
-      const pieces = parts.map((part, at) => Object.assign(part.subarray(), stored[at] && { chunk: chunks[at] }));
+      const pieces = parts.map((part, at) => Object.assign(part.subarray(), stored[at] && { chunk: chunks[at]! }));
       return await writeEdit(node, blob, pieces, { chunkBytes: 33_000 });
     } finally {
       endHold();
