@@ -94,7 +94,8 @@ export class SharingClients {
       });
     const write = () => change('present', () => store.write(bytes, { expect: digest }));
     const splice = () => change('present', () => savings.splice(streamOf(blob.parts), lengths, { expect: digest }));
-    const edit = () => change('present', () => this.#edit(node, blob));
+    // The base gets the chunks of its edit in no other way than by its conversion.
+    const edit = bytes === editedBase.bytes ? write : () => change('present', () => this.#edit(node, blob));
     const remove = () => change('absent', () => store.delete([digest.hash]));
     const check = () => this.#alone(blob, () => this.#check(node, blob));
     const editBase = async () => {
