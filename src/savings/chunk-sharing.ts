@@ -97,7 +97,7 @@ export class ChunkSharing {
     });
   }
 
-  #cut(pieces: AsyncIterable<Uint8Array>, lengths?: readonly number[]): Chunks {
+  #cut(pieces: AsyncIterable<Uint8Array>, lengths?: readonly number[]): AsyncIterable<Uint8Array> {
     const { averageBytes } = this;
     return wholeChunks(pieces, lengths ? new ListedCutter(lengths) : createCutter({ kind: 'fastcdc', averageBytes }));
   }
@@ -111,7 +111,9 @@ export class ChunkSharing {
       const range = { start: Math.max(start, at - shift), end: Math.min(start + length, base.digest.size - shift) };
       for await (const { offset, digest, sha256 } of reader.chunksIn(range)) {
         if (offset < range.start || offset + digest.size > range.end) continue;
-        if (offset + shift > at) yield* this.#cut(blobPieces(base, { start: at, end: offset + shift }));
+        const gapBytes = offset + shift - at;
+        if (Math.min(digest.size, gapBytes || Infinity) < savingsLimits.sharedChunkBytesMin) continue;
+        if (gapBytes > 0) yield* withoutShortEnd(this.#cut(blobPieces(base, { start: at, end: at + gapBytes })));
         yield { digest, sha256 };
         at = offset + shift + digest.size;
       }
@@ -214,6 +216,22 @@ export class ChunkSharing {
       throw error;
     }
   }
+}
+
+/** Lengthens a short last chunk at the cost of the one before, because `accepts` allows none within a blob. */
+async function* withoutShortEnd(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const bytesMin = savingsLimits.sharedChunkBytesMin;
+  let held: Uint8Array | undefined;
+  for await (const chunk of chunks) {
+    if (held !== undefined && chunk.length < bytesMin) {
+      yield held.subarray(0, -bytesMin);
+      held = Buffer.concat([held.subarray(-bytesMin), chunk]);
+      continue;
+    }
+    if (held !== undefined) yield held;
+    held = chunk;
+  }
+  if (held !== undefined) yield held;
 }
 
 /** Cuts at given lengths. */

@@ -1,6 +1,8 @@
 // The conversion of the base after a first edit: obstacles, damage and power failures.
 
 import { expect, it, vi } from 'vitest';
+import { savingsLimits } from '../../src/base/limits/savings.js';
+import { ManifestReader } from '../../src/format/chunk/manifest-reader.js';
 import { damage } from '../fault/damage.js';
 import { crashDisk } from '../fault/machine.js';
 import { readBlob } from '../support/converted-blobs.js';
@@ -8,6 +10,7 @@ import { ForgetfulRowDb } from '../support/forgetful-row-db.js';
 import { seededRandom } from '../support/random.js';
 import { memoryStorage } from '../support/retained.js';
 import type { SavingServerOptions } from '../support/saving-server.js';
+import { all } from '../support/trees.js';
 import { type RunningServer, runServer } from './running-server.js';
 import { editedBase, firstEdit, hasChunksOfEdit, parts, writeFirstEdit } from './sharing-clients.js';
 
@@ -61,6 +64,19 @@ it('keeps the base if a chunk of the edit is damaged, and then cuts it from its 
   expect(server.failures).toMatchObject([{ code: 'corrupt' }]);
   expect([server.formOf(editedBase), await hasChunksOfEdit(server)]).toEqual(['chunked', false]);
   expect(Buffer.from(editedBase.bytes).equals((await readBlob(server.store, editedBase.digest.hash))!)).toBe(true);
+});
+
+it.each([10, 2 ** 19 + 10])('leaves no short chunk in a gap of %i bytes, which a restore would refuse', async (gap) => {
+  const server = await start();
+  await writeFirstEdit(server);
+  const { digest } = await server.store.write(Buffer.concat([Buffer.alloc(gap), firstEdit.bytes]));
+  const { hash, size } = firstEdit.digest;
+  const copies = [{ start: 0, baseStart: gap, length: size }];
+  await server.savings.shareBlob(digest.hash, { relative: { hash, sharedBytes: size, copies } });
+  const reader = new ManifestReader(server.store, (await server.local.encodings.manifestOf(digest.hash))!);
+  const lengths = (await all(reader.chunksFrom(0))).map((chunk) => chunk.digest.size);
+  expect(lengths.length).toBeGreaterThanOrEqual(firstEdit.parts.length);
+  expect(Math.min(...lengths)).toBeGreaterThanOrEqual(savingsLimits.sharedChunkBytesMin);
 });
 
 it('gives up a conversion that keeps failing', async () => {
