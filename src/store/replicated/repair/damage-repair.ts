@@ -15,7 +15,7 @@ import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionAt } from '../quorum/replica-set.js';
 import { findDeleted, type HideDeletedDeps } from '../read/hide-deleted.js';
 import type { LocalReplica, Recording } from '../replica/local-replica.js';
-import { type FetchBlobsDeps, fetchBlobs, isRecordOnly } from './fetch-blobs.js';
+import { type FetchBlobsDeps, fetchBlobs, findChunked } from './fetch-blobs.js';
 import { type RepairBlobDeps, repairBlob } from './repair-blob.js';
 
 /** How often a node checks for damaged replicas, and the backoff for those that no other replica could repair. */
@@ -107,7 +107,9 @@ async function repairRecord(
   const { replicas, joining, leaving } = partitionAt(map, hash).partition;
   if (![...replicas, ...joining].includes(map.self)) return false;
   const others = [...replicas, ...joining, ...leaving].filter((nodeId) => nodeId !== map.self && map.isUp(nodeId));
-  const areChunked = await Promise.all(others.map((nodeId) => isRecordOnly(deps, nodeId, digest)));
+  const areChunked = await Promise.all(
+    others.map(async (nodeId) => (await findChunked(deps, nodeId, [digest])).length > 0),
+  );
   if (!areChunked.includes(true)) return false;
   try {
     const findOn = (options?: StatOptions) =>

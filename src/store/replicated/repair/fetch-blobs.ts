@@ -73,23 +73,29 @@ export async function fetchBlobs(
     }
   };
   const isCollectable = (hash: BlobHash) => !standalone.has(hashKey(hash)) || undefined;
-  const copying = batchesOf(deps, blobs, isCollectable).map(async (batch) => {
+  const batches = batchesOf(deps, blobs, isCollectable);
+  const recordsOnly = new Set<Digest>();
+  for (const nodeId of new Set(batches.map(({ nodeId }) => nodeId))) {
+    const digests = batches.filter((batch) => batch.nodeId === nodeId).map(({ blobs }) => blobs[0]!.digest);
+    for (const digest of await findChunked(deps, nodeId, digests)) recordsOnly.add(digest);
+  }
+  const copying = batches.map(async (batch) => {
     // Throttle before taking a permit, so that a throttled move does not block a repair.
-    if (!(await isRecordOnly(deps, batch.nodeId, batch.blobs[0]!.digest)))
-      await unlessCanceled(deps.throttle(batch.bytes, signal), signal);
+    if (!recordsOnly.has(batch.blobs[0]!.digest)) await unlessCanceled(deps.throttle(batch.bytes, signal), signal);
     return deps.transfers.run(() => copy(batch));
   });
   return (await allDone<Digest[][]>(copying)).flat();
 }
 
-/** Whether a fetch from that node would transfer only a chunked record. False if the node does not respond. */
-export async function isRecordOnly(deps: FetchBlobsDeps, nodeId: string, digest: Digest): Promise<boolean> {
-  if (digest.size <= storeLimits.packedBlobBytesMax || deps.acceptedForms().storeChunked === undefined) return false;
+/** Returns the blobs of which a fetch from that node would transfer only the record; none if the node does not respond. */
+export async function findChunked(deps: FetchBlobsDeps, nodeId: string, digests: readonly Digest[]): Promise<Digest[]> {
+  const large = digests.filter(({ size }) => size > storeLimits.packedBlobBytesMax);
+  if (large.length === 0 || deps.acceptedForms().storeChunked === undefined) return [];
   const forms = await deps
     .formsAt(nodeId)
-    ?.describe([digest])
+    ?.describe(large)
     .catch(() => undefined);
-  return forms?.[0]?.manifest !== undefined;
+  return large.filter((_, at) => forms?.[at]?.manifest !== undefined);
 }
 
 function batchesOf(
