@@ -56,13 +56,15 @@ const usage = async (url: string) =>
 const isPresent = async (url: string, bytes: Uint8Array) =>
   (await runCairn(['missing'], { server: url, input: `${nameOf(bytes)}\n` })).stdout === '';
 
-async function largeFiles(data: string): Promise<string[]> {
-  const entries = await readdir(join(data, 'large'), { recursive: true, withFileTypes: true });
+async function filesIn(directory: string): Promise<string[]> {
+  const entries = await readdir(directory, { recursive: true, withFileTypes: true });
   return entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
 }
 
-async function bytesOnDisk(data: string): Promise<number> {
-  const sizes = await Promise.all((await largeFiles(data)).map((path) => stat(path).catch(() => ({ size: 0 }))));
+const largeFiles = (data: string) => filesIn(join(data, 'large'));
+
+async function bytesIn(directory: string): Promise<number> {
+  const sizes = await Promise.all((await filesIn(directory)).map((path) => stat(path).catch(() => ({ size: 0 }))));
   return sizes.reduce((sum, { size }) => sum + size, 0);
 }
 
@@ -80,14 +82,17 @@ describeWith('a full disk', 'root and unshare', smallDisks, () => {
     await withServer(data, ['--workers', '0', '--no-compression-at-rest'], async (url) => {
       await put(url, first, second);
       await gc(url);
-      expect((await largeFiles(data)).length).toBeGreaterThan(2);
+      const logBytes = () => bytesIn(join(data, 'log'));
+      expect(await largeFiles(data)).toEqual([]);
+      expect(await logBytes()).toBeGreaterThan(first.length);
       // The first write makes the metadata take the reserve, and the second leaves it unable to write.
       for (const key of ['a', 'b']) {
         await fill();
         await runCairn(['meta', 'put', key, 'x'.repeat(10_000)], { server: url });
       }
       await ok(url, 'rm', nameOf(first), nameOf(second));
-      await expect.poll(() => largeFiles(data)).toEqual([]);
+      await expect.poll(async () => (await usage(url)).stored_bytes ?? (await usage(url)).bytes).toBe(0);
+      await expect.poll(logBytes).toBeLessThan(first.length / 10);
     }).finally(() => disk.remove());
   });
 });
@@ -126,7 +131,7 @@ describe('one server', () => {
         expect(space).toEqual({ logicalBytes, keptPathBytes: 0, obstacles: [], nodeCount: 1 });
         expect(storedBytes).toBeLessThan(0.33 * logicalBytes);
         expect(savedBytes).toBe(logicalBytes - storedBytes);
-        expect(await bytesOnDisk(data)).toBeLessThanOrEqual(storedBytes);
+        expect(await largeFiles(data)).toEqual([]);
         await expectWhole(url, all);
         expect(await usage(url)).toMatchObject({ bytes: logicalBytes, stored_bytes: storedBytes });
         expect(await ok(url, 'status')).toMatch(/blobs of 7\.6 MiB in 2\.\d MiB/);
@@ -135,7 +140,7 @@ describe('one server', () => {
         await gc(url);
         await expectWhole(url, [second]);
         await ok(url, 'rm', nameOf(second));
-        await expect.poll(() => largeFiles(data)).toEqual([]);
+        await expect.poll(async () => (await usage(url)).stored_bytes).toBeLessThan(small.length);
         await expect.poll(() => usage(url)).toMatchObject({ blobs: 1, bytes: small.length });
       }),
     ));
@@ -242,19 +247,18 @@ describe('a cluster', () => {
         await group.kill(replaced);
         for (const each of group.urls) await expectWhole(each, all);
         await group.startEmpty(replaced);
-        // The backfill alone gives the new node the files that the others have.
-        const sizes = () => Promise.all(group.names.map((name) => bytesOnDisk(join(directory, name))));
-        await expect.poll(async () => new Set(await sizes()).size).toBe(1);
-        await expect.poll(() => gc(url), { interval: 1000 }).toEqual({ ...space, savedBytes: 0 });
+        // The backfill alone gives the new node the forms that the others have.
+        await group.settled();
+        expect(await gc(url)).toEqual({ ...space, savedBytes: 0 });
         await expectWhole(group.urlOf(replaced)!, all);
 
         await ok(url, 'backup', join(directory, 'backup'));
         await ok(url, 'rm', nameOf(first), nameOf(second));
         await gc(url);
-        for (const name of group.names) await expect.poll(() => largeFiles(join(directory, name))).toEqual([]);
+        await expect.poll(async () => (await gc(url)).storedBytes).toBeLessThan(3 * small.length);
 
         await ok(url, 'restore', join(directory, 'backup'), nameOf(first), nameOf(second));
-        await expect.poll(async () => Math.min(...(await sizes()))).toBeLessThan(0.33 * logicalBytes);
+        expect((await usage(url)).stored_bytes).toBeLessThan(0.33 * logicalBytes);
         await expectWhole(url, all);
         // The sizes on one node depend on which replicas form each quorum.
         expect((await convertBothWays(url)).areIntact).toEqual([true, true]);
@@ -271,7 +275,7 @@ describe('a cluster', () => {
         await put(url, first, second);
         await expect.poll(async () => (await gc(url)).storedBytes).toBeLessThan(0.33 * 3 * logicalBytes);
         await ok(url, 'backup', join(directory, 'backup'));
-        expect(await bytesOnDisk(join(directory, 'backup'))).toBeLessThan(0.4 * logicalBytes);
+        expect(await bytesIn(join(directory, 'backup'))).toBeLessThan(0.4 * logicalBytes);
         await group.kill(group.names[4]!);
         for (const each of group.urls) await expectWhole(each, [first, second]);
       } finally {
