@@ -78,6 +78,19 @@ describeWith('a cluster', 'the I/O counters of Linux', ioCounters, () => {
     expect(group.log(replaced).match(/a blob is damaged/g)).toHaveLength(image.digests.length);
     await expectShared();
   });
+
+  it('reads about the stored size in a drain', async () => {
+    const { directory, repository, image } = await backUpImage();
+    const group = await startGroup(directory);
+    const [server, drained] = [group.urls[0]!, group.names[2]!];
+    await succeed(['restore', repository], { server });
+    await group.join('master-4');
+    await group.settled();
+    const drain = () => succeed(['cluster', 'drain', drained, 'on', '--wait'], { server });
+    expect(await mostRead(group.pids, drain)).toBeLessThan(readFactorMax * image.storedBytes);
+    await group.kill(drained);
+    for (const url of group.urls) await checkVersions(url, image);
+  });
 });
 
 describeWith('beside the last release', 'the whole git history', findRelease('0.8.0'), (release) => {
