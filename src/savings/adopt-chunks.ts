@@ -2,7 +2,8 @@
 // first, so that the chunks stay from their verification on. After a failure the caller must release it.
 //
 // A new record trusts that its manifest belongs to the blob, so the manifest must come from a store or an admin. The whole
-// blob is hashed only if the record replaces a good copy, or a record whose damage no lost chunk explains.
+// blob is hashed only if the source has marked it as damaged, or if the record replaces a good copy, or a record whose damage
+// no lost chunk explains.
 
 import { throwIfCanceled, yieldTurn } from '../base/async/interruptible.js';
 import { type Digest, formatHash, hashesEqual, hashKey } from '../base/digest.js';
@@ -26,6 +27,8 @@ export interface AdoptChunksDeps {
 export interface AdoptOptions extends Omit<ChunkedWrite, 'writer'> {
   /** The caller has checked the manifest and its chunks, and holds them. */
   readonly isVerified?: true | undefined;
+  /** See `StoredForm.isSuspect`. */
+  readonly isSuspect?: true | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -34,7 +37,7 @@ export async function adoptChunks(
   { backend, claims, store }: AdoptChunksDeps,
   digest: Digest,
   manifest: Manifest,
-  { signal, isVerified, ...options }: AdoptOptions,
+  { signal, isVerified, isSuspect, ...options }: AdoptOptions,
 ): Promise<boolean> {
   const { hash, size } = digest;
   if (manifest.bytes !== size || manifest.chunkCount < 2 || size <= storeLimits.packedBlobBytesMax) {
@@ -45,9 +48,11 @@ export async function adoptChunks(
     const writer = (await claims.join(hash, manifest)) ?? (await claims.add(hash, manifest, check));
     const pause = () => yieldTurn(signal);
     const hashWhole = () => verifyChunks(backend.chunks, digest, manifest, pause);
-    const isMarked = backend.store.findStored(hash)?.isDamaged && !claims.incomplete.delete(hashKey(hash));
-    const suspect = isMarked ? await backend.store.manifestOf(hash) : undefined;
-    if (!options.creates || (suspect !== undefined && hashesEqual(suspect.root, manifest.root))) await hashWhole();
+    const isMarked =
+      backend.store.findStored(hash)?.isDamaged && claims.damageCauses.get(hashKey(hash)) !== 'lost chunk';
+    const marked = isMarked ? await backend.store.manifestOf(hash) : undefined;
+    if (!options.creates || isSuspect || (marked !== undefined && hashesEqual(marked.root, manifest.root)))
+      await hashWhole();
     else if (!isVerified) {
       await refuseMissing({ backend, blobs: store }, manifest, pause).catch((error: unknown) => {
         // A lookup needs a quorum, but a read needs only one replica.
@@ -56,6 +61,7 @@ export async function adoptChunks(
       });
     }
     throwIfCanceled(signal);
+    claims.damageCauses.delete(hashKey(hash));
     return backend.store.storeChunked(digest, manifest, { writer, ...options });
   });
 }

@@ -41,16 +41,22 @@ export function checkChunked(deps: CheckChunkedDeps, hash: BlobHash, pause: Paus
     const isClaimed = claimed.some((claim) => claims.covers(claim, manifest.root));
     // The cluster may have collected unclaimed chunks while this node was offline. Its own copies then prove nothing.
     const asksCluster = !isClaimed && backend.replicas() !== undefined && deps.trust.state === 'trusted';
+    const [causes, key] = [claims.damageCauses, hashKey(hash)];
     const check = () =>
       refuseMissing(deps, manifest, pause, asksCluster).catch((error: unknown) => {
-        if (errorCode(error) === 'corrupt') claims.incomplete.set(hashKey(hash), true);
+        if (errorCode(error) === 'corrupt' && !causes.has(key)) causes.set(key, 'lost chunk');
         throw error;
       });
     try {
       if (blob.isDamaged || isClaimed) await check();
       else await claims.add(hash, manifest, check);
-      const wasIncomplete = claims.incomplete.delete(hashKey(hash));
-      if (whole || (blob.isDamaged && !wasIncomplete)) await verifyChunks(backend.chunks, blob, manifest, pause);
+      if (whole || (blob.isDamaged && causes.get(key) !== 'lost chunk')) {
+        await verifyChunks(backend.chunks, blob, manifest, pause).catch((error: unknown) => {
+          if (errorCode(error) === 'corrupt') causes.set(key, 'whole hash');
+          throw error;
+        });
+      }
+      causes.delete(key);
       if (blob.isDamaged) await store.storeChunked(blob, manifest, { writer: await claims.add(hash, manifest, check) });
       return true;
     } catch (error) {

@@ -33,8 +33,8 @@ export interface ChunkClaimsDeps {
 export class ChunkClaims {
   /** An estimate of all servers' claims: the last full count, with this server's changes since. */
   count = 0;
-  /** Damaged blobs that this process has seen without one of their chunks, by `hashKey`. That explains their marks. */
-  readonly incomplete = boundedMap<string, true>(savingsLimits.pendingClaimsCountMax);
+  /** Why this process has found chunked blobs damaged, by `hashKey`. Only a `lost chunk` spares a blob the whole hash. */
+  readonly damageCauses = boundedMap<string, 'lost chunk' | 'whole hash'>(savingsLimits.pendingClaimsCountMax);
   readonly #locks = new NameLocks();
   /** Blobs that the cluster has deleted, and that other nodes still claim, by `hashKey`. */
   readonly #deleted = new Set<string>();

@@ -58,6 +58,20 @@ it('keeps a record marked once a whole check has found that its chunks form anot
   expect(await isPresent(other)).toBe(false);
 });
 
+it.each(['check', 'copy'])('keeps that mark in a %s after a lost chunk has come back', async (step) => {
+  const { local, savings, manifest, isPresent } = await runReplica();
+  const other = blobOfParts(2, 1, 0);
+  const check = (whole?: true) => savings.tracker.checkBlobs(async () => {}, whole);
+  await savings.storeChunkedReplica(other.digest, manifest, {});
+  await check(true);
+  await local.delete([named(parts[1]!).digest.hash]);
+  await check();
+  await local.write(parts[1]!, { collectable: 'chunk' });
+  if (step === 'check') await check();
+  else await expect(savings.storeChunkedReplica(other.digest, manifest, {})).rejects.toMatchObject({ code: 'corrupt' });
+  expect(await isPresent(other)).toBe(false);
+});
+
 it('stores a restored blob whole if it cannot reach all replicas', async () => {
   const replicas = { required: 3, others: [], ...noEdits, holdersOf: () => [], drop: async () => {} };
   const { store, savings, holds } = await runServer({

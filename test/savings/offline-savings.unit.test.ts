@@ -197,6 +197,16 @@ it('finds a record whose chunks form another blob with a whole check, and then r
   await restore(all);
 });
 
+it('restores no record that a whole check has marked', async () => {
+  const { repository, serverForms, convert, backUp, restore } = await start();
+  await convert(first, second);
+  await backUp({ forms: withManifestOfFirst(serverForms) });
+  await repository.check(new AbortController().signal, { expect() {}, advance() {} }, true);
+  const { store, losses } = await restore([first, small]);
+  expect(store.has(second.digest.hash)).toBe(false);
+  expect(losses).toMatchObject([{ code: 'corrupt' }]);
+});
+
 it('gives up no plain copy for chunks that form another blob', async () => {
   const { server, kv, serverForms, convert, backUp, restore } = await start();
   await server.store.write(second.bytes);

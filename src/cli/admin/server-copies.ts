@@ -90,7 +90,8 @@ export async function targetAt(
     },
     writeFramed: frames ? (blobs, collectable) => copies.writeBatch(blobs, flagOf(collectable)) : undefined,
     storeChunked: chunks
-      ? (digest, { root }, { collectable }) => copies.writeChunked(digest, root, collectable, { isTrusted: true })
+      ? (digest, { root }, { collectable, isSuspect }) =>
+          copies.writeChunked(digest, root, collectable, { isTrusted: !isSuspect })
       : undefined,
   };
 }

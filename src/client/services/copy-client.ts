@@ -30,10 +30,10 @@ export class CopyClient {
     return digests.map(({ size }, index) => {
       const form = forms[index];
       if (form === undefined || form.isMissing) return undefined;
-      const { isCompressed, isChunk, manifest: root, chunkCount } = form;
+      const { isCompressed, isChunk, manifest: root, chunkCount, isSuspect } = form;
       const manifest =
         root.length === 0 ? undefined : { root: toHash(root), bytes: size, chunkCount: Number(chunkCount) };
-      return { isCompressed, isChunk, manifest };
+      return { isCompressed, isChunk, manifest, ...(isSuspect && { isSuspect }) };
     });
   }
 

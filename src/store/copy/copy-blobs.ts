@@ -63,6 +63,7 @@ interface Batch {
   readonly collectable: Collectable | undefined;
   readonly isCompressed: boolean;
   readonly manifest: Manifest | undefined;
+  readonly isSuspect: true | undefined;
   bytes: number;
 }
 
@@ -131,7 +132,7 @@ function batchesOf(
     const name = `${collectable} ${isCompressed}`;
     let batch = manifest === undefined ? open.get(name) : undefined;
     if (batch === undefined || batch.bytes + digest.size > clientLimits.batchReadBytesMax) {
-      batch = { digests: [], collectable, isCompressed, manifest, bytes: 0 };
+      batch = { digests: [], collectable, isCompressed, manifest, isSuspect: form?.isSuspect, bytes: 0 };
       batches.push(batch);
       if (manifest === undefined) open.set(name, batch);
     }
@@ -154,7 +155,8 @@ async function copyWhole(deps: Copy, { digests, collectable, isCompressed, bytes
 }
 
 /** Falls back to a plain copy, which also decides whether the blob is lost. */
-async function copyChunked(deps: Copy, { digests, manifest, collectable }: Batch, lock: Semaphore): Promise<void> {
+async function copyChunked(deps: Copy, batch: Batch, lock: Semaphore): Promise<void> {
+  const { digests, manifest, collectable, isSuspect } = batch;
   const { from, to, signal } = deps;
   const digest = digests[0]!;
   const losses = new Map<Digest, Loss>();
@@ -176,7 +178,7 @@ async function copyChunked(deps: Copy, { digests, manifest, collectable }: Batch
     if (!to.hasChunks) await lock.run(() => copyAll(parts, chunksAndNodes(from, manifest!, onLost)));
     if (losses.size > 0) break;
     try {
-      return await to.storeChunked!(digest, manifest!, { collectable, signal });
+      return await to.storeChunked!(digest, manifest!, { collectable, signal, isSuspect });
     } catch (error) {
       // The target cannot read a node or a chunk, which nevertheless counts as present.
       if (errorCode(error) === 'storage') break;
@@ -184,8 +186,11 @@ async function copyChunked(deps: Copy, { digests, manifest, collectable }: Batch
     }
   }
   const loss = lostChunk && (await readAtChunk(from, digest, manifest!, lostChunk).catch(lossIn));
-  if (loss === undefined) await copyPlain({ ...deps, collectable }, digests, losses);
-  else deps.onLost(digest, loss);
+  if (loss !== undefined) return deps.onLost(digest, loss);
+  await copyPlain({ ...deps, collectable }, digests, losses).catch((cause: unknown) => {
+    if (!isSuspect || errorCode(cause) !== 'digest_mismatch') throw cause;
+    deps.onLost(digest, new CairnError('corrupt', "the blob's chunks have another hash", { cause }));
+  });
 }
 
 /** Reads the blob where it has this chunk. A plain copy would read all that comes before, to meet the same error. */

@@ -15,11 +15,14 @@ export interface FramedBlob {
   readonly frames: readonly Uint8Array[];
 }
 
-/** Checks a manifest, claims its chunks, and then writes the record. Throws `corrupt` or `conflict` if a chunk is missing. */
+/**
+ * Checks a manifest, claims its chunks, and then writes the record. Throws `corrupt` or `conflict` if a chunk is missing.
+ * If the manifest `isSuspect`, it hashes the whole blob first.
+ */
 export type StoreChunked = (
   digest: Digest,
   manifest: Manifest,
-  options: Pick<WriteOptions, 'collectable' | 'signal'>,
+  options: Pick<WriteOptions, 'collectable' | 'signal'> & { readonly isSuspect?: true | undefined },
 ) => Promise<void>;
 
 export interface CopyTarget extends Pick<BlobStore, 'stat' | 'write' | 'writeMany'> {

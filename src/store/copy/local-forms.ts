@@ -24,7 +24,8 @@ export function localForms(store: Pick<BlobStore, 'stat'>, records: FormRecords)
           blob.encoding === 'chunked'
             ? await records.manifestOf(hash).catch((error: unknown) => void lossIn(error))
             : undefined;
-        return { isCompressed: blob.encoding === 'compressed', isChunk: blob.isChunk, manifest };
+        const form = { isCompressed: blob.encoding === 'compressed', isChunk: blob.isChunk, manifest };
+        return manifest !== undefined && blob.isDamaged ? { ...form, isSuspect: true } : form;
       });
     },
     readFrames: (pieces, buffers) =>

@@ -15,6 +15,8 @@ export interface StoredForm {
   readonly isChunk: boolean;
   /** Set if the blob is stored as chunks. */
   readonly manifest: Manifest | undefined;
+  /** The chunked blob is marked as damaged, so its manifest may be that of another blob. */
+  readonly isSuspect?: true;
 }
 
 /** The next `readBytesMax` bytes of a blob, or the rest of it. `start` is a multiple of that limit. */

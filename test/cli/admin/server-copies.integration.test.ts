@@ -78,6 +78,19 @@ it.each(['disk', 'bucket'])('replaces a chunk with unnoticed damage on a %s, bef
   for (const each of versions) expect(each.equals(await target.bytes(digestBlob(each)))).toBe(true);
 });
 
+it('does not trust the manifest of a blob that the source has marked as damaged', async () => {
+  const [source, target] = [await startSource(), await start()];
+  const [copies, other] = [await source.copies(), digestBlob(new Uint8Array(large.length))];
+  const { root } = (await copies.describe([digests[0]!]))[0]!.manifest!;
+  await copies.writeChunked(other, root, undefined, { isTrusted: true });
+  for await (const _ of (await source.scrub()).checkAll({ whole: true }));
+  const [from, to] = [await sourceAt(source, signal), await targetAt(target, signal)];
+  const release = await (await target.retention()).holdParts();
+  const lost: unknown[] = [];
+  await copyBlobs({ from, to, collectable: undefined, onLost: (blob) => lost.push(blob) }, [other]).finally(release);
+  expect([lost, await target.stat([other.hash])]).toEqual([[other], [undefined]]);
+});
+
 it('writes plain blobs to a server that neither compresses nor shares, which refuses frames', async () => {
   const target = await start({ chunkSharing: false, compressionAtRest: false });
   await copy(await startSource(), target);
