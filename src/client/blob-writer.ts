@@ -27,6 +27,7 @@ import {
   putMany,
 } from './blobs/put-many.js';
 import { type BytesInput, bytesArgument, type ContentInput, sourceArgument } from './content-argument.js';
+import { deltaOrWhole } from './delta/fall-back.js';
 import type { PendingCalls } from './pending-calls.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import {
@@ -144,11 +145,8 @@ export class BlobWriter {
   async #put(source: BlobSource | Blob, digest: Digest, options: SendOptions): Promise<PutResult> {
     const { asPart, like, onReused, openRange, compared, ...how } = options;
     if (!(source instanceof Uint8Array) || source.length > clientLimits.batchedBlobBytesMax) {
-      const existed = await this.#putWithoutUpload(source, digest, options);
-      return {
-        digest,
-        existed: existed ?? (await this.connection.upload(digest, source, { ...how, asParts: asPart })),
-      };
+      const uploadWhole = () => this.connection.upload(digest, source, { ...how, asParts: asPart });
+      return { digest, existed: await deltaOrWhole(this.#putWithoutUpload(source, digest, options), uploadWhole) };
     }
     const { signal, onSent, copiesMin } = how;
     const pack = packBlobs([{ digest, bytes: source }]);

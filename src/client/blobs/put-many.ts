@@ -15,6 +15,7 @@ import type { BlobSource, NamedBlob } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { digestArgument, isExactDigest, sequenceArgument, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
+import { deltaOrWhole } from '../delta/fall-back.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
 import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from '../transport/delta-calls.js';
 import { failingAsSource, fatalTransferCodes, sourceError, toCairnError } from '../transport/error-codes.js';
@@ -236,7 +237,8 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     try {
       const { onSent } = this.options;
       const how = { signal: this.#signal, onSent, reopen: () => opened(item) };
-      const existed = (await this.#putDelta(item)) ?? (await this.calls.upload(item.digest, await opened(item), how));
+      const uploadWhole = async () => this.calls.upload(item.digest, await opened(item), how);
+      const existed = await deltaOrWhole(this.#putDelta(item), uploadWhole);
       this.#stored([item, ...others], existed);
       return true;
     } catch (error) {

@@ -87,7 +87,6 @@ export class DeltaClient implements DeltaCalls {
       }
     };
     const existed = await orFallBack(send(1), signal);
-    // A whole upload needs the same space, and its refusal would explain less.
     if (refusal !== undefined) throw refusal;
     return existed;
   }

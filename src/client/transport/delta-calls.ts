@@ -52,7 +52,8 @@ export interface DeltaCalls {
   compareBlob(size: number, upload: DeltaUpload): Promise<ComparedBlob>;
   /**
    * Stores a blob by sending only what a base lacks, and resolves to whether it already existed. Resolves to undefined
-   * if that is not worthwhile or fails, and the caller must then upload the whole blob. Throws only `canceled`.
+   * if that is not worthwhile or fails, and the caller must then upload the whole blob. Throws only `canceled`, and the
+   * `first_edit` refusal, which `deltaOrWhole` handles.
    */
   uploadBlob(
     digest: Digest,

@@ -2,8 +2,9 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Code, createClient } from '@connectrpc/connect';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { type Digest, formatHash, hashHex } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { mib } from '../../../../src/base/units.js';
 import { connect } from '../../../../src/client/client.js';
@@ -12,6 +13,7 @@ import { ChunkList } from '../../../../src/format/delta/chunk-list.js';
 import { DeltaService } from '../../../../src/gen/cairn/v1/delta_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../../../src/server/config/config.js';
+import { AdmittingStore } from '../../../../src/store/cas/admitting-store.js';
 import { outboardPath } from '../../../../src/store/cas/outboards/outboard-paths.js';
 import { sequence } from '../../../conformance/wire-blobs.js';
 import { allProtocols } from '../../../conformance/wire-protocols.js';
@@ -209,6 +211,17 @@ it('does not rely on a damaged chunk in a bucket for bytes that it has received'
     bucket: { ...bucket, objects: new MemoryObjectStore(objects.objects) },
   });
   await after.edit(second, smallEdits.append!(first));
+});
+
+it.each(['put', 'putMany'])('%s sends the whole blob if only its first edit lacks space', async (method) => {
+  const { client } = await start();
+  const write = vi.spyOn(AdmittingStore.prototype, 'write').mockRejectedValueOnce(new CairnError('no_space', 'full'));
+  onTestFinished(() => write.mockRestore());
+  const [like, digest] = [digestBlob(first), digestBlob(second)];
+  if (method === 'put') await client.put(second, { like });
+  else await client.putMany([{ digest, open: () => second, like: async () => like }]);
+  expect(write.mock.calls.map(([, options]) => options?.asChunks !== undefined)).toEqual([true, false]);
+  expect(second.equals(await client.bytes(digest))).toBe(true);
 });
 
 it('downloads the base of a first edit twice from a bucket', async () => {
