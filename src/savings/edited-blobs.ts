@@ -11,19 +11,29 @@ import type { TaskRunner } from '../base/tasks/task-runner.js';
 import type { Manifest } from '../format/chunk/manifest-builder.js';
 import type { Retention } from '../store/gc/retaining-store.js';
 import { PendingBlob } from './pending-blob.js';
-import type { CopiedRange, NodeSavings, SavingsBackend, ShareOptions } from './savings-backend.js';
+import {
+  allTakeChunked,
+  type CopiedRange,
+  type NodeSavings,
+  type SavingsBackend,
+  type ShareOptions,
+} from './savings-backend.js';
 import type { BlobEdit, BlobEdits, BlobSink } from './write-edited.js';
 
 /** Blobs that wait for their conversion. Further ones wait until they are cold. */
 const pendingConversionsCountMax = 65_536;
-/** The pause after an obstacle or a failure. The failures must outlast the time in which a dead node still counts as online. */
+/** The shortest pause after an obstacle or a failure. The failures must outlast the time in which a dead node counts as online. */
 const editConversionRetryMilliseconds = 5000;
+/** Later pauses are this fraction of the time that the blob has waited. */
+const editConversionPauseFraction = 0.1;
+const editConversionWaitMillisecondsMax = 24 * 3_600_000;
 const editConversionFailuresCountMax = 12;
 
 interface PendingConversion {
   readonly hash: BlobHash;
   relative: ShareOptions['relative'];
-  /** A monotonic time. */
+  /** Monotonic times. */
+  readonly since: number;
   dueAt: number;
   failuresCount: number;
 }
@@ -74,8 +84,7 @@ export class EditedBlobs implements BlobEdits {
     // A base whose path is known is never converted, so the blob would have no chunks to share.
     if (edit.wholeBase !== undefined && backend.store.findStored(edit.wholeBase)?.isPathKnown) return undefined;
     const isReplicated = backend.replicas() !== undefined;
-    const allAgree = backend.replicas()?.others.every(({ takesChunked }) => takesChunked) ?? true;
-    if (!allAgree) return undefined;
+    if (!allTakeChunked(backend)) return undefined;
     if (!(await mayShare())) {
       for (const hash of [edit.wholeBase, edit.digest.hash]) if (hash) this.#convertLater(hash, undefined);
       return undefined;
@@ -117,22 +126,30 @@ export class EditedBlobs implements BlobEdits {
     // Without a relative, there is an obstacle now.
     if (relative === undefined && this.#pending.has(key)) return;
     const delay = relative === undefined ? editConversionRetryMilliseconds : 0;
-    this.#pending.set(key, { hash, relative, dueAt: this.deps.clock.monotonic() + delay, failuresCount: 0 });
+    const since = this.deps.clock.monotonic();
+    this.#pending.set(key, { hash, relative, since, dueAt: since + delay, failuresCount: 0 });
     this.#task.wake(delay);
   }
 
   async #convertPending(): Promise<void> {
     const { clock, mayShare } = this.deps;
     const task = this.#task;
+    let hasObstacle = false;
     for (const [key, pending] of this.#pending) {
+      if (task.isClosed) return;
       if (pending.dueAt > clock.monotonic()) continue;
-      if (task.isClosed || !(await mayShare())) break;
-      const hasEnded = await task.waitFor(this.#convert(pending));
-      pending.dueAt = clock.monotonic() + editConversionRetryMilliseconds;
+      hasObstacle ||= !(await mayShare());
+      const hasEnded = !hasObstacle && (await task.waitFor(this.#convert(pending)));
+      const waited = clock.monotonic() - pending.since;
+      const pause = Math.max(editConversionRetryMilliseconds, editConversionPauseFraction * waited);
+      pending.dueAt = clock.monotonic() + pause;
       // Another edit of the same base may have taken its place.
-      if (hasEnded && this.#pending.get(key) === pending) this.#pending.delete(key);
+      if (this.#pending.get(key) !== pending) continue;
+      if (hasEnded || waited >= editConversionWaitMillisecondsMax) this.#pending.delete(key);
     }
-    if (this.#pending.size > 0) task.wake(editConversionRetryMilliseconds);
+    let dueAt = Number.POSITIVE_INFINITY;
+    for (const pending of this.#pending.values()) dueAt = Math.min(dueAt, pending.dueAt);
+    task.wake(Math.max(editConversionRetryMilliseconds, dueAt - clock.monotonic()));
   }
 
   /** Returns false if the conversion must be tried again. */

@@ -69,6 +69,11 @@ export interface OtherNode extends NodeSavings {
   readonly takesChunked: boolean;
 }
 
+/** Whether every other node accepts `takeChunked`. */
+export function allTakeChunked(backend: Pick<SavingsBackend, 'replicas'>): boolean {
+  return backend.replicas()?.others.every(({ takesChunked }) => takesChunked) ?? true;
+}
+
 /** The steps of `cairn gc`. In a cluster every node finishes one before any begins the next. */
 export const savingSteps = ['check-claims', 'release-claims', 'share', 'compress'] as const;
 export type SavingStep = (typeof savingSteps)[number];

@@ -22,13 +22,14 @@ import { ChunkClaims } from './chunk-claims.js';
 import { ChunkSharing } from './chunk-sharing.js';
 import { ClaimTracker } from './claim-tracker.js';
 import { EditedBlobs } from './edited-blobs.js';
-import type {
-  NodeSavings,
-  SavingStep,
-  SavingsBackend,
-  ShareOptions,
-  StepOptions,
-  StepResult,
+import {
+  allTakeChunked,
+  type NodeSavings,
+  type SavingStep,
+  type SavingsBackend,
+  type ShareOptions,
+  type StepOptions,
+  type StepResult,
 } from './savings-backend.js';
 import { type Conversion, SpaceSaver, type SpaceSaverDeps } from './space-saver.js';
 import { Splits } from './splits.js';
@@ -270,8 +271,7 @@ export class Savings implements NodeSavings {
     // A replica that got the blob after the others would miss the conversion.
     const copiesMin = backend.replicas()?.required;
     const read = () => blobPieces(new ChunkedBlob({ digest, manifest, chunks }));
-    const allAgree = backend.replicas()?.others.every(({ takesChunked }) => takesChunked) ?? true;
-    if (isTrusted && allAgree && this.#sharing.accepts(lengths) && (await this.#mayShare())) {
+    if (isTrusted && allTakeChunked(backend) && this.#sharing.accepts(lengths) && (await this.#mayShare())) {
       const write = async () => {
         await refuseMissing({ backend, blobs: this.deps.blobs }, manifest, () => yieldTurn(options.signal));
         return this.edits.storeRecords({ digest, collectable: options.collectable }, manifest);

@@ -1,12 +1,16 @@
 // The conversion of the base after a first edit: obstacles, damage and power failures.
 
+import { setImmediate } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { savingsLimits } from '../../src/base/limits/savings.js';
+import { TaskRunner } from '../../src/base/tasks/task-runner.js';
 import { ManifestReader } from '../../src/format/chunk/manifest-reader.js';
+import { EditedBlobs, type EditedBlobsDeps } from '../../src/savings/edited-blobs.js';
 import { damage } from '../fault/damage.js';
 import { crashDisk } from '../fault/machine.js';
 import { readBlob } from '../support/converted-blobs.js';
 import { ForgetfulRowDb } from '../support/forgetful-row-db.js';
+import { ManualClock } from '../support/manual-clock.js';
 import { seededRandom } from '../support/random.js';
 import { memoryStorage } from '../support/retained.js';
 import type { SavingServerOptions } from '../support/saving-server.js';
@@ -36,7 +40,7 @@ it('converts the base once there is space for it', async () => {
   await server.pass(100);
   expect(server.formOf(editedBase)).toBe('plain');
   space.mockImplementation(spaceOf(Number.POSITIVE_INFINITY));
-  await server.pass(10);
+  await server.pass(15);
   expect(await hasChunksOfEdit(server)).toBe(true);
   await expectReadable(server);
 });
@@ -48,7 +52,7 @@ it('writes an edit whole during an obstacle, and converts both versions after it
   await server.pass(100);
   expect([editedBase, firstEdit].map(server.formOf)).toEqual(['plain', 'plain']);
   obstacle.mockResolvedValue(undefined);
-  await server.pass(10);
+  await server.pass(15);
   expect([editedBase, firstEdit].map(server.formOf)).toEqual(['chunked', 'chunked']);
   await expectReadable(server);
 });
@@ -79,12 +83,48 @@ it.each([10, 2 ** 19 + 10])('leaves no short chunk in a gap of %i bytes, which a
   expect(Math.min(...lengths)).toBeGreaterThanOrEqual(savingsLimits.sharedChunkBytesMin);
 });
 
+it('keeps the base whole if the copied ranges are wrong', async () => {
+  const server = await start();
+  await server.share(firstEdit);
+  const { hash, size } = firstEdit.digest;
+  const relative = { hash, sharedBytes: size, copies: [{ start: 0, baseStart: 0, length: size }] };
+  await expect(server.savings.shareBlob(editedBase.digest.hash, { relative })).rejects.toMatchObject({
+    code: 'corrupt',
+  });
+  expect(server.formOf(editedBase)).toBe('plain');
+  await expectReadable(server);
+});
+
 it('gives up a conversion that keeps failing', async () => {
   const server = await start();
   const shareBlob = vi.spyOn(server.savings, 'shareBlob').mockRejectedValue(new Error('planted'));
   await writeFirstEdit(server);
   await server.pass(200);
   expect(shareBlob).toHaveBeenCalledTimes(12);
+});
+
+it('tries ever less often while an obstacle lasts, and gives up after a day', async () => {
+  const clock = new ManualClock();
+  const convert = vi.fn(async () => ({ isDeferred: true }));
+  let isOpen = false;
+  const edits = new EditedBlobs({
+    config: { sharesEdits: true, chunkSharing: true },
+    backend: { replicas: () => undefined },
+    clock,
+    tasks: new TaskRunner({ clock, report() {} }),
+    mayShare: async () => isOpen,
+    convert,
+  } as unknown as EditedBlobsDeps);
+  await edits.beginBlob({ digest: firstEdit.digest, wholeBase: undefined, sharedBytes: 0 });
+  isOpen = true;
+  for (let minutes = 0; minutes < 27 * 60; minutes++) {
+    clock.advance(60_000);
+    await setImmediate();
+  }
+  expect(convert.mock.calls.length).toBeGreaterThan(12);
+  expect(convert.mock.calls.length).toBeLessThan(100);
+  expect(clock.waiting).toBe(0);
+  await edits.close();
 });
 
 it('keeps both versions if the power fails at any step of the conversion', async () => {
