@@ -16,6 +16,7 @@ import { arrayArgument, blobArgument, type HashInput, isExactDigest } from './ar
 import { batchWrite } from './blobs/batch.js';
 import { asCollectable, packBlobs } from './blobs/blob-pack.js';
 import { collect } from './blobs/collect.js';
+import { deltaOrWhole } from './blobs/delta-or-whole.js';
 import { makeStandalone } from './blobs/make-standalone.js';
 import { type MissingOptions, negotiate } from './blobs/negotiate.js';
 import {
@@ -27,7 +28,6 @@ import {
   putMany,
 } from './blobs/put-many.js';
 import { type BytesInput, bytesArgument, type ContentInput, sourceArgument } from './content-argument.js';
-import { deltaOrWhole } from './delta/fall-back.js';
 import type { PendingCalls } from './pending-calls.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import {

@@ -15,12 +15,12 @@ import type { BlobSource, NamedBlob } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { digestArgument, isExactDigest, sequenceArgument, wrongType } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
-import { deltaOrWhole } from '../delta/fall-back.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
 import { type BaseInput, baseArgument, type DeltaUpload, type ReuseOptions } from '../transport/delta-calls.js';
 import { failingAsSource, fatalTransferCodes, sourceError, toCairnError } from '../transport/error-codes.js';
 import { TransferGroup } from '../transport/transfer-group.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
+import { deltaOrWhole } from './delta-or-whole.js';
 import { allIfDenied } from './negotiate.js';
 
 /** Blobs and bytes per batch that `putMany` takes from its source. A batch is full when it reaches either. */
