@@ -62,7 +62,7 @@ export const errorReasons = [
   'disk_failed',
   /** The server's object store refused a request. */
   'bucket_refused',
-  /** The disk has no space for the first edit of a blob, which takes as much as a whole upload. */
+  /** The disk or the cache has no space for the first edit of a blob, which takes as much as a whole upload. */
   'first_edit',
   /** The name exists, and its namespace is write-once. */
   'write_once',

@@ -12,6 +12,7 @@ import { formatBytes } from '../../../base/text/quantities.js';
 import { blobAverageBytes, type Chunking } from '../../../format/chunk/chunking.js';
 import { PieceReader } from '../../../format/delta/piece-reader.js';
 import { type BlobEdit, type BlobPiece, writeEdited } from '../../../savings/write-edited.js';
+import { publicMessage } from '../../common/error-map.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { reusableChunks } from './stored-chunks.js';
 import type { ContentDeps, StoredContent } from './stored-content.js';
@@ -46,21 +47,17 @@ class EditStore extends ForwardingStore {
     const sink = await edits?.beginBlob({ ...this.edit, collectable, copiesMin });
     if (sink === undefined) return super.write(source, options);
     const chunking: Chunking = { kind: 'fastcdc', averageBytes: blobAverageBytes(files.chunking) };
-    let isAdmitted = false;
     const asChunks: ChunksWriter = {
       // The chunks of a whole base do not exist yet.
       newBytes: digest.size - (wholeBase ? 0 : sharedBytes),
-      write(pieces) {
-        isAdmitted = true;
-        return writeEdited({ sink, chunking, budget, outboards }, pieces, { expect: digest, signal });
-      },
+      write: (pieces) => writeEdited({ sink, chunking, budget, outboards }, pieces, { expect: digest, signal }),
     };
     try {
       return await super.write(source, { ...options, asChunks });
     } catch (error) {
       // The refusal by a quota has its namespace as the subject.
-      const isDiskFull = error instanceof CairnError && error.code === 'no_space' && error.subject === undefined;
-      throw isDiskFull && wholeBase && !isAdmitted ? firstEditRefusal(digest, error) : error;
+      const isFull = error instanceof CairnError && error.code === 'no_space' && error.subject === undefined;
+      throw isFull && wholeBase ? firstEditRefusal(digest, error) : error;
     } finally {
       await sink.close();
     }
@@ -70,8 +67,8 @@ class EditStore extends ForwardingStore {
 function firstEditRefusal({ size }: Digest, cause: CairnError): CairnError {
   const needed = formatBytes(size + storeLimits.admissionStepBytes);
   const message =
-    `the server's disk is too full for the first edit of this blob, which briefly needs ${needed} of free space; ` +
-    'later edits need space only for their changes';
+    `the first edit of this blob briefly needs ${needed} of free space, and later edits only space for their changes: ` +
+    publicMessage(cause);
   return new CairnError('no_space', message, { cause, reason: 'first_edit' });
 }
 

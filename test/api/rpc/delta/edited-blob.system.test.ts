@@ -66,3 +66,20 @@ describeWith('a disk without space for a second copy', 'root and unshare', small
     });
   });
 });
+
+it('a cache without space for a second copy says what the first edit needs', async () => {
+  const cache = { bytesMax: 20 * mib, keepSeconds: 3600 };
+  const { server, url } = await serve(undefined, { data: join(directory, 'cache'), cache });
+  const client = connect(url);
+  onTestFinished(async () => {
+    client.close();
+    await server.close();
+  });
+  const base = noise(1, 12 * mib);
+  const { digest: like } = await client.put(base);
+  await expect(client.put(smallEdits.overwrite!(base), { like })).rejects.toMatchObject({
+    code: 'no_space',
+    reason: 'first_edit',
+    message: expect.stringMatching(/16(\.0)? MiB.*later edits.*the cache is full/),
+  });
+});
