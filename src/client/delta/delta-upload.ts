@@ -23,7 +23,7 @@ import { transportOver } from '../grpc/connect-transport.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { streamed } from '../transport/called.js';
 import type { DeltaUpload, PlannedUpload } from '../transport/delta-calls.js';
-import { toCairnError } from '../transport/error-codes.js';
+import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 import { type Comparison, type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
 
 /** Bytes of content that a client describes per Assemble message, so that the server never waits long for the next. */
@@ -113,7 +113,12 @@ export function sendDelta(
     }
   };
   const getOffset = resumption?.getOffset ?? (async () => 0);
-  return resumeUpload(failover, { send, getOffset, hasSourceFailed: () => false, signal });
+  const sendAll = () => resumeUpload(failover, { send, getOffset, hasSourceFailed: () => false, signal });
+  return sendAll().catch((error: unknown) => {
+    // Even a client without retries repeats the call once. If only the response was lost, a whole upload would add a second version.
+    if (failover.retryCount > 0 || !isBrokenConnection(toCairnError(error))) throw error;
+    return sendAll();
+  });
 }
 
 /** Reads a stream of keepalives that ends with a result. */
