@@ -13,7 +13,7 @@ import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
 import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createTlsServer } from '../../../src/api/listener/tls-server.js';
-import { ordinaryMessage } from '../../../src/api/rpc/call/method-rules.js';
+import { methodRules, ordinaryMessage } from '../../../src/api/rpc/call/method-rules.js';
 import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { rpcHandlers } from '../../../src/api/rpc/rpc-handler.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
@@ -37,6 +37,9 @@ Object.assign(ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || protoco
 
 const { deps } = testDeps({ admit: () => unrestrictedPrincipal });
 const descriptor = registry.getService('connectrpc.conformance.v1.ConformanceService')!;
+// The handlers admit no method that has no row.
+for (const { name } of descriptor.methods)
+  (methodRules as Map<string, unknown>).set(`${descriptor.typeName}/${name}`, { need: 'read' });
 const service = conformanceService(registry);
 const fastPath = process.argv[3] === 'fast-path' ? new FastPath(deps, fastPathMethods(descriptor, service)) : undefined;
 // A call that the fast path declines fails as unimplemented.

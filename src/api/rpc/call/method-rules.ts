@@ -79,7 +79,7 @@ const bazelLongList = { ...bazelList, fieldsCountMax: dataMessage.fieldsCountMax
 const bazelData = { ...dataMessage, code: Code.InvalidArgument };
 
 /** By `package.Service/Method`. */
-const methodRules: ReadonlyMap<string, MethodRules> = new Map([
+export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(ContentAddressableStorage, {
     negotiateBlobs: { need: 'read:blob', isEndless: true, message: listMessage, tier: 'leases' },
     getTransportDetails: { need: 'transfer:blob', tier: 'serves' },
