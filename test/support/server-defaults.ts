@@ -7,6 +7,11 @@ export const serverDefaults = { workers: 0 };
 const withoutWorkers: Readonly<Record<string, readonly string[]>> = {
   'lowers a limit, which affects only its own thread': ['api/rpc/blobs/upload-part.integration'],
   "watches the store's methods in its own thread": ['api/flow/compressed-pieces.integration'],
+  'starts a server for each of many damaged directories, which only the main thread opens': [
+    'fault/every-entry.nightly.system',
+    'fault/every-entry.uploads.nightly.system',
+    'fault/every-entry.cluster.nightly.multi-server',
+  ],
 };
 
 export function setServerDefaults(testPath: string): void {

@@ -44,6 +44,6 @@ describe('a planted bug is found', () => {
 
   it('roots are committed without checking the epoch', async () => {
     const live = async (random: SeededRandom) => void (await nameParts(random, false, 'roots are stored in any epoch'));
-    expect(String(await findPlantedBug(118, live))).toMatch(/is gone/);
+    expect(String(await findPlantedBug(127, live))).toMatch(/is gone/);
   });
 });
