@@ -39,7 +39,7 @@ def test_times_agree_with_the_command(client, server, tmp_path):
 
 def test_failed_sync_stores_no_root(client, proxy, tmp_path):
     data = Random("no root").randbytes(400_000)
-    proxy.replacements[Digest.of(data).hash.hex()] = (403, "application/json", b"{}")
+    proxy.replacements[Digest.of(data).hash.hex()] = (400, "application/json", b"{}")
     with pytest.raises(lumeofs.LumeoFSError):
         client.sync(write(tmp_path, {"a": data}))
     assert client.stat(Digest.of(encode_node([TreeEntry("a", Digest.of(data))]))) is None
