@@ -7,6 +7,9 @@ export const serverDefaults = { workers: 0 };
 const withoutWorkers: Readonly<Record<string, readonly string[]>> = {
   'lowers a limit, which affects only its own thread': ['api/rpc/blobs/upload-part.integration'],
   "watches the store's methods in its own thread": ['api/flow/compressed-pieces.integration'],
+  "divides the memory by 100 readers, and the garbage in the workers' heaps would outweigh them": [
+    'e2e/streams.nightly.multi-server',
+  ],
   'starts a server for each of many damaged directories, which only the main thread opens': [
     'fault/every-entry.nightly.system',
     'fault/every-entry.uploads.nightly.system',
