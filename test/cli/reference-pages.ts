@@ -223,7 +223,7 @@ export async function errorsPage(): Promise<string> {
     `The TypeScript library reports the code as \`CairnError.code\`, and commands run with \`--json\` as \`error.code\`. Where a gRPC status code does not identify the error code, the \`${errorCodeHeader}\` trailer carries it. Every error of the HTTP routes has it in a header of that name.`,
     ...table(['Code', 'Meaning', 'HTTP', 'gRPC', 'Exit code', 'Retry'], rows),
     'Retry only idempotent requests after `timeout` or `unavailable`: the first attempt may have taken effect. Storing a blob is idempotent.',
-    'The zako Transport service reports `out_of_range` as `InvalidArgument`. `cairn serve` exits with 1 instead of 4 on `unavailable`; `cairn fsck` and `cairn rebuild` exit with 1 instead of 3 on `not_found`.',
+    'The zako Transport service reports `out_of_range` as `InvalidArgument`, and `DELETE /blobs` responds to a referenced blob with 409 instead of 412. `cairn serve` exits with 1 instead of 4 on `unavailable`; `cairn fsck` and `cairn rebuild` exit with 1 instead of 3 on `not_found`.',
     '## Absent, unavailable or lost',
     ...table(
       ['Error', 'Meaning'],
