@@ -214,7 +214,7 @@ it('does not rely on a damaged chunk in a bucket for bytes that it has received'
 });
 
 it.each(['put', 'putMany'])('%s sends the whole blob if only its first edit lacks space', async (method) => {
-  const { client } = await start();
+  const { client } = await start({ workers: 0 });
   const write = vi.spyOn(AdmittingStore.prototype, 'write').mockRejectedValueOnce(new CairnError('no_space', 'full'));
   onTestFinished(() => write.mockRestore());
   const [like, digest] = [digestBlob(first), digestBlob(second)];
