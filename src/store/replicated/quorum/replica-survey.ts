@@ -59,7 +59,7 @@ export function lackingCountMin(partition: Pick<Partition, 'replicas'>): number 
  * - `probably deleted`: the same, but on the evidence of a current replica alone;
  * - `unknown`: only a replica that has not responded can decide it.
  *
- * `trustedNodeId` is a replica whose store is known not to have been rolled back.
+ * `trustedNodeId` is a replica whose copy counts as proof of a later write.
  */
 export function weighTombstone(
   partition: Pick<Partition, 'replicas'>,
@@ -75,8 +75,8 @@ export function weighTombstone(
   );
   if (holders.some(({ nodeId }) => nodeId === trustedNodeId)) return 'stored';
   if (holders.length > 0) {
-    // A current replica can then lack the blob only after an undetected rollback, an interrupted change, or a write
-    // that another node acknowledged in its place.
+    // A current replica can then lack the blob only after an undetected rollback, a late or interrupted change, or a
+    // write that another node acknowledged in its place.
     return currentLackingCount >= majority(partition) ? 'deleted' : 'stored';
   }
   if (lacking.length >= lackingCountMin(partition)) return 'deleted';

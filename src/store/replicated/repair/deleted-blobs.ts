@@ -27,8 +27,8 @@ import type { HeldBlob } from './compare-partition.js';
 export interface DeletedBlobsDeps extends ReplicaSurveyDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'isStale'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
-  /** Whether this node's store is known not to have been rolled back. Its copy then shows that a blob was stored again. */
-  readonly isStoreTrusted?: boolean;
+  /** Whether this node's copy shows that a blob was stored again, after a tombstone of this revision. */
+  readonly trustsCopy?: (revision: number) => boolean;
   /** Whether an unresponsive node is likely to return with its blobs. */
   isExpected(nodeId: string): boolean;
   /**
@@ -78,11 +78,11 @@ export async function classifyBlobs(
   }
   const [recorded, states] = await Promise.all([tombstones.find(hashes), readStates(deps, partition, asked)]);
   const awaited = unread.find(isExpected);
-  const trusted = deps.isStoreTrusted ? map.self : undefined;
   const decide = async (hash: BlobHash) => {
     const key = hashKey(hash);
     const responses = await Promise.all(states.map((replica) => surveyReplica(deps, replica, hash)));
     const revision = recorded.get(key);
+    const trusted = revision !== undefined && deps.trustsCopy?.(revision) ? map.self : undefined;
     const verdict = revision === undefined ? 'stored' : weighTombstone({ replicas }, responses, revision, trusted);
     if (verdict !== 'stored' && verdict !== 'deleted' && awaited !== undefined) {
       const message = `waiting for ${awaited} to confirm whether ${formatHash(hash)} was written again after its deletion`;

@@ -63,6 +63,7 @@ export class Rebalancer {
   readonly #done = new Map<number, number>();
   /** The partitions compared with all their replicas since startup, as `BITS/INDEX`, because a split renumbers them. */
   readonly #compared = new Set<string>();
+  readonly #startRevision: number;
   #needsComparison: boolean;
   #stopFollowing = () => {};
   #antiEntropyTurn = 0;
@@ -70,6 +71,7 @@ export class Rebalancer {
 
   constructor(private readonly deps: RebalancerDeps) {
     const { tasks, map, hasPreexistingBlobs } = deps;
+    this.#startRevision = map.revision;
     this.#needsComparison = deps.needsComparison ?? false;
     this.#moves = tasks.add({
       name: 'rebalance',
@@ -265,10 +267,12 @@ export class Rebalancer {
   /** A move may wait for hours, for the rate limit or for an upload. */
   #depsFor(task: Task): MoveDeps {
     const { deps } = this;
+    // Only an unclean stop can hide a rollback. A change of address cannot, although it also causes a comparison.
+    const isStoreTrusted = !deps.needsComparison || this.isCompared;
     return {
       ...deps,
-      // Only an unclean stop can hide a rollback. A change of address cannot, although it also causes a comparison.
-      isStoreTrusted: !deps.needsComparison || this.isCompared,
+      // A delete since the start may have overtaken a slow write to this process.
+      trustsCopy: (revision) => isStoreTrusted && revision <= this.#startRevision,
       throttle: (...args) => task.waitFor(deps.throttle(...args)),
       writesSettled: (...args) => task.waitFor(deps.writesSettled(...args)),
     };

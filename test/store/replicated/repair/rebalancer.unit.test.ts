@@ -168,7 +168,8 @@ it.each([
   { name: 'is restored by anti-entropy', isClean: true, hasMoved: false, count: 3 },
   { name: 'is restored after a change of address', isClean: true, hasMoved: true, count: 3 },
   { name: 'is dropped after an unclean stop, which may hide a rollback', isClean: false, hasMoved: false, count: 0 },
-])('a deleted blob that is on one disk again $name', async ({ isClean, hasMoved, count }) => {
+  { name: 'is dropped if the delete may have overtaken a write', isClean: true, startsFirst: true, count: 0 },
+])('a deleted blob that is on one disk again $name', async ({ isClean, hasMoved, startsFirst, count }) => {
   const clock = new TurnClock(antiEntropyPauseMillisecondsMax / 2);
   const names = ['a', 'b', 'c'];
   const placement = { bits: 0, partitions: [{ replicas: names, joining: [], leaving: [] }] };
@@ -177,8 +178,10 @@ it.each([
   const { digest } = await cluster.storeAt('a').write(bytes, { copiesMin: 3 });
   await cluster.storeAt('a').delete([digest.hash]);
   await cluster.stores.get('a')!.write(bytes);
+  const [deletedAt] = (await cluster.tombstones.find([digest.hash])).values();
   const mover = new Rebalancer({
     ...cluster.moveDepsAt('a'),
+    map: { ...cluster.mapAt('a'), revision: startsFirst ? deletedAt! - 1 : deletedAt! },
     kv: cluster.kv,
     needsComparison: !isClean,
     onInPlace: async () => {},
