@@ -24,7 +24,7 @@ jobs:
       matrix:
         stage: [checks, plain, system, multi-server]
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 180
     # `.ci/run` needs Debian, and root with the right to create namespaces and mount small disks.
     container:
       image: node:20-bookworm
