@@ -19,6 +19,9 @@ import { readValue, writeValue } from '../keyed-values.js';
 /** Configuration errors of the client. These are reported unchanged, and may fail the build. */
 const reportedUnchanged: readonly ErrorCode[] = ['unauthenticated', 'permission_denied', 'invalid_argument'];
 
+/** Not the server's fault. An upload fails with `not_found` if a client deletes its blob before the key is written. */
+const unlogged: readonly ErrorCode[] = ['failed_precondition', 'not_found', 'no_space', 'too_large'];
+
 export function nxRoutes(deps: GatewayRouteDeps): Route[] {
   const methodsFor = (hashAt: 0 | 1): Record<string, RouteMethod> => {
     const nameOf = (path: readonly string[]) => ({
@@ -67,8 +70,8 @@ async function reportedAs(
     if (error instanceof Refusal) throw error;
     const actual = errorCode(error);
     if ([code, 'already_exists', 'canceled', ...reportedUnchanged].includes(actual)) throw error;
+    if (!unlogged.includes(actual)) exchange.fault = error;
     const isOverLimit = actual === 'no_space' || actual === 'too_large';
-    if (actual !== 'failed_precondition' && !isOverLimit) exchange.fault = error;
     const message = isOverLimit ? publicMessage(error) : `the cache is temporarily unavailable: ${actual}`;
     throw new Refusal(new CairnError(code, message), {}, status);
   }

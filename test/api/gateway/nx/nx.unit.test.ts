@@ -24,11 +24,14 @@ it.each([
 });
 
 it.each([
-  { name: 'condition', error: new CairnError('failed_precondition', 'another tag') },
-  { name: 'range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}) },
-])('does not treat a failed $name as a server fault', async ({ error }) => {
+  { name: 'a failed condition', error: new CairnError('failed_precondition', 'another tag'), isFault: false },
+  { name: 'a failed range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}), isFault: false },
+  { name: 'a value deleted during its upload', error: new CairnError('not_found', 'blob not found'), isFault: false },
+  { name: 'a failed disk', error: new CairnError('storage', 'EIO'), isFault: true },
+  { name: 'an outage', error: new CairnError('unavailable', 'no quorum'), isFault: true },
+])('logs $name as a server fault: $isFault', async ({ error, isFault }) => {
   const { methods } = nxRoutes({ putValue: () => Promise.reject(error) } as unknown as GatewayDeps)[0]!;
   const exchange = { principal: unrestrictedPrincipal, header: (_name) => undefined } as Exchange;
   await expect(methods.PUT!.handle(exchange, '123')).rejects.toBeInstanceOf(Refusal);
-  expect(exchange.fault).toBeUndefined();
+  expect(exchange.fault).toBe(isFault ? error : undefined);
 });
