@@ -5,7 +5,7 @@
 import type { Command } from 'commander';
 import { findLeftOut, summarizeNames } from '../../backup/left-out.js';
 import { formatHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
 import type { ServerNode } from '../../client/services/cluster-client.js';
@@ -32,7 +32,7 @@ export function addMoveCommand(program: Command): void {
     examples: ['cairn move http://new:9000 --server http://old:9000'],
   })
     .argument('<destination>', 'URL of the destination server')
-    .option('--replace', 'delete names that exist only on the destination')
+    .option('--replace', "replace all the destination's names, versions and namespace settings with the source's")
     .option('--without-accounts', 'do not fail if the destination lacks accounts of the source; it keeps its own')
     .option('--to-token <token>', 'authenticate to the destination with this token')
     .action(withBackgroundContext(move));
@@ -44,13 +44,13 @@ async function move(context: CommandContext, server: string, flags: MoveFlags): 
   const { url, urls, options } = await connection({ server, ...(toToken !== undefined && { token: toToken }) });
   const to = connect(urls, options);
   try {
-    await refuseSame(client, to, signal);
+    await checkDestination(context, to, url);
     const [names, newNames] = await Promise.all([client.metadata(), to.metadata()]);
     const refuseOwnNames = async () => {
       if (replace || !(await hasOwnNames(newNames, names))) return;
       throw new CairnError(
         'failed_precondition',
-        `${url} has names that differ from those on the source: --replace deletes them`,
+        `${url} has names, versions or namespace settings that differ from those on the source: --replace overwrites or deletes them`,
       );
     };
     await refuseOwnNames();
@@ -95,9 +95,16 @@ async function findMissing({ client, signal }: CommandContext, to: CairnClient, 
   return errors;
 }
 
-async function refuseSame(client: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
-  const [from, other] = await Promise.all([client, to].map(async (each) => (await each.cluster()).info(signal)));
-  if (from!.clusterName !== other!.clusterName) return;
+/** Throws unless the destination accepts its credentials, and is another deployment. */
+async function checkDestination({ client, signal }: CommandContext, to: CairnClient, url: string): Promise<void> {
+  const from = await (await client.cluster()).info(signal);
+  const other = await (await to.cluster()).info(signal).catch((cause: Error) => {
+    if (errorCode(cause) !== 'unauthenticated') throw cause;
+    const message = `${url}: ${cause.message}; pass an admin's token for that server with --to-token`;
+    // An error without a subject would get advice about the source's credentials.
+    throw new CairnError('unauthenticated', message, { cause, subject: { kind: 'node', id: url } });
+  });
+  if (from.clusterName !== other.clusterName) return;
   throw new CairnError('invalid_argument', 'the source and the destination are the same deployment');
 }
 

@@ -5,6 +5,7 @@ import type { BlobStat, StatOptions } from '../../../src/base/store/blob-store.j
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
+import { basic, password } from '../../support/accounts.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
@@ -63,5 +64,42 @@ it('restores the state of the source if the last step fails', async () => {
   expect(await cluster.nodes()).toMatchObject([{ status: 'draining' }]);
   await client.put(Buffer.from('bye'));
   client.close();
+  await Promise.all([old.server.close(), other.server.close()]);
+});
+
+it("names the destination if that refuses the source's token", async () => {
+  const [old, other] = [await serve(new MemoryStore()), await serve(new MemoryStore())];
+  const [token, toToken] = [await addAdmin(old.url), await addAdmin(other.url)];
+  const move = (...flags: string[]) =>
+    runCairn(['move', other.url, ...flags], { server: old.url, env: { CAIRN_TOKEN: token } });
+  const { stderr } = await move();
+  expect(stderr).toContain(other.url);
+  expect(stderr).toContain('--to-token');
+  expect(stderr).not.toContain('unset it');
+  expect(await move('--to-token', toToken)).toMatchObject({ code: exitCodes.ok, stderr: '' });
+  await Promise.all([old.server.close(), other.server.close()]);
+});
+
+/** Returns the account's token. */
+async function addAdmin(url: string): Promise<string> {
+  const call = (method: string, body: object, headers = {}) =>
+    fetch(`${url}/cairn.v1.AccountService/${method}`, {
+      method: 'POST',
+      body: JSON.stringify({ username: 'root', ...body }),
+      headers: { 'content-type': 'application/json', ...headers },
+    }).then((response) => response.json());
+  await call('CreateUser', { password, roles: ['ROLE_ADMIN'] });
+  return ((await call('CreateToken', {}, { authorization: basic('root') })) as { accessToken: string }).accessToken;
+}
+
+it('overwrites a file of the destination only with --replace', async () => {
+  const [old, other] = [await serve(new MemoryStore()), await serve(new MemoryStore())];
+  for (const { url } of [old, other]) await (await fetch(`${url}/files/a`, { method: 'PUT', body: url })).text();
+  const read = async () => (await fetch(`${other.url}/files/a`)).text();
+  const { stderr } = await runCairn(['move', other.url], { server: old.url });
+  expect(stderr).toContain('--replace overwrites or deletes them');
+  expect(await read()).toBe(other.url);
+  expect(await runCairn(['move', other.url, '--replace'], { server: old.url })).toMatchObject({ code: exitCodes.ok });
+  expect(await read()).toBe(old.url);
   await Promise.all([old.server.close(), other.server.close()]);
 });
