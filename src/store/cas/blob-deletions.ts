@@ -85,7 +85,7 @@ export class BlobDeletions {
     await closed;
     // Its chunks are freed only after a write to the metadata.
     if (row.encoding === 'chunked') await reserve.lendRest();
-    if (row.large) await dropFile(this.deps, name);
+    if (row.large) await dropFile(this.deps, name, row);
     return true;
   }
 

@@ -316,7 +316,7 @@ export class LocalStore implements BlobStore {
     } catch {
       return false;
     }
-    return this.deps.quota?.hasSpace(size) !== false && size <= (await this.diskHeadroomBytes());
+    return this.deps.quota?.hasSpace(size) !== false && size <= (await this.deps.reserve.headroomBytes());
   }
 
   #confirmFiles(hashes: readonly BlobHash[]): Promise<unknown> | undefined {
@@ -454,8 +454,9 @@ export class LocalStore implements BlobStore {
     return this.deps.compactor.reclaimableBytes;
   }
 
-  diskHeadroomBytes(): Promise<number> {
-    return this.deps.reserve.headroomBytes();
+  /** Includes the files of deleted blobs that the next flush removes, so that a cache does not evict twice for them. */
+  async diskHeadroomBytes(): Promise<number> {
+    return this.deps.lagging.obsoleteBytes + (await this.deps.reserve.headroomBytes());
   }
 
   /** Reclaims the space of deleted blobs, where that is worthwhile. */

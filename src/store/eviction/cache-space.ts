@@ -50,13 +50,17 @@ export class CacheSpace {
     this.#reclaimableBytes = this.#store?.reclaimableBytes() ?? 0;
   }
 
-  async measureDisk(): Promise<void> {
+  /** `reservedBytes` are those of the commits in flight, whose files are on the disk already. */
+  async measureDisk(reservedBytes: () => number): Promise<void> {
+    const before = this.storedBytes + reservedBytes();
     const headroomBytes = (await this.#store?.diskHeadroomBytes?.()) ?? Number.POSITIVE_INFINITY;
     const { storedBytes } = this;
+    // The disk may have been measured before an eviction that has ended by now.
+    const ownBytes = Math.max(before, storedBytes + reservedBytes());
     this.#peakBytes = Math.max(this.#peakBytes, storedBytes);
     this.#targetBytes = Math.min(
       this.bytesMax,
-      Math.max(storedBytes + headroomBytes, shrunkFractionMin * this.#peakBytes),
+      Math.max(ownBytes + headroomBytes, shrunkFractionMin * this.#peakBytes),
     );
   }
 

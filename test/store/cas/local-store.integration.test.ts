@@ -8,6 +8,7 @@ import { type BlobHash, type Digest, hashHex } from '../../../src/base/digest.js
 import { storeLimits } from '../../../src/base/limits/store.js';
 import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { blobRecordBytes } from '../../../src/store/cas/rows/blob-records.js';
 import { codeOf } from '../../conformance/blob-store-kit.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
@@ -43,6 +44,20 @@ async function expectAll(store: BlobStore, all: readonly Uint8Array[]): Promise<
 }
 
 describe('LocalStore', () => {
+  it('counts a deleted file as headroom while it awaits its removal', () =>
+    withDirectory(async (directory) => {
+      const space = async () => ({ totalBytes: 2 ** 40, freeBytes: 2 ** 39 });
+      const store = await openStoreIn(directory, { durability: 'memory', fs: { ...nodeFileSystem, space } });
+      const [digest] = await writeAll(store, blobs(1, large));
+      await store.compact();
+      const before = await store.diskHeadroomBytes();
+      await store.delete([digest!.hash]);
+      expect(await store.diskHeadroomBytes()).toBe(before + large);
+      await store.compact();
+      expect(await store.diskHeadroomBytes()).toBe(before);
+      await store.close();
+    }));
+
   it('neither loses nor resurrects blobs when its index is deleted', () =>
     withDirectory(async (directory) => {
       const all = [...blobs(200, small), ...blobs(5, large)];

@@ -7,7 +7,13 @@ import type { LargeFileName, LargeFiles } from './large-files.js';
 
 export class LaggingFiles {
   readonly #unsynced = new Set<LargeFileName>();
-  #obsolete: LargeFileName[] = [];
+  #obsolete: { readonly name: LargeFileName; readonly bytes: number }[] = [];
+  #obsoleteBytes = 0;
+
+  /** The space that `settle` has yet to free. */
+  get obsoleteBytes(): number {
+    return this.#obsoleteBytes;
+  }
 
   /** The file was adopted without being synced. */
   addUnsynced(name: LargeFileName): void {
@@ -20,8 +26,9 @@ export class LaggingFiles {
   }
 
   /** The file's blob was deleted, or has another file now. */
-  addObsolete(name: LargeFileName): void {
-    this.#obsolete.push(name);
+  addObsolete(name: LargeFileName, bytes: number): void {
+    this.#obsolete.push({ name, bytes });
+    this.#obsoleteBytes += bytes;
   }
 
   /** Makes everything durable that was written before the call. */
@@ -38,6 +45,10 @@ export class LaggingFiles {
       this.#obsolete.push(...obsolete);
       throw error;
     }
-    for (const name of obsolete) await files.removeWhenUnused(name);
+    try {
+      for (const { name } of obsolete) await files.removeWhenUnused(name);
+    } finally {
+      for (const { bytes } of obsolete) this.#obsoleteBytes -= bytes;
+    }
   }
 }

@@ -7,6 +7,7 @@ import type { Durability } from '../../../base/store/blob-store.js';
 import type { Log } from '../../../lib/log/log.js';
 import type { SharedChange } from '../main-thread-store.js';
 import type { BlobRow } from '../rows/blob-table.js';
+import { storedSizeOf } from '../rows/table-slot.js';
 import type { LaggingFiles } from './lagging-files.js';
 import type { LargeFileName, LargeFiles } from './large-files.js';
 import { recordAt } from './open-blob.js';
@@ -53,8 +54,9 @@ export function closeForAll(
 export async function dropFile(
   { files, durability, lagging }: Pick<OldFilesDeps, 'files' | 'durability' | 'lagging'>,
   name: LargeFileName | undefined,
+  row: BlobRow,
 ): Promise<void> {
   if (name === undefined) files.markOrphaned();
-  else if (durability === 'memory') lagging.addObsolete(name);
+  else if (durability === 'memory') lagging.addObsolete(name, storedSizeOf(row));
   else await files.removeWhenUnused(name);
 }

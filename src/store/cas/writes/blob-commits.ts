@@ -392,7 +392,7 @@ export class BlobCommits {
     assert(!isSameRow(this.deps.catalog.find(hash), replaced.row), 'a file is removed only after its row is replaced');
     await closeForAll(this.deps, hash);
     // If this fails, the next recovery removes the old file.
-    await dropFile(this.deps, replaced.name).catch(() => {});
+    await dropFile(this.deps, replaced.name, replaced.row).catch(() => {});
   }
 }
 
