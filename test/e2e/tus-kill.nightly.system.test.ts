@@ -8,14 +8,17 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Upload } from 'tus-js-client';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
 import { freePorts } from '../support/free-ports.js';
+import { startSlowProxy } from '../support/slow-proxy.js';
 
 const mib = 1024 * 1024;
 const fileMebibytes = 160;
 /** The server checkpoints a session every 64 MiB. */
 const killAtBytes = 120 * mib;
+/** It does so at most once a second, so a faster client could reach the kill without a checkpoint. */
+const bytesPerSecond = 48 * mib;
 
 /** Random bytes, and their SHA-256. */
 async function writeLargeFile(path: string): Promise<string> {
@@ -51,13 +54,15 @@ it('a tus upload survives kill -9', async () => {
     const digest = await writeLargeFile(path);
     server = await startCairnServer(args);
     const { url } = server;
+    const link = await startSlowProxy(url, bytesPerSecond);
+    onTestFinished(() => link.close());
 
     let killed = false;
     let restarted: Promise<void> | undefined;
     const offsets: number[] = [];
     const fileId = await new Promise<string | undefined>((resolve, reject) => {
       const upload = new Upload(createReadStream(path), {
-        endpoint: `${url}/api/v1/tus`,
+        endpoint: `${link.url}/api/v1/tus`,
         chunkSize: Number.POSITIVE_INFINITY,
         retryDelays: [0, 1000, 2000, 4000, 8000],
         metadata: { filename: 'large.bin' },
@@ -78,6 +83,7 @@ it('a tus upload survives kill -9', async () => {
     });
     await restarted;
     expect(killed).toBe(true);
+    expect(link.sentBytes).toBeGreaterThan(fileMebibytes * mib);
     // The upload resumed past offset 0, and resent at most one checkpoint interval.
     expect(offsets.length).toBeGreaterThan(0);
     expect(offsets.at(-1)).toBeGreaterThan(killAtBytes / 4);
