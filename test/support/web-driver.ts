@@ -61,12 +61,15 @@ export class DrivenBrowser {
     await reachable(port!, driver);
     const nowhere = `127.0.0.1:${closedPort}`;
     const prefs = { 'browser.download.folderList': 2, 'browser.download.dir': this.home, ...quietFirefox };
+    // No request leaves the machine.
+    const noProxy = ['localhost', '127.0.0.1'];
+    const proxy = { proxyType: 'manual', httpProxy: nowhere, sslProxy: nowhere, noProxy };
+    // WebKitGTK sometimes crashes while it copies the capability's `noProxy`, so it gets the same settings as flags.
+    const args = ['--automation', `--proxy=http://${nowhere}`, ...noProxy.map((host) => `--ignore-host=${host}`)];
     const alwaysMatch = {
       acceptInsecureCerts: true,
-      // No request leaves the machine.
-      proxy: { proxyType: 'manual', httpProxy: nowhere, sslProxy: nowhere, noProxy: ['localhost', '127.0.0.1'] },
       timeouts: { implicit: waitMilliseconds, script: waitMilliseconds, pageLoad: waitMilliseconds },
-      'moz:firefoxOptions': engine === 'firefox' ? { prefs } : undefined,
+      ...(engine === 'firefox' ? { proxy, 'moz:firefoxOptions': { prefs } } : { 'webkitgtk:browserOptions': { args } }),
     };
     this.#url = `http://127.0.0.1:${port}`;
     const { sessionId } = await this.#post<{ sessionId: string }>('session', { capabilities: { alwaysMatch } });
