@@ -28,6 +28,8 @@ export interface WorkerReplicationDeps
 export interface WorkerReplication extends Pick<ReplicatedStore, 'settled'> {
   readonly blobs: BlobStore;
   readonly keyRecords: KeyRecordStore;
+  /** False until this thread has seen the cluster's first placement, which may be after the server has reported its start. */
+  hasPlacement(): boolean;
   close(): Promise<void>;
 }
 
@@ -53,6 +55,7 @@ export async function openWorkerReplication(deps: WorkerReplicationDeps): Promis
     blobs: clients,
     keyRecords: keyRecordsOverReplicas(replicas, deps.replicaKeyRecords).replicated,
     settled: (...args) => replicated.settled(...args),
+    hasPlacement: () => map.placementRevision > 0,
     async close() {
       await clients.close();
       map.close();

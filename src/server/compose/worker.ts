@@ -95,7 +95,7 @@ export interface WorkerComposition {
   readonly shutdown: AbortController;
   /** Resolves when the writes that requests have started are finished. */
   settled(): Promise<void>;
-  /** Call this at most once. On a replicated node, the worker forwards blob requests to the main thread until then. */
+  /** Call this at most once. On a replicated node, the worker forwards blob requests to the main thread until it has a placement. */
   useReplication(replication: WorkerReplication): void;
   listenersFor(address: ListenAddress, forwarder: Forwarder): AddressListeners;
 }
@@ -222,10 +222,10 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       },
     }),
   );
-  let replicatedKeyRecords: KeyRecordStore | undefined;
+  let replication: WorkerReplication | undefined;
   // Replication may begin during an upload, whose alias must then reach the replicas.
   const keyRecords = forwardKeyRecords(() => {
-    const current = isReplicated() ? replicatedKeyRecords : deps.store.keyRecords;
+    const current = isReplicated() ? replication?.keyRecords : deps.store.keyRecords;
     if (current === undefined) throw new CairnError('unavailable', 'this node cannot reach the other nodes yet');
     return current;
   });
@@ -248,13 +248,16 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     async settled() {
       await Promise.all([unreplicated.http.settled(), replicated?.http.settled()]);
     },
-    useReplication({ blobs, keyRecords }) {
-      replicatedKeyRecords = keyRecords;
-      replicated = handlersOver(stackOver(blobs), keyRecords);
+    useReplication(opened) {
+      replication = opened;
+      replicated = handlersOver(stackOver(opened.blobs), opened.keyRecords);
     },
     listenersFor: (address, forwarder) =>
       addressListeners(thread, address, {
-        clients: () => (isReplicated() ? replicated : unreplicated),
+        clients() {
+          if (!isReplicated()) return unreplicated;
+          return replication?.hasPlacement() ? replicated : undefined;
+        },
         nodes,
         refuse: unreplicated.http.refuse,
         worker: { forward: (request, response) => forwarder.request(request, response), isTracing },
