@@ -1,10 +1,11 @@
 // What ten versions of a large blob cost, on each kind of deployment.
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
+import { storeLimits } from '../../src/base/limits/store.js';
 import { mib } from '../../src/base/units.js';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
@@ -52,10 +53,16 @@ async function run(server: string, ...args: string[]): Promise<void> {
   expect(code, stderr).toBe(0);
 }
 
+/** A new store writes its reserve a few seconds after its start. That is not the cost of the edit that runs meanwhile. */
+async function untilReserved(data: string): Promise<void> {
+  await expect.poll(() => statSync(join(data, 'reserve')).size).toBe(storeLimits.reserveBytes);
+}
+
 async function startServer(name: string, ...flags: string[]) {
   const data = join(directory, name);
   const server = await startCairnServer(['--data', data, ...flags], { ownProcess: true });
   onTestFinished(async () => void (await server.stop()));
+  await untilReserved(data);
   return { url: server.url, pid: server.child.pid!, space: () => spaceOf(data) };
 }
 
@@ -166,6 +173,7 @@ describe('three replicas', () => {
 
   it('together read the blob once, and each can serve it', async () => {
     const { group, directory } = cluster();
+    for (const name of group.names) await untilReserved(join(directory, name));
     const [url, space] = [group.urls[0]!, () => spaceOf(directory) / 3];
     const last = await expectCheapEdits({
       name: 'cluster',

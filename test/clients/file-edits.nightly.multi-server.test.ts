@@ -185,11 +185,16 @@ for (const { client, needs, prepare } of transferClients.filter(({ client }) => 
   });
 }
 
-async function expectCheapEdits(url: string, readBytes: () => number, copiesMin?: number): Promise<void> {
+async function expectCheapEdits(
+  url: string,
+  readBytes: () => number,
+  { copiesMin, hasPack }: { readonly copiesMin?: number; hasPack?(): boolean },
+): Promise<void> {
   const files = filesAt(url);
   let bytes = noise(1, size);
   await files.upload('edited', bytes, { copiesMin });
   // A bucket's server reads the first upload again to pack it in the background.
+  if (hasPack) await expect.poll(hasPack).toBe(true);
   for (let before = -Infinity; readBytes() - before > mib; await sleep(3000)) before = readBytes();
   for (const [label, edit] of Object.entries(smallEdits)) {
     bytes = edit(bytes);
@@ -212,7 +217,8 @@ it('reads only around an edit from a bucket and its cache', async () => {
   const bucket = { url: 's3://test', cacheBytesMax: 16 * mib, objects };
   const own = await serve(undefined, { data: join(directory, 'bucket'), bucket });
   onTestFinished(() => own.server.close());
-  await expectCheapEdits(own.url, () => fetchedBytes + readBytesOf(process.pid));
+  const hasPack = () => [...objects.objects.keys()].some((name) => /log\/[^/]+\/p\d/.test(name));
+  await expectCheapEdits(own.url, () => fetchedBytes + readBytesOf(process.pid), { hasPack });
 });
 
 describe('three replicas', () => {
@@ -221,6 +227,6 @@ describe('three replicas', () => {
   it('together read only around an edit', async () => {
     const { group } = cluster();
     const readBytes = () => group.pids.reduce((sum, pid) => sum + readBytesOf(pid), 0);
-    await expectCheapEdits(group.urls[0]!, readBytes, 3);
+    await expectCheapEdits(group.urls[0]!, readBytes, { copiesMin: 3 });
   });
 });
