@@ -454,9 +454,10 @@ export class LocalStore implements BlobStore {
     return this.deps.compactor.reclaimableBytes;
   }
 
-  /** Includes the files of deleted blobs that the next flush removes, so that a cache does not evict twice for them. */
+  /** Includes the files that await their commit or their removal, because a cache has made space for them already. */
   async diskHeadroomBytes(): Promise<number> {
-    return this.deps.lagging.obsoleteBytes + (await this.deps.reserve.headroomBytes());
+    const { lagging, reserve } = this.deps;
+    return this.#commits.arrivingBytes + lagging.obsoleteBytes + (await reserve.headroomBytes());
   }
 
   /** Reclaims the space of deleted blobs, where that is worthwhile. */

@@ -50,17 +50,15 @@ export class CacheSpace {
     this.#reclaimableBytes = this.#store?.reclaimableBytes() ?? 0;
   }
 
-  /** `reservedBytes` are those of the commits in flight, whose files are on the disk already. */
-  async measureDisk(reservedBytes: () => number): Promise<void> {
-    const before = this.storedBytes + reservedBytes();
+  async measureDisk(): Promise<void> {
+    const storedBefore = this.storedBytes;
     const headroomBytes = (await this.#store?.diskHeadroomBytes?.()) ?? Number.POSITIVE_INFINITY;
-    const { storedBytes } = this;
     // The disk may have been measured before an eviction that has ended by now.
-    const ownBytes = Math.max(before, storedBytes + reservedBytes());
+    const storedBytes = Math.max(storedBefore, this.storedBytes);
     this.#peakBytes = Math.max(this.#peakBytes, storedBytes);
     this.#targetBytes = Math.min(
       this.bytesMax,
-      Math.max(ownBytes + headroomBytes, shrunkFractionMin * this.#peakBytes),
+      Math.max(storedBytes + headroomBytes, shrunkFractionMin * this.#peakBytes),
     );
   }
 

@@ -102,7 +102,7 @@ export class Evictor implements Quota {
       intervalMilliseconds: gcLimits.evictionCheckMilliseconds,
       run: () => {
         deps.leases.advanceClock();
-        this.#measureDisk().catch((error: unknown) => this.#ticks.warn(error));
+        this.#space.measureDisk().catch((error: unknown) => this.#ticks.warn(error));
         this.onSpaceFreed();
         if (this.isCrowded) this.#started?.unneededFinder?.start();
         this.#evictAbove(this.#startMark);
@@ -119,10 +119,6 @@ export class Evictor implements Quota {
     this.#ticks.start();
     this.#rounds.start();
     this.#evictAbove(marks.high);
-  }
-
-  #measureDisk(): Promise<void> {
-    return this.#space.measureDisk(() => this.#reservations.reservedBytes);
   }
 
   get #startMark(): number {
@@ -346,7 +342,7 @@ export class Evictor implements Quota {
     const [evictedBefore, begunAt] = [this.counts.blobs, leases.now];
     await scan.begin();
     // The last measurement may have taken an upload that is stored by now for the file of another program.
-    if (this.#space.isBoundByDisk) await this.#measureDisk();
+    if (this.#space.isBoundByDisk) await this.#space.measureDisk();
     if (reservations.hasLargeWrite) reservations.setAttainable(this.#attainableBytes(await scan.survey()));
     if (unneededFinder !== undefined && this.#excessOver(marks.high) > 0) await this.#awaitCheck(unneededFinder);
     const excessOver = (start: number, goal: number) => () => {

@@ -44,13 +44,20 @@ async function expectAll(store: BlobStore, all: readonly Uint8Array[]): Promise<
 }
 
 describe('LocalStore', () => {
-  it('counts a deleted file as headroom while it awaits its removal', () =>
+  it('counts a file as headroom while it awaits its commit or its removal', () =>
     withDirectory(async (directory) => {
       const space = async () => ({ totalBytes: 2 ** 40, freeBytes: 2 ** 39 });
-      const store = await openStoreIn(directory, { durability: 'memory', fs: { ...nodeFileSystem, space } });
-      const [digest] = await writeAll(store, blobs(1, large));
+      const rename = vi.fn(nodeFileSystem.rename);
+      const store = await openStoreIn(directory, { durability: 'memory', fs: { ...nodeFileSystem, space, rename } });
       await store.compact();
       const before = await store.diskHeadroomBytes();
+      let duringCommit = 0;
+      rename.mockImplementation(async (from, to) => {
+        if (to.includes('/large/')) duringCommit = await store.diskHeadroomBytes();
+        await nodeFileSystem.rename(from, to);
+      });
+      const [digest] = await writeAll(store, blobs(1, large));
+      expect(duringCommit).toBe(before + large);
       await store.delete([digest!.hash]);
       expect(await store.diskHeadroomBytes()).toBe(before + large);
       await store.compact();

@@ -214,16 +214,6 @@ it('keeps within a disk that is smaller than its limit', async () => {
   expect(cache.blobs.size).toBeLessThan(300);
 });
 
-it('counts a blob once against the disk while it is being committed', async () => {
-  const cache = new ModelCache();
-  await cache.write(150);
-  const fileBytes = 100_000;
-  cache.diskHeadroomBytes = async () => 300_000 - fileBytes - cache.liveBytes - cache.dead;
-  cache.evictor.take(fileBytes);
-  await cache.pass(10);
-  expect(cache.blobs.size).toBe(150);
-});
-
 it('gives up only about half of its blobs to a disk that stays full', async () => {
   const cache = new ModelCache();
   await cache.write(800);

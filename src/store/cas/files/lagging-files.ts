@@ -45,10 +45,15 @@ export class LaggingFiles {
       this.#obsolete.push(...obsolete);
       throw error;
     }
+    let removedCount = 0;
     try {
-      for (const { name } of obsolete) await files.removeWhenUnused(name);
+      for (const { name, bytes } of obsolete) {
+        await files.removeWhenUnused(name);
+        this.#obsoleteBytes -= bytes;
+        removedCount++;
+      }
     } finally {
-      for (const { bytes } of obsolete) this.#obsoleteBytes -= bytes;
+      for (const { bytes } of obsolete.slice(removedCount)) this.#obsoleteBytes -= bytes;
     }
   }
 }

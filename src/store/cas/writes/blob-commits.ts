@@ -86,6 +86,8 @@ interface StoredCopy extends Pick<BatchCommitDeps, 'isIntactNow'> {
 }
 
 export class BlobCommits {
+  /** The files of the new blobs that are being committed. They are on the disk, but do not count as stored yet. */
+  arrivingBytes = 0;
   readonly queue: CommitQueue;
   /** Reports each blob that a write has stored as a file. */
   readonly newFiles = new Listeners<[BlobHash]>();
@@ -259,6 +261,8 @@ export class BlobCommits {
       return dropSpooled(this.deps.files.temporary, spooled);
     }
     quota?.take(size);
+    const fileBytes = spooled.kind === 'large' ? size : 0;
+    this.arrivingBytes += fileBytes;
     try {
       await (spooled.kind === 'packed'
         ? this.#commitPacked(spooled, collectable)
@@ -272,6 +276,7 @@ export class BlobCommits {
             isMovable: spooled.storedSize === undefined || undefined,
           }));
     } finally {
+      this.arrivingBytes -= fileBytes;
       quota?.settle(size);
     }
   }
