@@ -11,7 +11,10 @@ export interface RowChange {
   readonly value: Uint8Array | undefined;
 }
 
-/** Reads rows in order from a consistent state. Calls must not overlap. */
+/**
+ * Reads rows in order from a consistent state. Calls must not overlap. The rows are right and complete only once `next`
+ * has returned none, or `close` has succeeded.
+ */
 export interface RowCursor {
   /** At most `count` rows, and fewer if they are large, but at least one unless there are no more. */
   next(count: number): Promise<Row[]>;

@@ -3,7 +3,7 @@
 
 import { metadataLimits } from '../base/limits/metadata.js';
 import { compareKeys, nextKey, prefixRange } from './keys.js';
-import type { KeyRange, KeyValue, KvStore } from './kv.js';
+import type { KeyRange, KeyValue, KvStore, PageOptions } from './kv.js';
 
 export type ListedRows = Pick<KvStore, 'range' | 'count'>;
 
@@ -42,6 +42,27 @@ export function withinRanges(kv: ListedRows, visible: readonly KeyRange[] | unde
       return counts.reduce((sum, count) => sum + count, 0);
     },
   };
+}
+
+/**
+ * Reads the first `limit` rows of a range, by default all, in as many pages as their size takes. It returns fewer rows
+ * only if the range has no more.
+ */
+export async function readRows(
+  kv: Pick<KvStore, 'range'>,
+  range: KeyRange,
+  { after, limit = Number.POSITIVE_INFINITY }: Pick<PageOptions, 'after' | 'limit'> = {},
+): Promise<KeyValue[]> {
+  const rows: KeyValue[] = [];
+  for (let more = true; more && rows.length < limit; ) {
+    const page = await kv.range(range, {
+      after: rows.at(-1)?.key ?? after,
+      limit: Math.min(limit - rows.length, metadataLimits.kvPageCountMax),
+    });
+    rows.push(...page.items);
+    more = page.more;
+  }
+  return rows;
 }
 
 /** Yields the rows of the ranges, page by page. */

@@ -9,6 +9,7 @@ import { metadataLimits } from '../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { absent, prefixRange, present, unchanged } from '../../meta/keys.js';
 import type { KeyRange, KeyValue, Operation as KvOperation, KvStore, Txn } from '../../meta/kv.js';
+import { readRows } from '../../meta/within-ranges.js';
 import {
   type AccountRecord,
   accountKey,
@@ -100,7 +101,7 @@ export class AccountStore {
   /** Sorted by name. */
   async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<Account[]> {
     const range = { limit, ...(after !== undefined && { after: accountKey(after) }) };
-    return (await this.deps.kv.range(prefixRange(accountPrefix), range)).items.map(toAccount);
+    return (await readRows(this.deps.kv, prefixRange(accountPrefix), range)).map(toAccount);
   }
 
   count(): Promise<number> {
@@ -350,7 +351,7 @@ export class AccountStore {
 
   async #tokensIn(name: string, range: KeyRange, limit: number): Promise<LongLivedToken[]> {
     const prefix = tokenKey(name);
-    const { items } = await this.deps.kv.range(range, { limit });
+    const items = await readRows(this.deps.kv, range, { limit });
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 

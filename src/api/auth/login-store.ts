@@ -9,6 +9,7 @@ import { metadataLimits } from '../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Txn } from '../../meta/kv.js';
+import { readRows } from '../../meta/within-ranges.js';
 import { decodeRecord, encodeRecord, keyRest, type LoginRecord, loginKey, loginRecord } from './account-records.js';
 import type { Account } from './account-store.js';
 import { revokeDescendants } from './revoke-descendants.js';
@@ -91,7 +92,7 @@ export class LoginStore {
 
   async #all(name: string): Promise<Login[]> {
     const prefix = loginKey(name);
-    const { items } = await this.deps.kv.range(prefixRange(prefix), { limit: metadataLimits.kvOperationsCountMax - 1 });
+    const items = await readRows(this.deps.kv, prefixRange(prefix), { limit: metadataLimits.kvOperationsCountMax - 1 });
     return items.map((item) => ({ ...decodeRecord(loginRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 

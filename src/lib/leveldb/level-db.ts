@@ -16,6 +16,13 @@ import type { FileWatch } from '../../base/monitoring/file-watch.js';
 import { inheritOwner } from '../../base/node/inherit-owner.js';
 import { trackWrite } from '../../base/node/pending-writes.js';
 import { systemCode } from '../../base/node/system-error.js';
+import {
+  type CheckedIterator,
+  type LevelRange,
+  type LevelRow,
+  type LevelSnapshot,
+  openCheckedIterator,
+} from './checked-iterator.js';
 import { findDisplacedFile, lockIdentity } from './displaced-files.js';
 import { type DriveCache, openDriveCache } from './drive-cache.js';
 import { isPermissionError, levelError } from './level-error.js';
@@ -24,8 +31,6 @@ import { type LevelChange, type LevelRows, RefusedRows, requireSpaceToOpen } fro
 
 /** How long reopening a LevelDB after a failed write waits for its readers. */
 const levelQuietMillisecondsMax = 1000;
-
-type Snapshot = ReturnType<LevelRows['snapshot']>;
 
 export interface LevelDbOptions {
   readonly clock?: Clock;
@@ -43,24 +48,11 @@ export interface LevelDbOptions {
   readonly create?: ((directory: string) => LevelRows) | undefined;
 }
 
-export type LevelRow = [key: Uint8Array, value: Uint8Array];
-
-export interface LevelRange {
-  readonly gt?: Uint8Array;
-  readonly gte?: Uint8Array;
-  readonly lt?: Uint8Array;
-  /** True by default. If false, all values are empty and are not read. */
-  readonly values?: boolean;
-}
-
-const noBytes = new Uint8Array(0);
-
-/** Reads rows in order, in the state at the first call of `next`. One call at a time. */
-export interface LevelCursor {
-  /** At most `count` rows; none only at the end. */
-  next(count: number): Promise<LevelRow[]>;
-  close(): Promise<void>;
-}
+/**
+ * Reads rows in order, in the state at the first call of `next`. One call at a time. The rows are right and complete only
+ * once `next` has returned none, or `close` has succeeded: a caller must draw no conclusion from them before that.
+ */
+export type LevelCursor = CheckedIterator;
 
 export interface LevelReader {
   /** One result per key, in order. */
@@ -146,7 +138,7 @@ export class LevelDb implements LevelReader {
     return this.#getMany(keys, undefined);
   }
 
-  #getMany(keys: readonly Uint8Array[], snapshot: Snapshot | undefined): Promise<(Uint8Array | undefined)[]> {
+  #getMany(keys: readonly Uint8Array[], snapshot: LevelSnapshot | undefined): Promise<(Uint8Array | undefined)[]> {
     return this.#read((db) => db.getMany([...keys], { snapshot }));
   }
 
@@ -163,24 +155,26 @@ export class LevelDb implements LevelReader {
     return this.#cursor(range, undefined);
   }
 
-  #cursor(range: LevelRange, snapshot: Snapshot | undefined): LevelCursor {
-    const begin = (db: LevelRows) => {
-      const begun = db.iterator<Uint8Array, Uint8Array>({ snapshot, ...range });
-      this.#readers++;
-      return begun;
-    };
-    let iterator: ReturnType<typeof begin> | undefined;
+  #cursor(range: LevelRange, snapshot: LevelSnapshot | undefined): LevelCursor {
+    let iterator: CheckedIterator | undefined;
     return {
       next: (count) =>
-        this.#read(async (db) => {
-          iterator ??= begin(db);
-          const rows = await iterator.nextv(count);
-          return range.values === false ? rows.map(([key]): LevelRow => [key, noBytes]) : rows;
+        this.#read((db) => {
+          if (iterator === undefined) {
+            iterator = openCheckedIterator(db, range, snapshot);
+            this.#readers++;
+          }
+          return iterator.next(count);
         }),
       close: async () => {
         if (iterator === undefined) return;
-        await iterator.close();
-        this.#leave();
+        try {
+          await iterator.close();
+        } catch (error) {
+          throw this.#failure(error);
+        } finally {
+          this.#leave();
+        }
       },
     };
   }

@@ -10,6 +10,7 @@ import { PruneBatches, type PruneOptions } from '../../base/names/prune-batches.
 import { localState } from '../../meta/commit-retry.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, ReadOptions } from '../../meta/kv.js';
+import { readRows } from '../../meta/within-ranges.js';
 import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
 import { expiringOfFile, fileHistory, newestFirst } from './file-history.js';
 import {
@@ -296,7 +297,7 @@ export class FileCatalog {
 
   /** Sums the counter rows. `revision` is that of the last change to any file. */
   async #allCounts(): Promise<{ readonly revision: number; readonly counts: FileCounts }> {
-    const { items } = await this.deps.kv.range(prefixRange(fileKeys.counts()));
+    const items = await readRows(this.deps.kv, prefixRange(fileKeys.counts()));
     const revision = items.reduce((latest, item) => Math.max(latest, item.revision), 0);
     return { revision, counts: items.map(({ value }) => decodeCounts(value)).reduce(sumCounts, noFiles) };
   }

@@ -5,6 +5,7 @@ import { fileLimits } from '../../base/limits/file.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { KeyRange, KeyValue, KvStore } from '../../meta/kv.js';
+import { readRows } from '../../meta/within-ranges.js';
 import type { PageRequest } from './file-info.js';
 
 export interface ResolvedPage {
@@ -63,5 +64,5 @@ export async function readPage(
     left -= items.length;
     after = items.at(-1)!.key;
   }
-  return (await kv.range(range, { after, limit: pageSize })).items;
+  return readRows(kv, range, { after, limit: pageSize });
 }

@@ -7,7 +7,7 @@ import { rowCost, type Within, type WriteRules } from '../../base/names/namespac
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
-import { type ListedRows, withinRanges } from '../../meta/within-ranges.js';
+import { type ListedRows, readRows, withinRanges } from '../../meta/within-ranges.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { checkName } from '../tree/tree-reference.js';
 import { pinReferrer } from './pin-roots.js';
@@ -51,7 +51,7 @@ export class Pins {
   /** Sorted by the bytes of the name, then by digest. */
   async list({ name, after, limit, within }: ListPinsOptions): Promise<Pin[]> {
     const from = after && pinKeys.pin(after.name, after.blob);
-    const { items } = await this.#rows(within).range(this.#rangeOf(name), { after: from, limit });
+    const items = await readRows(this.#rows(within), this.#rangeOf(name), { after: from, limit });
     return items.map(({ value }) => decodePin(value));
   }
 

@@ -8,7 +8,7 @@ import { type Random, uniqueName } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
-import { type ListedRows, namespaceRanges, withinRanges } from '../../meta/within-ranges.js';
+import { type ListedRows, namespaceRanges, readRows, withinRanges } from '../../meta/within-ranges.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { addedRate } from './bit-rate.js';
 import {
@@ -198,7 +198,7 @@ export class StreamCatalog {
     within,
   }: Within & { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
     const last = after === undefined ? undefined : streamKeys.stream(after);
-    const { items } = await this.#rows(within).range(prefixRange(streamKeys.streams()), { after: last, limit });
+    const items = await readRows(this.#rows(within), prefixRange(streamKeys.streams()), { after: last, limit });
     return items.map(({ value }) => decodeStream(value));
   }
 

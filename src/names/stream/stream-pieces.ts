@@ -10,6 +10,7 @@ import type { BlobHandle, BlobStore } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
+import { readRows } from '../../meta/within-ranges.js';
 import { RecentPieces } from './recent-pieces.js';
 import { marksAfter } from './stream-record.js';
 import { decodePiece, type StreamPiece, streamKeys } from './stream-rows.js';
@@ -54,10 +55,10 @@ export class StreamPieces {
     throw damagedContent(`the stream has no piece at offset ${offset}`);
   }
 
-  /** Lists the pieces between two piece boundaries. Reads one page, which is enough for a merge. */
+  /** Lists the pieces between two piece boundaries. */
   async between(id: string, start: number, end: number): Promise<StreamPiece[]> {
     const range = { start: streamKeys.piece(id, start + 1), end: nextKey(streamKeys.piece(id, end)) };
-    const { items } = await this.deps.kv.range(range);
+    const items = await readRows(this.deps.kv, range);
     return items.map(({ key, value }) => decodePiece(key, value));
   }
 

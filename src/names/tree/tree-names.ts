@@ -26,7 +26,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, Operation } from '../../meta/kv.js';
-import { type ListedRows, namespaceRanges, rowsIn, withinRanges } from '../../meta/within-ranges.js';
+import { type ListedRows, namespaceRanges, readRows, rowsIn, withinRanges } from '../../meta/within-ranges.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import {
@@ -161,7 +161,7 @@ export class TreeNames {
   /** Lists the newest version of each name, sorted by the bytes of the name. */
   async list({ after, limit, within }: ListNamesOptions): Promise<NamedTree[]> {
     const from = after === undefined ? undefined : treeNameKeys.name(after);
-    const { items } = await this.#names(within).range(prefixRange(treeNameKeys.names()), { after: from, limit });
+    const items = await readRows(this.#names(within), prefixRange(treeNameKeys.names()), { after: from, limit });
     return items.map(({ value }) => decodeTreeName(value).latest);
   }
 
@@ -181,7 +181,7 @@ export class TreeNames {
     checkTreeName(name);
     await this.#read(name);
     const after = before === undefined ? undefined : treeNameKeys.version(name, before);
-    const { items } = await this.deps.kv.range(prefixRange(treeNameKeys.versions(name)), { after, limit });
+    const items = await readRows(this.deps.kv, prefixRange(treeNameKeys.versions(name)), { after, limit });
     return items.map(({ value }) => decodeVersion(value));
   }
 

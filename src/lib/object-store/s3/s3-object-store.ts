@@ -13,6 +13,7 @@ import type {
   ReadPart,
   StoredObject,
 } from '../object-store.js';
+import { FailedAttempt } from './attempts.js';
 import type { ReadableBody, S3Response } from './exchange.js';
 import { deleteUploads, putInParts } from './multipart.js';
 import { isRefusal, RefusedCall } from './refusal.js';
@@ -137,6 +138,9 @@ interface ListedPage {
 
 function readPage(response: S3Response): ListedPage {
   const page = readXml(response);
+  // A proxy's own page, or an error with the status 200, must not pass for the end of the listing.
+  if (!page.name.startsWith('List')) throw new FailedAttempt('the response is not a listing');
+  const isTruncated = textOf(page, 'IsTruncated') ?? `${Boolean(textOf(page, 'NextContinuationToken'))}`;
   const decode = textOf(page, 'EncodingType') === 'url' ? decodeURIComponent : (text: string) => text;
   const objects = childrenNamed(page, 'Contents').map((entry) => ({
     name: decode(requireText(entry, 'Key')),
@@ -145,6 +149,6 @@ function readPage(response: S3Response): ListedPage {
   return {
     // Skip the placeholder objects of manually created folders.
     objects: objects.filter(({ name }) => !name.endsWith('/')),
-    next: textOf(page, 'IsTruncated') === 'true' ? requireText(page, 'NextContinuationToken') : undefined,
+    next: isTruncated.toLowerCase() === 'false' ? undefined : requireText(page, 'NextContinuationToken'),
   };
 }

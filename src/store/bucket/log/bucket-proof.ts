@@ -12,6 +12,7 @@ import { type Random, uniqueName } from '../../../base/random.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { keyText, prefixRange, present, textKey, unchanged } from '../../../meta/keys.js';
 import type { Compare, KeyValue, KvStore } from '../../../meta/kv.js';
+import { readRows } from '../../../meta/within-ranges.js';
 import type { StoreReport } from '../../cas/store-report.js';
 import {
   beatPrefix,
@@ -194,7 +195,7 @@ export class BucketProof {
 
   async #challenge(): Promise<'same bucket' | 'different bucket' | 'no response'> {
     const { kv, objects, random } = this.deps;
-    const { items } = await kv.range(prefixRange(textKey(sessionsPrefix)));
+    const items = await readRows(kv, prefixRange(textKey(sessionsPrefix)));
     const sessions = items.filter(
       ({ key, value }) => decodeSession(value).state === 'ready' && nameAfter(sessionsPrefix, key) !== this.session,
     );
@@ -220,7 +221,7 @@ export class BucketProof {
     const { kv, clock, nodeName, isGuest } = this.deps;
     const names = sessions.map((session) => nameAfter(sessionsPrefix, session.key));
     const readBeats = async () =>
-      (await kv.range(prefixRange(textKey(beatPrefix)))).items.filter((beat) =>
+      (await readRows(kv, prefixRange(textKey(beatPrefix)))).filter((beat) =>
         names.includes(nameAfter(beatPrefix, beat.key)),
       );
     const lastBeat = Math.max(0, ...(await readBeats()).map(({ revision }) => revision));

@@ -8,6 +8,7 @@ import { CairnError, errorCode } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
+import { readRows } from '../../../meta/within-ranges.js';
 import {
   beatKey,
   beatPrefix,
@@ -61,7 +62,7 @@ export function endOfSession(session: string): Operation[] {
 
 /** The earliest revision whose objects a session other than `except` may still read. */
 export async function readWatermark(kv: Pick<KvStore, 'range'>, except?: string): Promise<number> {
-  const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
+  const items = await readRows(kv, prefixRange(textKey(beatPrefix)));
   const counted = items.filter(({ key }) => nameAfter(beatPrefix, key) !== except);
   // A session never reads objects that died before it began.
   return Math.min(...counted.map(({ value, createRevision }) => Math.max(decodeNumber(value), createRevision)));
@@ -191,7 +192,7 @@ export class Heartbeat {
 
   async #endSilent(): Promise<void> {
     const { kv, clock, session: self } = this.deps;
-    const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
+    const items = await readRows(kv, prefixRange(textKey(beatPrefix)));
     const now = clock.monotonic();
     const alive = new Set<string>();
     for (const { key, revision } of items) {

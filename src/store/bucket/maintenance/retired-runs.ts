@@ -4,6 +4,7 @@
 import { metadataLimits } from '../../../base/limits/metadata.js';
 import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../../meta/kv.js';
+import { readRows } from '../../../meta/within-ranges.js';
 import { encodeReplaced } from '../delete/dead-objects.js';
 import {
   decodeSession,
@@ -25,9 +26,11 @@ export function retireRun(run: RunRow): Operation {
 
 /** Passes some of the runs that no load can need to `DeadObjects`. */
 export async function releaseRetiredRuns(kv: Metadata, changes: Pick<SessionChanges, 'make'>): Promise<void> {
-  const retired = await readRows(kv, retiredPrefix);
+  const retired = await rowsUnder(kv, retiredPrefix);
   if (retired.length === 0) return;
-  const loading = (await readRows(kv, sessionsPrefix)).filter(({ value }) => decodeSession(value).index === 'indexing');
+  const loading = (await rowsUnder(kv, sessionsPrefix)).filter(
+    ({ value }) => decodeSession(value).index === 'indexing',
+  );
   const free = retired
     .filter(({ revision }) => loading.every(({ createRevision }) => createRevision > revision))
     .slice(0, metadataLimits.kvOperationsCountMax / 4);
@@ -48,9 +51,9 @@ export async function isRetired(kv: Pick<KvStore, 'get'>, object: string): Promi
 
 /** False while a server of an older release runs, which deletes runs by the watermark alone. */
 export async function doAllRetireRuns(kv: Metadata): Promise<boolean> {
-  return (await readRows(kv, sessionsPrefix)).every(({ value }) => decodeSession(value).index !== undefined);
+  return (await rowsUnder(kv, sessionsPrefix)).every(({ value }) => decodeSession(value).index !== undefined);
 }
 
-async function readRows(kv: Metadata, prefix: string): Promise<readonly KeyValue[]> {
-  return (await kv.range(prefixRange(textKey(prefix)))).items;
+function rowsUnder(kv: Metadata, prefix: string): Promise<readonly KeyValue[]> {
+  return readRows(kv, prefixRange(textKey(prefix)));
 }

@@ -313,7 +313,9 @@ export class Catalog {
       for (const { hash, row } of entries) {
         if (!isGone(row.segment) || this.#isPending(hashKey(hash))) continue;
         this.trustIndex(hash);
-        this.drop(hash);
+        // A scan that is about to fail may yield a row that has been replaced.
+        const current = this.find(hash);
+        if (current !== undefined && isGone(current.segment)) this.drop(hash);
       }
     }
   }

@@ -4,6 +4,7 @@
 import { writeFileSync } from 'node:fs';
 import { access, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { allDone } from '../../../base/async/all-done.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
@@ -187,8 +188,7 @@ export class LevelIndex implements IndexDb {
         yield entries;
       }
     } finally {
-      await cursor.close();
-      await this.#endWalk();
+      await allDone([cursor.close(), this.#endWalk()]);
     }
     if (count !== state.count || sum !== state.sum) {
       throw new CairnError('corrupt', `the index holds ${count} rows that do not match the ${state.count} written`);

@@ -369,6 +369,27 @@ it('lists all pages, with or without URL-encoded names', async () => {
   expect(server.requests.map(({ query }) => query.get('continuation-token'))).toEqual([null, 'a+/=']);
 });
 
+it.each([
+  { what: "a proxy's page", body: '<html><body>Try again later</body></html>' },
+  { what: 'an error with the status 200', body: failure('InternalError') },
+  { what: 'a page that is cut off', body: '<ListBucketResult><Contents><Key>in/it/a</Key><Size>5</Size></Contents>' },
+  {
+    what: 'a truncated page without a token',
+    body: '<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>',
+  },
+])('does not end a listing at $what', async ({ body }) => {
+  const pages = [
+    // Neither a page without keys nor one without `IsTruncated` is the last.
+    '<ListBucketResult><NextContinuationToken>1</NextContinuationToken></ListBucketResult>',
+    body,
+    '<ListBucketResult><Contents><Key>in/it/a</Key><Size>5</Size></Contents></ListBucketResult>',
+  ];
+  const { store } = await open(() => ({ body: pages.shift()! }));
+  const names: string[] = [];
+  for await (const { name } of store.list('')) names.push(name);
+  expect(names).toEqual(['a']);
+});
+
 describe('deletes', () => {
   it('again the objects that the server failed to delete', async () => {
     const batch = { body: '<DeleteResult><Error><Key>b</Key><Code>InternalError</Code></Error></DeleteResult>' };
