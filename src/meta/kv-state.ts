@@ -94,6 +94,11 @@ export class KvState {
     return this.#durableIndex;
   }
 
+  /** False from the start of a write until one has succeeded: the database may then have more than this state. */
+  get isSettled(): boolean {
+    return !this.#mayBeAhead;
+  }
+
   /**
    * Resolves with one outcome per entry, in order, once their changes are durable. After a failed write, only the
    * entries before it have outcomes; the rest changed nothing and may be applied again. Rejects if none has an outcome.

@@ -22,6 +22,8 @@ export class LevelDisk {
   isFull = false;
   /** After a failed write, reopening finds an empty database. */
   forgets = false;
+  /** The system's code of each failure. */
+  code = 'ENOSPC';
   openings = 0;
 
   readonly create = (directory: string): LevelRows => {
@@ -39,7 +41,7 @@ export class LevelDisk {
         kept = all.map(([key, value]) => ({ type: 'put', key, value }));
         if (fault === 'whole') kept.push(...operations);
       }
-      throw noSpace();
+      throw systemError(this.code);
     };
 
     const beginBatch = () => {
@@ -58,7 +60,7 @@ export class LevelDisk {
 
     return Object.assign(rows, {
       _open: async (options: object) => {
-        if (this.isFull) throw noSpace();
+        if (this.isFull) throw systemError(this.code);
         this.openings++;
         await open.call(rows, options);
       },
@@ -84,6 +86,6 @@ function newLevel(directory: string): LevelRows {
 /**
  * Has a Node-style error code. For a LevelDB-style error, the code under test would check the real disk's free space.
  */
-function noSpace(): Error {
-  return Object.assign(new Error('no space left on device'), { syscall: 'write', code: 'ENOSPC' });
+function systemError(code: string): Error {
+  return Object.assign(new Error(code), { syscall: 'write', code });
 }

@@ -25,9 +25,10 @@ import {
 } from './checked-iterator.js';
 import { findDisplacedFile, lockIdentity } from './displaced-files.js';
 import { type DriveCache, openDriveCache } from './drive-cache.js';
-import { isPermissionError, levelError } from './level-error.js';
-import { damagedChanges, inheritLevelOwner } from './level-files.js';
-import { type LevelChange, type LevelRows, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
+import { levelError } from './level-error.js';
+import { damagedChanges, inheritLevelOwner, loggedWrites } from './level-files.js';
+import { type LevelChange, type LevelRows, mayBeFull, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
+import { completeReplay } from './level-replay.js';
 
 /** How long reopening a LevelDB after a failed write waits for its readers. */
 const levelQuietMillisecondsMax = 1000;
@@ -38,7 +39,7 @@ export interface LevelDbOptions {
   readonly writeBufferBytes?: number | undefined;
   /** For decompressed blocks; 8 MiB by default. */
   readonly cacheBytes?: number | undefined;
-  /** Called before the database is opened again after a failure; frees disk space that is reserved for that. */
+  /** Called before the database is opened again on a disk that may be full; frees disk space that is reserved for that. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called with the error of each failed write, and with undefined when the database accepts writes again. */
   readonly onTrouble?: ((error: CairnError | undefined) => void) | undefined;
@@ -109,8 +110,7 @@ export class LevelDb implements LevelReader {
     await refuseDamagedChanges(directory, name);
     const open = () => openRows(directory, name, options);
     const db = await open().catch(async (error: CairnError) => {
-      const mayBeFull = error.code !== 'corrupt' && error.code !== 'unavailable' && !isPermissionError(error);
-      if (options.makeSpace === undefined || !mayBeFull) throw error;
+      if (options.makeSpace === undefined || !(await mayBeFull(directory, error))) throw error;
       await options.makeSpace();
       return open();
     });
@@ -312,7 +312,7 @@ export class LevelDb implements LevelReader {
     if (trouble === undefined) return;
     if (trouble.error.code === 'corrupt' || this.#clock.monotonic() < trouble.pausedUntil) throw trouble.error;
     try {
-      await this.#options.makeSpace?.();
+      if (await mayBeFull(this.#directory, trouble.error)) await this.#options.makeSpace?.();
       await requireSpaceToOpen(this.#directory);
       await this.#quiet();
       await this.#reopen(trouble.rows);
@@ -375,10 +375,16 @@ async function openRows(
     ...(cacheBytes && { cacheSize: cacheBytes }),
   };
   const isNew = !existsSync(directory);
+  const logs = await loggedWrites(directory).catch((error: unknown) => {
+    // Either there is no database yet, or opening it will name the missing file.
+    if (systemCode(error) === 'ENOENT') return [];
+    throw levelError(error, `${name} in ${directory}`);
+  });
   const db: LevelRows =
     create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view', ...sizes });
   try {
     await db.open();
+    await completeReplay(db, directory, logs);
     return db;
   } catch (error) {
     await db.close();

@@ -1,5 +1,6 @@
 // Converts LevelDB's errors to `CairnError`s. LevelDB reports a system error as text, `IO error: PATH: WORDS`, and the
-// words vary with the C library. So instead of parsing them, this module probes the disk for the cause.
+// words vary with the C library. So instead of parsing them, this module probes the disk for the cause. Only a lack of
+// file descriptors is told by its words, because it has usually passed before a probe could see it.
 
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -11,6 +12,9 @@ const closed: ReadonlySet<unknown> = new Set([
   'LEVEL_ITERATOR_NOT_OPEN',
   'LEVEL_SNAPSHOT_NOT_OPEN',
 ]);
+
+/** EMFILE and ENFILE in the words of glibc, macOS and musl. */
+const noDescriptors = /: (Too many open files( in system)?|No file descriptors available)$/;
 
 /** The last bytes of every table: kTableMagicNumber in LevelDB's table format. */
 const tableEnd = Buffer.from('57fb808b247547db', 'hex');
@@ -26,6 +30,13 @@ export function levelError(error: unknown, what: string): CairnError {
     new CairnError(as, `${what} ${words}: ${message}`, { cause: error, reason });
   if (code === 'LEVEL_LOCKED') return failed('unavailable', 'is in use by another process');
   if (closed.has(code)) return failed('unavailable', 'is closed');
+  if (noDescriptors.test(message) || errorCodeOf(cause.system) === 'overloaded') {
+    const publicMessage = 'the server has run out of file descriptors';
+    return new CairnError('overloaded', `${what} has no file descriptor left: ${message}`, {
+      cause: error,
+      publicMessage,
+    });
+  }
   if (isDenied(cause)) {
     const denied = `${what} cannot be used: ${message}; ${permissionAdvice()}`;
     return new CairnError('storage', denied, { cause: error, reason: 'disk_failed' });

@@ -4,7 +4,7 @@
 // CRC-32C.
 
 import { copyFile, readdir, readFile, rm, symlink, truncate } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { foreignOwnerOf, inheritOwner } from '../../base/node/inherit-owner.js';
 import { decompressSnappy } from './snappy.js';
 
@@ -68,10 +68,8 @@ export async function damageOfTable(path: string): Promise<string | undefined> {
  * since a crash may have left them unfinished. Throws the system's error if a file is missing.
  */
 export async function damagedTable(directory: string, bytesMax: number): Promise<LevelFlaw | undefined> {
-  const [manifest] = /^MANIFEST-\d+/.exec(await readFile(join(directory, 'CURRENT'), 'latin1')) ?? [];
-  if (manifest === undefined) return undefined;
   let bytesLeft = bytesMax;
-  for (const [number, size] of [...listedTables(await readFile(join(directory, manifest)))].sort(([a], [b]) => b - a)) {
+  for (const [number, size] of [...(await readManifest(directory)).tables].sort(([a], [b]) => b - a)) {
     const path = join(directory, `${String(number).padStart(6, '0')}.ldb`);
     const what = await damageOfTable(path);
     if (what !== undefined) return { path, what };
@@ -89,6 +87,35 @@ export async function cutChanges(directory: string): Promise<void> {
   // Newest first, so that an interruption leaves a prefix of the writes.
   for (const path of logs.slice(logs.indexOf(damaged.path) + 1).reverse()) await rm(path);
   await truncate(damaged.path, damaged.at);
+}
+
+/** The intact write batches of each write-ahead log that the tables do not have yet, oldest first. No log is empty. */
+export type LoggedWrites = readonly (readonly Buffer[])[];
+
+export async function loggedWrites(directory: string): Promise<LoggedWrites> {
+  const { firstLog } = await readManifest(directory);
+  const paths = (await changeLogs(directory)).filter((path) => Number.parseInt(basename(path), 10) >= firstLog);
+  const logs = await Promise.all(paths.map(async (path) => [...recordsOf(await readFile(path))]));
+  return logs.filter((writes) => writes.length > 0);
+}
+
+/** The sequence number of the last change that the manifest knows. Opening a database records it. */
+export async function recordedSequence(directory: string): Promise<number> {
+  return (await readManifest(directory)).lastSequence;
+}
+
+/** A write batch has the sequence number of its first change, their count, and the changes: see db/write_batch.cc. */
+export function lastSequenceOf(write: Buffer): number {
+  return Number(write.readBigUInt64LE(0)) + write.readUInt32LE(8) - 1;
+}
+
+export function* changesOf(
+  write: Buffer,
+): Generator<{ type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del'; key: Uint8Array }> {
+  for (const fields = new Reader(write.subarray(12)); !fields.isAtEnd; ) {
+    const [isPut, key] = [fields.number() === 1, fields.bytes(fields.number())];
+    yield isPut ? { type: 'put', key, value: fields.bytes(fields.number()) } : { type: 'del', key };
+  }
 }
 
 /** In the order in which they were written. */
@@ -235,17 +262,28 @@ function logFlaw(bytes: Buffer, wasClosed: boolean): Flaw | undefined {
   return flawAt === undefined ? undefined : { what: `its record at ${flawAt} is damaged`, at: flawAt };
 }
 
-/** The tags of a manifest's fields that are more than a number, from LevelDB's db/version_edit.cc. */
-const tags = { comparator: 1, compactPointer: 5, deletedTable: 6, newTable: 7 };
+/** The tags of a manifest's fields, from LevelDB's db/version_edit.cc. The others are one number. */
+const tags = { comparator: 1, firstLog: 2, lastSequence: 4, compactPointer: 5, deletedTable: 6, newTable: 7 };
 
-/** The size of each table in a manifest, by its number. */
-function listedTables(manifest: Buffer): Map<number, number> {
-  const tables = new Map<number, number>();
-  for (const record of recordsOf(manifest)) {
+interface Manifest {
+  /** The size of each table, by its number. */
+  readonly tables: Map<number, number>;
+  firstLog: number;
+  lastSequence: number;
+}
+
+/** Empty if CURRENT names no manifest. Throws the system's error if a file is missing. */
+async function readManifest(directory: string): Promise<Manifest> {
+  const [name] = /^MANIFEST-\d+/.exec(await readFile(join(directory, 'CURRENT'), 'latin1')) ?? [];
+  const manifest: Manifest = { tables: new Map(), firstLog: 0, lastSequence: 0 };
+  const { tables } = manifest;
+  for (const record of name === undefined ? [] : recordsOf(await readFile(join(directory, name)))) {
     for (const fields = new Reader(record); !fields.isAtEnd; ) {
       const [tag, value] = [fields.number(), fields.number()];
       const skipKey = () => fields.bytes(fields.number());
       if (tag === tags.comparator) fields.bytes(value);
+      else if (tag === tags.firstLog) manifest.firstLog = value;
+      else if (tag === tags.lastSequence) manifest.lastSequence = value;
       else if (tag === tags.compactPointer) skipKey();
       else if (tag === tags.deletedTable) tables.delete(fields.number());
       else if (tag === tags.newTable) {
@@ -255,7 +293,7 @@ function listedTables(manifest: Buffer): Map<number, number> {
       }
     }
   }
-  return tables;
+  return manifest;
 }
 
 /** The records of a log before its first flaw, each joined from its fragments. */

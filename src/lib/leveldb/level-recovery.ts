@@ -7,6 +7,11 @@ import type { Level } from 'level';
 import { CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { mib } from '../../base/units.js';
+import { isPermissionError } from './level-error.js';
+
+/** More than any compaction writes. */
+const ampleFreeBytes = 1024 * mib;
 
 export type LevelRows = Level<Uint8Array, Uint8Array>;
 
@@ -14,6 +19,13 @@ export interface LevelChange {
   readonly key: Uint8Array;
   /** Undefined if the row is deleted. */
   readonly value: Uint8Array | undefined;
+}
+
+/** Whether a lack of space may have caused this error. LevelDB removes what it could not finish, which hides the cause. */
+export async function mayBeFull(directory: string, error: CairnError): Promise<boolean> {
+  if (error.code !== 'storage' || isPermissionError(error)) return error.code === 'no_space';
+  const space = await diskSpaceOf(directory).catch(() => undefined);
+  return space === undefined || space.freeBytes < ampleFreeBytes;
 }
 
 /**

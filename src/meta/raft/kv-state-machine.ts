@@ -32,6 +32,9 @@ import { finishTakeOver, takeOver } from './take-over.js';
 /** The number of a node's first database. */
 const firstNumber = 1;
 
+/** Retries of a read that the disk has failed. The node then stops, and leaves the work to the others. */
+const readRetriesCountMax = 3;
+
 const groupKey = Buffer.from('m/group');
 
 export interface StateMachineDeps {
@@ -131,19 +134,19 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     known: (results: readonly KvOutcome[]) => void,
     done: (error: CairnError | undefined, results: readonly KvOutcome[]) => void,
   ): void {
-    // The entries are durable in the log, so on a full disk it is safe to wait and retry.
-    const whenFull = () => sleep(this.#deps.clock, storeLimits.diskRetryMilliseconds);
-    this.#apply(batch, known, whenFull).then(
+    // The entries are durable in the log, so without disk space or file descriptors it is safe to wait and retry.
+    const beforeRetry = () => sleep(this.#deps.clock, storeLimits.diskRetryMilliseconds);
+    this.#apply(batch, known, beforeRetry).then(
       (outcomes) => done(undefined, outcomes),
       (error: unknown) => done(asCairnError(error), []),
     );
   }
 
-  /** Rejects on a full disk if there is no `whenFull`. */
+  /** Retries nothing if there is no `beforeRetry`. */
   async #apply(
     { entries, after }: ApplyBatch,
     known: (results: readonly KvOutcome[]) => void,
-    whenFull?: () => Promise<void>,
+    beforeRetry?: () => Promise<void>,
   ): Promise<KvOutcome[]> {
     const before = this.#group;
     const groups = new Map<number, Group>();
@@ -161,13 +164,15 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     // The first write may come before any entry of this call has been applied.
     const rowsAt = (index: number) => [{ key: groupKey, value: encodeGroup(groups.get(index) ?? before) }];
     const outcomes: KvOutcome[] = [];
-    while (outcomes.length < entries.length) {
+    for (let failedReads = 0; outcomes.length < entries.length; ) {
       const onKnown = outcomes.length === 0 ? known : undefined;
       try {
         outcomes.push(...(await this.state.apply(commands.slice(outcomes.length), rowsAt, onKnown)));
       } catch (error) {
-        if (whenFull === undefined || errorCode(error) !== 'no_space') throw error;
-        await whenFull();
+        const code = errorCode(error);
+        const mayReadAgain = code === 'storage' && this.state.isSettled && failedReads++ < readRetriesCountMax;
+        if (beforeRetry === undefined || !(code === 'no_space' || code === 'overloaded' || mayReadAgain)) throw error;
+        await beforeRetry();
       }
     }
     this.#group = group;

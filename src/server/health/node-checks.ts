@@ -29,6 +29,11 @@ const exhaustedDiskBytes = 2 * mib;
 export function diskFailure(code: ErrorCode): Finding {
   const failure = { code, state: 'failing', refusesWrites: true } as const;
   if (code === 'no_space') return { ...failure, message: 'the disk is full: writes are refused', advice: freeSpace };
+  if (code === 'overloaded') {
+    const message = 'the server has run out of file descriptors: writes are refused';
+    const advice = 'the server resumes by itself; raise its limit of open files, with LimitNOFILE or ulimit -n';
+    return { ...failure, message, advice };
+  }
   if (code === 'corrupt') {
     const message = 'the metadata has lost an acknowledged write: writes are refused';
     return { ...failure, message, advice: "read the server's log, and restore a backup" };

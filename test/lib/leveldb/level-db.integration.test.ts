@@ -1,4 +1,13 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -88,6 +97,20 @@ describe('a database whose write has failed', () => {
     await db.close();
   });
 
+  it.each([
+    { system: 'EMFILE', code: 'overloaded' },
+    { system: 'EACCES', code: 'storage' },
+  ])('does not take $system for a full disk', async ({ system, code }) => {
+    const [makeSpace, onTrouble] = [vi.fn(async () => {}), vi.fn()];
+    const db = await open({ makeSpace, onTrouble });
+    disk.code = system;
+    failOnce('background');
+    await put(db, 'a', '1');
+    expect(onTrouble.mock.calls).toEqual([[expect.objectContaining({ code })], [undefined]]);
+    expect(makeSpace).not.toHaveBeenCalled();
+    await db.close();
+  });
+
   it('serves reads again once there is space, after a failed reopen', async () => {
     const db = await open();
     await put(db, 'a', '1');
@@ -132,6 +155,36 @@ describe('a database whose write has failed', () => {
     expect(await codeOf(contents(db))).toBe('corrupt');
     await db.close();
   });
+});
+
+it.each([
+  { what: 'its only log', logsCount: 1 },
+  { what: 'the older of two logs', logsCount: 2 },
+])('keeps the writes that LevelDB skips when it cannot read $what', async ({ logsCount }) => {
+  const logOf = () => join(directory, readdirSync(directory).find((name) => name.endsWith('.log'))!);
+  let db = await open();
+  await put(db, 'gone', '1');
+  await db.close();
+  db = await open();
+  await put(db, 'a', '1');
+  await db.write((set) => set(Buffer.from('gone'), undefined));
+  await put(db, 'b', '1');
+  const [log, boundary] = [logOf(), statSync(logOf()).size];
+  await put(db, 'a', '2');
+  await db.close();
+  if (logsCount === 2) {
+    writeFileSync(join(directory, '000099.log'), readFileSync(log).subarray(boundary));
+    truncateSync(log, boundary);
+  }
+  const create = (path: string) => {
+    // A link to itself is listed, but does not open.
+    rmSync(log);
+    symlinkSync(log, log);
+    return disk.create(path);
+  };
+  db = await open({ create });
+  expect(await contents(db)).toBe('a=2 b=1');
+  expect(await restarted(db)).toBe('a=2 b=1');
 });
 
 itRandom('holds exactly the acknowledged writes, whatever fails', 2, async (random) => {

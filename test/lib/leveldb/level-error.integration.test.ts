@@ -24,11 +24,9 @@ function systemError(code: string): Error {
 
 describe('a LevelDB error', () => {
   it.each([
-    // The texts of glibc, musl and macOS for EIO, EMFILE and EACCES, and an unknown one.
+    // The texts of glibc, musl and macOS for EIO and EACCES, and an unknown one.
     'Input/output error',
     'I/O error',
-    'Too many open files',
-    'No file descriptors available',
     'Permission denied',
     'Zugriff verweigert',
   ])('with the text "%s" is a system error, not corruption', (words) => {
@@ -36,6 +34,14 @@ describe('a LevelDB error', () => {
     expect(codeOf(new Error(`IO error: ${directory}/MANIFEST-000002: ${words}`))).toBe('storage');
     expect(fs.readdirSync(directory)).toEqual([]);
   });
+
+  it.each(['Too many open files', 'Too many open files in system', 'No file descriptors available'])(
+    'with the text "%s" is a lack of descriptors, not a failure of the disk',
+    (words) => {
+      const error = levelError(new Error(`IO error: ${directory}/000012.ldb: ${words}`), 'the database');
+      expect([error.code, error.reason]).toEqual(['overloaded', undefined]);
+    },
+  );
 
   it.each([
     { system: 'ENOSPC', code: 'no_space' },
