@@ -112,7 +112,7 @@ export const scanJobs: readonly ScanJob[] = [
   {
     name: 'keep rules',
     async run(server) {
-      await cairn(server, 'namespace', 'set', 'docs', '--keep-last', '2');
+      await cairn(server, 'namespace', 'set', 'docs', '--keep-last', '2', '--yes');
       const doomed = await cairn(server, 'file', 'prune', '-r', 'docs', '--keep-last', '1', '--dry-run');
       return withoutIds(doomed) + (await exportedKeys(server));
     },
