@@ -127,7 +127,7 @@ export const scanJobs: readonly ScanJob[] = [
   },
   {
     name: 'eviction',
-    flags: ['--max-size', '4MiB', '--keep', '0', '--when-full', 'evict'],
+    flags: ['--max-size', '4MiB', '--when-full', 'evict'],
     async run(server, directory) {
       const filler = join(directory, 'filler');
       for (let at = 0; at < 5; at++) {
