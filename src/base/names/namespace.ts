@@ -116,6 +116,21 @@ export function withoutGateway(keyNamespace: string): string {
   return keyNamespace === 'bazel/' ? defaultInstanceName : keyNamespace.slice(keyNamespace.indexOf('/') + 1);
 }
 
+/** The namespace of cache keys that has the results of a Bazel instance. */
+export function instanceNamespace(instance: string): string {
+  return instance === defaultInstanceName ? 'bazel/' : `bazel/${instance}`;
+}
+
+/** The end of a key of the `http` gateway that is an action result of Bazel. */
+export const httpResultKey: RegExp = /(?:^|\/)ac\/[0-9a-f]{64}$/;
+
+/** If a key of the `http` gateway is an action result, the `bazel` namespace that has it too. */
+export function resultNamespaceOf(keyNamespace: string, key: string): string | undefined {
+  if (!keyNamespace.startsWith('http/') || keyNamespace === 'http/' || !httpResultKey.test(key)) return undefined;
+  const path = `${withoutGateway(keyNamespace)}/${key}`;
+  return instanceNamespace(path.slice(0, path.lastIndexOf('/ac/')));
+}
+
 export function covers(namespace: string, name: string): boolean {
   return name.startsWith(namespace) && (name.length === namespace.length || name[namespace.length] === '/');
 }

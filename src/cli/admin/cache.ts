@@ -5,7 +5,7 @@ import { formatTime } from '../../base/clock.js';
 import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorReason } from '../../base/errors.js';
 import { isEntry, parseEntryKey } from '../../base/names/cache-entry.js';
-import { defaultInstanceName } from '../../base/names/namespace.js';
+import { defaultInstanceName, resultNamespaceOf } from '../../base/names/namespace.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { addCommand } from '../command/help.js';
@@ -194,7 +194,7 @@ async function clear(
     let results = 0;
     for await (const { key } of retention.cacheKeys(namespace, { signal })) {
       keys++;
-      if (namespace.startsWith('http/') && /(^|\/)ac\/[0-9a-f]{64}$/.test(key)) results++;
+      if (resultNamespaceOf(namespace, key) !== undefined) results++;
     }
     const inner = await describeInner(retention, namespace, signal);
     if (keys === 0) throw noKeys(namespace, inner);

@@ -39,7 +39,7 @@ export async function removeFolders(
     }
   }
   if (yes || dryRun) return;
-  const message = `this would permanently delete ${count(fileCount, 'file', 'files')}: confirm with --yes`;
+  const message = `this would permanently delete ${count(fileCount, 'file', 'files')} with all versions: confirm with --yes`;
   throw new CairnError('failed_precondition', message);
 }
 

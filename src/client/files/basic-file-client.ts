@@ -70,6 +70,8 @@ export interface DeleteFileOptions extends MatchOptions {
   readonly name?: string | undefined;
   /** Throws `invalid_argument` unless this is the file's only version. */
   readonly version?: number | undefined;
+  /** Throws `failed_precondition` unless this is the file's latest version. Unlike `ifMatch`, it notices equal content. */
+  readonly expectedVersion?: number | undefined;
 }
 
 export interface DownloadFileOptions {
@@ -499,16 +501,29 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   async delete(file: string, options: DeleteFileOptions = {}): Promise<void> {
     // biome-ignore lint/complexity/noArguments: Other calls take a version here, but the number from `map` is an index.
     const isVersion = typeof options === 'number' && arguments.length === 2;
-    const { name, version, ifMatch, ...others }: DeleteFileOptions = isVersion ? { version: options } : options;
-    refuseRestrictions('deleteFile', others, { name, version, ifMatch });
+    const { name, version, expectedVersion, ifMatch, ...others }: DeleteFileOptions = isVersion
+      ? { version: options }
+      : options;
+    refuseRestrictions('deleteFile', others, { name, version, expectedVersion, ifMatch });
     const fileId = await this.idOf(file);
-    // Servers before 0.6.0 ignore `version`.
+    // Servers before 0.6.0 ignore `version` and `expected_version`.
+    if (
+      expectedVersion !== undefined &&
+      expectedVersion !== null &&
+      (await this.info(fileId)).version !== Number(expectedVersion)
+    )
+      throw new CairnError('failed_precondition', `the latest version of the file is not ${expectedVersion}`);
     const only = version === undefined || version === null ? undefined : await this.#onlyVersion(fileId, version);
     const headers = await this.#matchHeader(fileId, ifMatch === undefined ? only?.manifest : ifMatch);
     this.#deps.onChange?.(fileId);
     // A file that was renamed after the lookup is no longer the one that the caller means.
     const path =
-      filePath(fileId) + query({ file_name: name ?? (fileId === file ? undefined : file), version: only?.version });
+      filePath(fileId) +
+      query({
+        file_name: name ?? (fileId === file ? undefined : file),
+        version: only?.version,
+        expected_version: expectedVersion ?? undefined,
+      });
     await this.#deps.calls.data({ method: 'DELETE', path, headers, isIdempotent: false });
   }
 

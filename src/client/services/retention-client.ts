@@ -2,7 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type MissCause, type MissCounts, missCounts, toMissCause } from '../../base/names/miss-cause.js';
@@ -23,6 +23,7 @@ import {
   type HashInput,
   hashArgument,
   stringArgument,
+  wrongArgument,
 } from '../arguments.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
@@ -134,6 +135,11 @@ interface NamespacesOptions extends CallOptions {
   readonly splitInner?: boolean | undefined;
   /** Also measures `keylessBytes`, for which the server lists all blobs. */
   readonly measureKeyless?: boolean | undefined;
+}
+
+interface ClearNamespaceOptions extends CallOptions {
+  /** Deletes only the keys that were written before this time, in Unix milliseconds, such as a result of `cacheKeyTime`. */
+  readonly before?: number | undefined;
 }
 
 interface DeleteCacheKeyOptions extends CallOptions {
@@ -303,15 +309,40 @@ export class RetentionClient {
     }
   }
 
-  /** Deletes all keys of a namespace on all servers, and returns how many had a value. After a failure, call it again. */
-  async clearNamespace(namespace: string, { signal, ...others }: CallOptions = {}): Promise<number> {
-    refuseRestrictions('deleteKeys', others);
+  /** The time that the server would give a key that is written now. Throws `unimplemented` for a server before 0.10.0. */
+  async cacheKeyTime(namespace: string, { signal }: CallOptions = {}): Promise<number> {
     const request = { namespace: stringArgument(namespace, 'namespace') };
+    for await (const { beganAtMs } of streamed((options) => this.#service.listCacheKeys(request, options), signal)) {
+      if (beganAtMs > 0n) return Number(beganAtMs);
+      break;
+    }
+    throw new CairnError(
+      'unimplemented',
+      'this server cannot spare newer keys: upgrade it, or use "cairn cache clear" to delete all',
+    );
+  }
+
+  /** Deletes all keys of a namespace on all servers, and returns how many had a value. After a failure, call it again. */
+  async clearNamespace(namespace: string, { signal, before, ...others }: ClearNamespaceOptions = {}): Promise<number> {
+    refuseRestrictions('deleteKeys', others, { before });
+    const request = {
+      namespace: stringArgument(namespace, 'namespace'),
+      ...(await this.#before(namespace, before, signal)),
+    };
     let count = 0;
     for await (const { keyCount } of streamed((options) => this.#service.clearNamespace(request, options), signal)) {
       count = Number(keyCount);
     }
     return count;
+  }
+
+  async #before(namespace: string, before: number | undefined, signal: AbortSignal | undefined) {
+    if (before === undefined || before === null) return {};
+    if (!Number.isSafeInteger(before) || before < 0)
+      throw wrongArgument('before', 'must be a time in Unix milliseconds');
+    // An older server would ignore the field, and delete all keys.
+    await this.cacheKeyTime(namespace, { signal });
+    return { before: BigInt(before) };
   }
 
   /** Deletes a cache key, and returns whether it existed. */

@@ -10,9 +10,11 @@ import { smallBytes } from '../../base/memory/small-bytes.js';
 import type { MissCause } from '../../base/names/miss-cause.js';
 import {
   affectsKeys,
-  defaultInstanceName,
+  httpResultKey,
+  instanceNamespace,
   matchedNamespace,
   type NamespaceSettings,
+  resultNamespaceOf,
   withoutGateway,
 } from '../../base/names/namespace.js';
 import { decodeWriter, encodeWriter, type Writer } from '../../base/names/writer.js';
@@ -145,7 +147,6 @@ export function lookUpCacheKey(keyRecords: KeyRecordStore, name: CacheKeyName): 
   return readCacheKey(keyRecords, name, asLookup);
 }
 
-const httpResultKey = /(?:^|\/)ac\/[0-9a-f]{64}$/;
 const grpcResultKey = /^\d+\/([0-9a-f]{64})\/\d+$/;
 
 /**
@@ -158,17 +159,12 @@ function sharedResultName({ namespace, key }: CacheKeyName): CacheKeyName | unde
     const hex = key.startsWith('ac/') ? key.slice(3) : grpcResultKey.exec(key)?.[1];
     return hex === undefined ? undefined : resultName(withoutGateway(namespace), hex);
   }
-  if (!namespace.startsWith('http/') || namespace === 'http/' || !httpResultKey.test(key)) return undefined;
-  const path = `${withoutGateway(namespace)}/${key}`;
-  return resultName(path.slice(0, path.lastIndexOf('/ac/')), key.slice(-2 * hashLength));
+  const shared = resultNamespaceOf(namespace, key);
+  return shared === undefined ? undefined : { namespace: shared, key: `ac/${key.slice(-2 * hashLength)}` };
 }
 
 export function resultName(instance: string, hex: string): CacheKeyName {
   return { namespace: instanceNamespace(instance), key: `ac/${hex}` };
-}
-
-function instanceNamespace(instance: string): string {
-  return instance === defaultInstanceName ? 'bazel/' : `bazel/${instance}`;
 }
 
 /** What the `http` gateway calls the result that has this shared name. Undefined for any other name. */

@@ -72,10 +72,12 @@ export class NamespaceMeter {
     this.deps.scan.wake();
   }
 
-  /** Reports the namespace as empty, and makes the next `refresh` measure again, unless one is running. */
-  onCleared(namespace: string): void {
-    if (this.#cleared.size < gatewayLimits.namespacesMeasuredCountMax) this.#cleared.add(namespace);
-    this.#latest &&= withEmpty(this.#latest, new Set([namespace]));
+  /** Makes the next `refresh` measure again, unless one is running. Until then, it reports `emptied` as empty. */
+  onCleared(emptied: string | undefined): void {
+    if (emptied !== undefined) {
+      if (this.#cleared.size < gatewayLimits.namespacesMeasuredCountMax) this.#cleared.add(emptied);
+      this.#latest &&= withEmpty(this.#latest, new Set([emptied]));
+    }
     if (this.#staleAt < Number.POSITIVE_INFINITY) this.#staleAt = Number.NEGATIVE_INFINITY;
   }
 

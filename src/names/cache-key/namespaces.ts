@@ -43,6 +43,11 @@ export interface ScanOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+interface ClearOptions extends ScanOptions {
+  /** Spares the keys that were written at this time or later, in Unix milliseconds. */
+  readonly before?: number | undefined;
+}
+
 export interface MeasureOptions extends Within {
   /** Gives the inner namespaces with these settings rows of their own: see `innerNamespaceOf`. */
   readonly splitBy?: readonly NamespaceSettings[] | undefined;
@@ -115,11 +120,16 @@ export class Namespaces {
    * Deletes every key that the namespace had when the call began, and yields the running count of those that had a value.
    * The keys are gone for all servers once the generator has finished. Keys that are written meanwhile may stay.
    */
-  async *clear(namespace: string, options: ScanOptions = {}): AsyncGenerator<number> {
+  async *clear(
+    namespace: string,
+    { before = Number.POSITIVE_INFINITY, ...options }: ClearOptions = {},
+  ): AsyncGenerator<number> {
     let count = 0;
     for await (const page of this.#pages(options)) {
       // A key without a value is deleted too, because an upload of the same bytes would revive it.
-      const doomed = liveKeysIn(page).filter((cacheKey) => asKeyOf(namespace, cacheKey) !== undefined);
+      const doomed = liveKeysIn(page).filter(
+        (cacheKey) => cacheKey.writtenAt < before && asKeyOf(namespace, cacheKey) !== undefined,
+      );
       count += (await this.#withValues(doomed)).length;
       await this.delete(doomed, 'deleted');
       yield count;

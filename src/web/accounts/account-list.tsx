@@ -14,6 +14,7 @@ import { NewAccountForm } from './new-account-form.js';
 import { grantsText, Tokens } from './tokens.js';
 
 const roles = ['reader', 'writer', 'admin'] as const;
+type Role = (typeof roles)[number];
 
 export function AccountList() {
   const texts = useTexts();
@@ -26,10 +27,12 @@ export function AccountList() {
     [blobs],
   );
   const change = (work: () => Promise<unknown>) => attempt(work).then(list.reload);
-  const setRole = async (name: string, role: string) => {
-    const { ownRoleTitle: title, ownRoleText: text, changeRole: action } = texts.accounts;
-    if (name === own && !(await confirmAction({ title, text, action }))) return;
-    await (await blobs.accounts()).setRoles(name, [role as RoleName]);
+  const setRole = async (name: string, role: Role) => {
+    const { ownRoleTitle, ownRoleText, roleTitle, roleEffects, roleText, changeRole: action } = texts.accounts;
+    const title = name === own ? ownRoleTitle : roleTitle(name, texts.accounts.roles[role]);
+    const text = texts.sentence(roleEffects[role]) + (name === own ? ownRoleText : roleText);
+    if (!(await confirmAction({ title, text, action }))) return;
+    await (await blobs.accounts()).setRoles(name, [role]);
     if (name === own) await openSession();
   };
   const remove = async (name: string) => {
@@ -48,7 +51,7 @@ export function AccountList() {
         label={texts.labelled(texts.accounts.role, name)}
         value={role}
         options={roles.map((each) => [each, texts.accounts.roles[each]])}
-        onChoose={(next) => void change(() => setRole(name, next))}
+        onChoose={(next) => void change(() => setRole(name, next as Role))}
       />
     );
   };

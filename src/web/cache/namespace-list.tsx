@@ -1,6 +1,6 @@
 // The table of the namespaces of cache keys, largest first. Admins can clear one.
 
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { hitRate } from '../../base/monitoring/history.js';
 import { covers, hasGateway, withoutGateway } from '../../base/names/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
@@ -14,6 +14,10 @@ import { hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
 import { useRows } from '../state/use-rows.js';
+import { countCleared } from './count-cleared.js';
+
+/** The other rows that a confirmation names. It only counts the rest. */
+const namedRowsCountMax = 8;
 
 export interface NamespaceListProps {
   readonly namespaces: readonly CacheNamespace[];
@@ -23,7 +27,7 @@ export interface NamespaceListProps {
 }
 
 export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListProps) {
-  const { cache: texts, overview, size } = useTexts();
+  const { cache: texts, overview, size, working } = useTexts();
   const format = useFormat();
   const { blobs, may } = useSession();
   const [search, setSearch] = useState('');
@@ -31,15 +35,31 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
     () => namespaces.filter(({ name }) => name.toLowerCase().includes(search.toLowerCase())),
     [namespaces, search],
   );
-  const clear = async ({ name, keys }: CacheNamespace) => {
-    const request = { title: texts.clearTitle(name), text: texts.clearText(keys), action: texts.clear };
-    if (!(await confirmAction(request))) return;
+  // Counting scans all keys. Its question must not open over another view, or after a click on another row.
+  const counting = useRef<AbortController>(undefined);
+  const [counted, setCounted] = useState<string>();
+  useEffect(() => () => counting.current?.abort(), []);
+  const clear = async ({ name }: CacheNamespace) => {
+    counting.current?.abort();
+    counting.current = new AbortController();
+    const { signal } = counting.current;
+    setCounted(name);
+    const retention = await blobs.retention();
+    const cleared = await countCleared(retention, name, new Set(namespaces.map((each) => each.name)), signal)
+      .catch((error: unknown) => {
+        if (!signal.aborted) throw error;
+      })
+      .finally(() => signal.aborted || setCounted(undefined));
+    if (!cleared || signal.aborted) return;
+    const { before, others } = cleared;
+    const text = texts.clearText(cleared.count, others.slice(0, namedRowsCountMax), others.length - namedRowsCountMax);
+    if (!(await confirmAction({ title: texts.clearTitle(name), text, action: texts.clear }))) return;
     notice.value = texts.clearing(name);
     // The focused row will vanish, and the notice is at the top.
     document.querySelector('main')?.focus();
     scrollTo(0, 0);
     // A failed call may have deleted some of the keys.
-    const count = await (await blobs.retention()).clearNamespace(name).finally(onCleared);
+    const count = await retention.clearNamespace(name, { before }).finally(onCleared);
     notice.value = texts.cleared(name, count);
   };
   const row = (namespace: CacheNamespace) => {
@@ -63,7 +83,7 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
           <td class="actions">
             {isNamespace && keys > 0 && (
               <button type="button" class="link" onClick={() => attempt(() => clear(namespace))}>
-                {texts.clear}
+                {name === counted ? working : texts.clear}
                 <span class="hidden"> {name}</span>
               </button>
             )}

@@ -39,7 +39,7 @@ export function ClusterView() {
       <PageHead title={texts.sections.cluster} />
       {error && <Failure error={error} onRetry={reload} />}
       {value && !error && <Summary {...value} />}
-      {value && <Zones nodes={value.nodes} coordinatorId={value.info.steward} onChanged={reload} />}
+      {value && <Zones nodes={value.nodes} info={value.info} onChanged={reload} />}
       {value && <RaftGroup status={value.raft} />}
       {value?.tasks && <TaskList tasks={value.tasks} />}
     </>
@@ -84,12 +84,12 @@ function Summary({ info, rebalance }: ClusterState) {
 
 interface ZonesProps {
   readonly nodes: readonly ServerNode[];
-  readonly coordinatorId: string;
+  readonly info: ServerClusterInfo;
   readonly onChanged: () => void;
 }
 
 /** Groups the nodes by zone (failure domain). */
-function Zones({ nodes, coordinatorId, onChanged }: ZonesProps) {
+function Zones({ nodes, info, onChanged }: ZonesProps) {
   const texts = useTexts();
   const zones = [...new Set(nodes.map(({ zone }) => zone))].sort();
   return (
@@ -104,7 +104,8 @@ function Zones({ nodes, coordinatorId, onChanged }: ZonesProps) {
                 <NodeCard
                   key={node.nodeId}
                   node={node}
-                  isCoordinator={nodes.length > 1 && node.nodeId === coordinatorId}
+                  isCoordinator={nodes.length > 1 && node.nodeId === info.steward}
+                  isReplicated={nodes.length > 1 && info.health?.parts?.replicas !== undefined}
                   onChanged={onChanged}
                 />
               ))}

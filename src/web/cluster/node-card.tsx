@@ -2,6 +2,7 @@
 
 import type { ServerNode } from '../../client/services/cluster-client.js';
 import { Time } from '../components/time.js';
+import { confirmAction } from '../state/confirmations.js';
 import { attempt } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { useSession } from '../state/session.js';
@@ -10,10 +11,12 @@ import { useFormat } from '../state/use-format.js';
 export interface NodeCardProps {
   readonly node: ServerNode;
   readonly isCoordinator: boolean;
+  /** Whether other nodes can store the blobs that clients send to this one. */
+  readonly isReplicated: boolean;
   readonly onChanged: () => void;
 }
 
-export function NodeCard({ node, isCoordinator, onChanged }: NodeCardProps) {
+export function NodeCard({ node, isCoordinator, isReplicated, onChanged }: NodeCardProps) {
   const texts = useTexts();
   const format = useFormat();
   const { blobs, may } = useSession();
@@ -21,6 +24,9 @@ export function NodeCard({ node, isCoordinator, onChanged }: NodeCardProps) {
   const { usedBytes = 0, capacityBytes = node.capacityBytes } = heartbeat?.stats ?? {};
   const isOrdered = status === 'maintenance' || status === 'draining';
   const order = async () => {
+    const { maintenanceTitle, maintenanceStops, maintenanceText, maintenanceOn: action } = texts.cluster;
+    const text = texts.sentence(maintenanceStops[isReplicated ? 'replicated' : 'alone']) + maintenanceText;
+    if (!isOrdered && !(await confirmAction({ title: maintenanceTitle(nodeId), text, action }))) return;
     await (await blobs.cluster()).order(nodeId, isOrdered ? 'online' : 'maintenance');
     onChanged();
   };

@@ -20,6 +20,7 @@ import { useTexts } from '../state/preferences.js';
 import { goTo, hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
+import { deleteUnlessNewer } from './delete-unless-newer.js';
 import { FileVersions } from './file-versions.js';
 import { folderOf, foldersAbove, lastName } from './folders.js';
 import { Rename } from './rename.js';
@@ -43,11 +44,14 @@ export function FileView({ fileId, version }: FileViewProps) {
   const name = info.file_name;
   const content = versionContent(session, info);
   const remove = async () => {
-    const { total } = await files.versions(fileId, { pageSize: 1 });
-    const text = texts.files.deleteText(total);
-    if (!(await confirmAction({ title: texts.files.deleteTitle(lastName(name)), text, action: texts.delete }))) return;
-    await files.delete(fileId);
-    goTo('files', folderOf(name));
+    for (let preface = ''; ; preface = texts.sentence(texts.files.changedSince)) {
+      const { total, versions } = await files.versions(fileId, { pageSize: 1 });
+      const latest = versions[0]!;
+      const title = texts.files.deleteTitle(lastName(latest.file_name));
+      const text = preface + texts.files.deleteText(total);
+      if (!(await confirmAction({ title, text, action: texts.delete }))) return;
+      if (await deleteUnlessNewer(files, latest)) return goTo('files', folderOf(name));
+    }
   };
   const showNewest = () => {
     goTo('file', fileId);

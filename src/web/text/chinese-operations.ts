@@ -78,8 +78,12 @@ export const chineseOperations: typeof englishOperations = {
     lookups: '查询次数',
     clear: '清空',
     clearTitle: (name) => `清空 ${name}？`,
-    clearText: (count) =>
-      `将从所有服务器删除 ${number(count)} 个缓存键，构建需要重新生成这些结果。空间稍后由淘汰或垃圾回收释放。此操作无法恢复。`,
+    clearText: (count, others, unnamedCount) => {
+      const shares = others.map(([row, keys]) => `${row} 的 ${number(keys)} 个缓存键`);
+      if (unnamedCount > 0) shares.push(`另外 ${number(unnamedCount)} 个命名空间的缓存键`);
+      const including = shares.length === 0 ? '' : `其中包括 ${shares.join('、')}。`;
+      return `将从所有服务器删除 ${number(count)} 个缓存键。${including}构建需要重新生成这些结果。此后写入的缓存键会保留。空间稍后由淘汰或垃圾回收释放。此操作无法恢复。`;
+    },
     clearing: (name) => `正在清空 ${name}…`,
     cleared: (name, count) => `已清空 ${name}，删除了 ${number(count)} 个缓存键。`,
     splitInner: '细分 http 命名空间',
@@ -239,6 +243,12 @@ export const chineseOperations: typeof englishOperations = {
     coordinator: '协调节点',
     maintenanceOn: '进入维护',
     maintenanceOff: '退出维护',
+    maintenanceTitle: (node) => `让 ${node} 进入维护？`,
+    maintenanceStops: {
+      alone: '此服务器将拒绝所有上传，包括构建工具的上传，也将拒绝重命名、复制或恢复文件，以及清空缓存键',
+      replicated: '此节点将不再存储新的数据块，并把上传转交给其他节点。如果接受写入的节点太少，上传会失败',
+    },
+    maintenanceText: '读取和删除不受影响。维护会持续到你退出为止，重启后依然有效。',
     moving: '重新均衡',
     moved: (done, all) => `已移动 ${done} / ${all} 个数据块`,
     group: 'Raft 组',
@@ -270,11 +280,19 @@ export const chineseOperations: typeof englishOperations = {
     made: '这是令牌，只显示这一次：',
     revoke: '撤销',
     revokeTitle: (label) => `撤销令牌 ${label}？`,
-    revokeText: '使用它的程序从下一次调用起将无法访问。',
+    revokeText:
+      '使用它的程序从下一次调用起将无法访问。依赖它的所有令牌（包括其他账户的令牌）以及这些令牌签发的链接也会失效。此操作无法恢复。',
     removeTitle: (name) => `移除账户 ${name}？`,
-    removeText: '它的登录和令牌立即失效。',
+    removeText: '它的所有登录、令牌和链接立即失效，依赖它们的其他账户的令牌也会失效。它的文件会保留。此操作无法恢复。',
     ownRoleTitle: '放弃你的管理员角色？',
     ownRoleText: '只有其他管理员才能恢复。',
+    roleTitle: (name, role) => `将 ${name} 的角色更改为${role}？`,
+    roleEffects: {
+      reader: '此角色可以读取所有数据，但只能在获得授权的命名空间中写入或删除',
+      writer: '此角色可以读取、写入和删除所有数据，但不能管理账户或服务器',
+      admin: '此角色可以读取、写入和删除所有数据，还可以管理服务器和所有账户，包括你的账户',
+    },
+    roleText: '从该账户的下一次请求起，此角色将取代它现有的角色。',
     changeRole: '更改角色',
     days: '有效天数',
     scopes: { read: '只读', grants: '指定命名空间', all: '与账户相同' },

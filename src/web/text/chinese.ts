@@ -89,7 +89,9 @@ export const chinese: Texts = {
     deleteFolder: '删除文件夹',
     deleteFolderText: (count) => `其中 ${number(count)} 个文件及其所有版本都将删除，无法恢复。`,
     deleteTitle: (name) => `删除 ${name}？`,
-    deleteText: (count) => `${number(count)} 个版本都将删除，无法恢复。`,
+    deleteText: (count) => `全部 ${number(count)} 个版本都将删除，无法恢复。`,
+    changedSince: '此文件刚刚有了新版本，因此没有删除任何内容',
+    spared: (count) => `${number(count)} 个文件在询问之后有了新版本，因此没有删除。`,
     deleting: (done, all) => `正在删除 ${number(done)} / ${number(all)}…`,
     versions: '版本',
     versionNumber: (version) => `版本 ${version}`,
@@ -102,7 +104,8 @@ export const chinese: Texts = {
     calculate: '计算',
     deleteManyTitle: (count) => `删除 ${number(count)} 项？`,
     rename: '重命名',
-    renameText: '修改名称中的文件夹，或输入以斜杠结尾的文件夹，即可移动。所有版本都会保留，也不会覆盖其他文件。',
+    renameText:
+      '修改名称中的文件夹，或输入以斜杠结尾的文件夹，即可移动。不会覆盖其他文件。所有版本都会保留，但新文件夹的保留规则在一天后删除的版本除外。',
     newName: '新名称',
     merge: '合并',
     mergeTitle: (from, to) => `将 ${from} 合并到 ${to}？`,
@@ -115,7 +118,8 @@ export const chinese: Texts = {
     noSuchName: (name) => `没有名为“${name}”的文件或文件夹。`,
     badFolderName: '文件夹名称不能为空白、“.”或“..”。',
     snapshot: '创建快照',
-    snapshotText: '把这些文件的最新版本存为目录树，以便通过链接分享或检出。已有的目录树会新增一个版本。',
+    snapshotText:
+      '把这些文件的最新版本存为目录树，以便通过链接分享或检出。已有的目录树会新增一个版本，保留规则随后可能永久删除旧版本。',
     treeName: '目录树名称',
   },
 
@@ -202,7 +206,7 @@ export const chinese: Texts = {
     openText: '把此版本的文件添加到一个文件夹，以便修改。目录树保持不变。',
     folder: '文件夹',
     replaceTitle: '此文件夹中的部分文件与目录树不同',
-    replaceText: '可以把目录树中的内容存为这些文件的新版本，原有版本会保留。',
+    replaceText: '可以把目录树中的内容存为这些文件的新版本，原有版本会保留，但保留规则随后永久删除的版本除外。',
     replace: '添加版本',
     opened: (count, skipped) =>
       `目录树的 ${number(count)} 个文件已在此文件夹中。${skipped === 0 ? '' : `已跳过 ${number(skipped)} 个符号链接或空文件夹。`}`,
@@ -210,7 +214,8 @@ export const chinese: Texts = {
     same: '相同',
     deleteName: '删除目录树',
     deleteTitle: (name) => `删除 ${name}？`,
-    deleteNameText: (count) => `${number(count)} 个版本都将删除，不再被需要的内容也一并删除，无法恢复。`,
+    deleteNameText: (count) => `此目录树的全部 ${number(count)} 个版本都将删除，不再被需要的内容也一并删除，无法恢复。`,
+    spared: (name, count) => `${name} 仍有 ${number(count)} 个版本，它们是在询问之后加入的。`,
     missing: '此版本中没有此项。',
   },
 

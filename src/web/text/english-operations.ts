@@ -66,8 +66,12 @@ export const englishOperations = {
     lookups: 'Lookups',
     clear: 'Clear',
     clearTitle: (name: string) => `Clear ${name}?`,
-    clearText: (count: number) =>
-      `${many(count, 'key', 'keys')} will be deleted on all servers, so builds must compute those results again. Eviction or garbage collection frees the space later. This cannot be undone.`,
+    clearText: (count: number, others: readonly (readonly [row: string, keys: number])[], unnamedCount: number) => {
+      const shares = others.map(([row, keys]) => `${many(keys, 'key', 'keys')} of ${row}`);
+      if (unnamedCount > 0) shares.push(`keys of ${many(unnamedCount, 'more namespace', 'more namespaces')}`);
+      const including = shares.length === 0 ? '' : ` That includes ${new Intl.ListFormat('en').format(shares)}.`;
+      return `${many(count, 'key', 'keys')} will be deleted on all servers.${including} Builds must compute those results again. Keys written from now on stay. Eviction or garbage collection frees the space later. This cannot be undone.`;
+    },
     clearing: (name: string) => `Clearing ${name}…`,
     cleared: (name: string, count: number) => `Cleared ${name}: ${many(count, 'key', 'keys')} deleted.`,
     splitInner: 'Split http namespaces',
@@ -240,6 +244,14 @@ export const englishOperations = {
     coordinator: 'coordinator',
     maintenanceOn: 'Enter maintenance',
     maintenanceOff: 'Exit maintenance',
+    maintenanceTitle: (node: string) => `Put ${node} into maintenance?`,
+    maintenanceStops: {
+      alone:
+        'This server will refuse all uploads, including those of build tools. It will also refuse to rename, copy or restore files, and to clear cache keys',
+      replicated:
+        'This node will store no new blobs, and pass uploads to the other nodes. Uploads fail if too few of those accept writes',
+    },
+    maintenanceText: 'Reads and deletes continue. Maintenance lasts until you exit it, also across restarts.',
     moving: 'Rebalancing',
     moved: (done: string, all: string) => `${done} of ${all} blobs moved`,
     group: 'Raft group',
@@ -279,11 +291,20 @@ export const englishOperations = {
     made: 'Copy the token now. It will not be shown again:',
     revoke: 'Revoke',
     revokeTitle: (label: string) => `Revoke the token ${label}?`,
-    revokeText: 'Clients that use this token are rejected from their next request.',
+    revokeText:
+      'Clients that use this token are rejected from their next request. All tokens that depend on it end too, also those of other accounts, and so do its links and theirs. This cannot be undone.',
     removeTitle: (name: string) => `Remove the account ${name}?`,
-    removeText: 'Its sessions and tokens become invalid immediately.',
+    removeText:
+      'All its logins, tokens and links end immediately, and so do the tokens of other accounts that depend on them. Its files stay. This cannot be undone.',
     ownRoleTitle: 'Give up your admin role?',
     ownRoleText: 'Only another admin can give it back.',
+    roleTitle: (name: string, role: string) => `Change the role of ${name} to ${role}?`,
+    roleEffects: {
+      reader: 'A reader can read everything, and can write or delete only where it has a grant',
+      writer: 'A writer can read, write and delete all data, but cannot manage accounts or the server',
+      admin: 'An admin can read, write and delete all data, and manage the server and all accounts, including yours',
+    },
+    roleText: 'This role replaces the account’s current roles, from its next request.',
     changeRole: 'Change role',
     days: 'Valid for (days)',
     scopes: { read: 'Read only', grants: 'Selected namespaces', all: 'Same as the account' },

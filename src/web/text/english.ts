@@ -3,6 +3,9 @@
 import { many } from './counts.js';
 import { englishOperations } from './english-operations.js';
 
+const allVersions = (count: number) =>
+  count === 1 ? 'The only version' : `All ${count.toLocaleString('en')} versions`;
+
 export const english = {
   language: 'English',
   skip: 'Skip to content',
@@ -91,7 +94,10 @@ export const english = {
     deleteFolderText: (count: number) =>
       `${many(count, 'file', 'files')} will be deleted, including all versions. This cannot be undone.`,
     deleteTitle: (name: string) => `Delete ${name}?`,
-    deleteText: (count: number) => `${many(count, 'version', 'versions')} will be deleted. This cannot be undone.`,
+    deleteText: (count: number) => `${allVersions(count)} will be deleted. This cannot be undone.`,
+    changedSince: 'The file has just got a new version, so nothing was deleted',
+    spared: (count: number) =>
+      `${many(count, 'file was', 'files were')} not deleted, because a new version arrived after the question.`,
     deleting: (done: number, all: number) => `Deleting ${done.toLocaleString('en')} of ${all.toLocaleString('en')}…`,
     versions: 'Versions',
     versionNumber: (number: number) => `Version ${number}`,
@@ -105,7 +111,7 @@ export const english = {
     deleteManyTitle: (count: number) => `Delete ${many(count, 'entry', 'entries')}?`,
     rename: 'Rename',
     renameText:
-      'To move it, change the folders in its name, or enter a folder that ends in a slash. All versions are kept, and nothing is overwritten.',
+      'To move it, change the folders in its name, or enter a folder that ends in a slash. Nothing is overwritten. All versions are kept, except those that a keep rule of the new folder removes a day later.',
     newName: 'New name',
     merge: 'Merge',
     mergeTitle: (from: string, to: string) => `Merge ${from} into ${to}?`,
@@ -120,7 +126,7 @@ export const english = {
     badFolderName: 'A folder name must not be blank, “.” or “..”.',
     snapshot: 'Snapshot',
     snapshotText:
-      'Saves the latest versions of these files as a tree, which you can share by a link or check out. An existing tree gets a new version.',
+      'Saves the latest versions of these files as a tree, which you can share by a link or check out. An existing tree gets a new version, and a keep rule may then remove old ones permanently.',
     treeName: 'Name of the tree',
   },
 
@@ -208,7 +214,8 @@ export const english = {
     openText: 'Adds the files of this version to a folder, where you can change them. The tree stays as it is.',
     folder: 'Folder',
     replaceTitle: 'Some files in this folder differ from the tree',
-    replaceText: 'They can get the tree’s content as a new version. Their earlier versions are kept.',
+    replaceText:
+      'They can get the tree’s content as a new version. Their earlier versions are kept, except those that a keep rule then removes permanently.',
     replace: 'Add versions',
     opened: (count: number, skipped: number) =>
       `The folder now has the tree’s ${many(count, 'file', 'files')}.${skipped === 0 ? '' : ` Left out: ${many(skipped, 'symlink or empty folder', 'symlinks or empty folders')}.`}`,
@@ -217,7 +224,9 @@ export const english = {
     deleteName: 'Delete tree',
     deleteTitle: (name: string) => `Delete ${name}?`,
     deleteNameText: (count: number) =>
-      `${many(count, 'version', 'versions')} will be deleted, along with any data that nothing else references. This cannot be undone.`,
+      `${allVersions(count)} of this tree will be deleted, along with any data that nothing else references. This cannot be undone.`,
+    spared: (name: string, count: number) =>
+      `${name} still has ${many(count, 'version', 'versions')}, which arrived after the question.`,
     missing: 'This path does not exist in this version.',
   },
 

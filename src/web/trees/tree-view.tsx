@@ -17,6 +17,7 @@ import { attempt, notice } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { goTo, hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
+import { DeleteTree } from './delete-tree.js';
 import { FileFacts, TreeFacts } from './tree-facts.js';
 import { hrefInTree, openVersion, treeContent, treeFolder } from './tree-folder.js';
 import { TreeVersions } from './tree-versions.js';
@@ -48,11 +49,6 @@ export function TreeView({ name, version, path }: TreeViewProps) {
   if (error) return <Failure error={error} onRetry={reload} />;
   if (value === undefined) return <p class="quiet waiting">{texts.loading}</p>;
   const { named, folder, file } = value;
-  const remove = async (reference: string, text: string) => {
-    if (!(await confirmAction({ title: texts.trees.deleteTitle(reference), text, action: texts.delete }))) return;
-    await (await blobs.namedTrees()).delete(reference);
-    goTo('trees');
-  };
   const openAsFiles = async (target: string) => {
     const open = (overwrite: boolean) =>
       session.files.openTree(`${name}@${named.version}`, asFolder(target), { overwrite });
@@ -68,15 +64,7 @@ export function TreeView({ name, version, path }: TreeViewProps) {
   return (
     <>
       <PageHead title={title} above={crumbsAbove(named, path, texts.sections.trees)}>
-        {path === '' && session.may('delete', name) && (
-          <button
-            type="button"
-            class="danger"
-            onClick={() => attempt(() => remove(name, texts.trees.deleteNameText(named.version)))}
-          >
-            {texts.trees.deleteName}
-          </button>
-        )}
+        {path === '' && session.may('delete', name) && <DeleteTree name={name} />}
         {path === '' && session.may('write', name) && (
           <NameDialog
             action={texts.trees.open}

@@ -2,6 +2,7 @@
 
 import { Type } from '@sinclair/typebox';
 import { parseHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
 import { gcLimits } from '../../../base/limits/gc.js';
 import { coverNothingUnder } from '../../../base/names/namespace.js';
 import { writerProperty } from '../../../base/names/writer.js';
@@ -174,16 +175,22 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
         version: Type.Optional(
           Type.Integer({ ...version, description: 'Deletes the file only if this is its only version' }),
         ),
+        expected_version: Type.Optional(
+          Type.Integer({ ...version, description: 'Deletes the file only if this is its latest version' }),
+        ),
       }),
       async handle(call) {
         const { fileId, when } = await accessTo(files, call, 'delete');
         if (isAudited) call.exchange.subjectName = (await files.info(fileId)).name;
-        const { file_name: name, version } = call.query;
+        const { file_name: name, version, expected_version: expected } = call.query;
         const hasOthers = version !== undefined && (await files.versions(fileId, { pageSize: 1 })).total > 1;
         await files.delete(fileId, {
           when(current) {
             when(current);
             if (name !== undefined && name !== current?.name) throw fileNotFound(fileId);
+            if (expected !== undefined && expected !== current?.version) {
+              throw new CairnError('failed_precondition', `the latest version of the file is not ${expected}`);
+            }
             if (hasOthers || (version !== undefined && version !== current?.version)) {
               throw invalidParameter(
                 'version',

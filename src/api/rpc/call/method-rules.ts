@@ -168,7 +168,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
       need: 'admin',
       refusedInMaintenance: true,
       change: 'deleteKeys',
-      audit: ['delete', ['namespace']],
+      audit: ['delete', ['namespace', 'before']],
     },
     explainCacheKey: { need: 'read:name' },
     deleteCacheKey: { need: 'delete:name', change: 'any', audit: ['delete', ['namespace', 'key']] },

@@ -53,7 +53,7 @@ export interface CacheKeys {
 
 export interface NamespaceCallsDeps {
   readonly cacheKeys: CacheKeys;
-  readonly clock: Pick<Clock, 'after'>;
+  readonly clock: Pick<Clock, 'after' | 'now'>;
 }
 
 type Methods = 'measureNamespaces' | 'listCacheKeys' | 'clearNamespace' | 'explainCacheKey' | 'deleteCacheKey';
@@ -105,7 +105,9 @@ export function namespaceCalls({
       };
     },
     async *listCacheKeys({ namespace }, { signal }) {
-      for await (const page of keysOf(namespace).namespaces.keys(namespace, { signal })) {
+      const { namespaces } = keysOf(namespace);
+      yield { beganAtMs: BigInt(clock.now()) };
+      for await (const page of namespaces.keys(namespace, { signal })) {
         yield {
           keys: page.map(({ key, blob, writtenAt, writer }) => ({
             key,
@@ -116,13 +118,14 @@ export function namespaceCalls({
         };
       }
     },
-    async *clearNamespace({ namespace }, { signal }) {
+    async *clearNamespace({ namespace, before }, { signal }) {
       const { namespaces, meter, refuseWrites } = keysOf(namespace);
       let keyCount = 0;
-      for await (keyCount of namespaces.clear(namespace, { signal })) yield { keyCount: BigInt(keyCount) };
+      const options = { signal, before: before === undefined ? undefined : Number(before) };
+      for await (keyCount of namespaces.clear(namespace, options)) yield { keyCount: BigInt(keyCount) };
       // A move that has begun meanwhile may have copied some of the keys.
       refuseWrites();
-      meter.onCleared(namespace);
+      meter.onCleared(before === undefined ? namespace : undefined);
       yield { keyCount: BigInt(keyCount), done: true };
     },
     async deleteCacheKey({ namespace, key, anySpelling }, context) {

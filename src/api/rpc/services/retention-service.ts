@@ -48,6 +48,7 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
 }
 
 export interface RetentionServiceDeps extends RetentionDeps, HoldBlobsDeps, TreeCheckDeps, MissingDigestsDeps {
+  readonly clock: NamespaceCallsDeps['clock'];
   /** See `BlobDeps`. */
   readonly keptUntil?: KeptUntil | undefined;
 }
