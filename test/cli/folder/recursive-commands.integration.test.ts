@@ -195,7 +195,7 @@ it('deletes only the files below a folder, and only when confirmed', async () =>
   expect((await remove('rm2')).stderr).toContain('file rm -r rm2');
   expect(await remove('-r', 'rm', 'rm/sub')).toMatchObject({
     code: exitCodes.failed,
-    stderr: expect.stringContaining('101 files'),
+    stderr: expect.stringContaining('101 files with all versions'),
   });
   const planned = await remove('-r', '--yes', '--dry-run', 'rm/');
   expect(planned.stdout).toMatch(/^(f_\w+\trm\/.*\n){101}$/);
