@@ -27,7 +27,18 @@ export async function succeedOwner(
   });
 }
 
-export async function predecessorOf(server: Pick<KvStore, 'get'>): Promise<string | undefined> {
+/** See `BackupRepository.belongTo`. Returns the id of the server's cluster. */
+export async function claimRepository(
+  server: Pick<KvStore, 'get'>,
+  repository: BackupRepository,
+  takesBack = false,
+): Promise<string> {
+  const { cluster } = await countIn(server);
+  await repository.belongTo(cluster, await predecessorOf(server), takesBack);
+  return cluster;
+}
+
+async function predecessorOf(server: Pick<KvStore, 'get'>): Promise<string | undefined> {
   const row = await server.get(predecessorKey);
   return row && keyText(row.value);
 }

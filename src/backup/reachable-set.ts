@@ -1,7 +1,7 @@
 // The mark phase of mark and sweep: finds every blob that is reachable from the GC roots in some metadata. Neither the
 // metadata nor the blobs may change while it runs.
 
-import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../base/digest.js';
+import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { BlobStore } from '../base/store/blob-store.js';
 import type { KvStore } from '../meta/kv.js';
@@ -52,6 +52,38 @@ export async function findReachable({ store, kv, kinds, present, onIncomplete }:
     for await (const items of rootRows(kv, kind.prefix)) await Promise.all(items.map((item) => mark(kind.root(item))));
   }
   return reachable;
+}
+
+/** Returns every incomplete root, also those that lack the same blob. Only after a loss does it walk the roots twice. */
+export async function findIncomplete(deps: Omit<ReachableSetDeps, 'onIncomplete'>): Promise<IncompleteRoot[]> {
+  const { store, kv, kinds, present } = deps;
+  const incomplete: IncompleteRoot[] = [];
+  await findReachable({ ...deps, onIncomplete: (root) => void incomplete.push(root) });
+  if (incomplete.splice(0).length === 0) return incomplete;
+  /** The nodes of complete roots. */
+  const complete = new HashSet();
+  const check = async (root: Root) => {
+    let lacking: BlobHash | undefined;
+    const entered = new Map<string, BlobHash>();
+    const marks: Marks = {
+      enter(node) {
+        marks.add(node);
+        if (complete.has(node) || entered.has(hashKey(node))) return false;
+        entered.set(hashKey(node), node);
+        return true;
+      },
+      add(blob) {
+        if (!present.has(blob) && !hashesEqual(blob, emptyDigest.hash)) lacking ??= blob;
+      },
+    };
+    const isWhole = await root.mark(marks);
+    if (lacking !== undefined || !isWhole) incomplete.push({ root, blob: lacking, isUnreadable: !isWhole });
+    else for (const node of entered.values()) complete.add(node);
+  };
+  for (const kind of kinds.roots({ store, kv })) {
+    for await (const items of rootRows(kv, kind.prefix)) for (const item of items) await check(kind.root(item));
+  }
+  return incomplete;
 }
 
 /** `outcome` is the predicate of a sentence whose subject is the root, such as "cannot be restored". */

@@ -15,7 +15,6 @@ import type { Random } from '../base/random.js';
 import type { BlobStore, ListOptions } from '../base/store/blob-store.js';
 import { nodesOf } from '../format/tree/node-source.js';
 import { decodeNode } from '../format/tree/tree-node.js';
-import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { type NamedTree, treeNameKeys } from '../names/tree/tree-name-rows.js';
@@ -29,18 +28,22 @@ import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { describeRoot, type Root } from '../store/gc/root.js';
 import { summarizeNames } from './left-out.js';
-import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
+import { describeIncomplete, findIncomplete, findReachable } from './reachable-set.js';
+import {
+  backupName,
+  decodeOwner,
+  encodeOwner,
+  newerKey,
+  type Owner,
+  ownerKey,
+  unfinishedKey,
+} from './repository-rows.js';
 import { nextShare, shareBytes } from './scrub-share.js';
-import { addingTo, allBlobs } from './snapshot.js';
+import { addingTo, allBlobs, clusterOf } from './snapshot.js';
 import { verifyBlobs } from './verify-blobs.js';
 
-/** The tree name whose versions are the snapshots. */
-const backupName = 'backup';
-const ownerKey = textKey('backup/of');
-/** Exists from the start of a backup until its prune has finished. */
-const unfinishedKey = textKey('backup/unfinished');
-/** Holds the number of a snapshot taken before the server was rolled back. Nothing is pruned while it exists. */
-const newerKey = textKey('backup/newer');
+/** Earlier owners that a repository remembers. */
+const formerOwnersCountMax = 64;
 
 export interface RepositoryStore {
   readonly store: BlobStore;
@@ -55,6 +58,8 @@ export interface RepositoryStore {
   readonly isRemote?: true;
   /** The store was created as a repository, so all its blobs belong to backups, possibly interrupted ones. */
   readonly isForBackups?: true;
+  /** Updates the copy of the snapshots' rows outside the metadata, as `close` does too. */
+  saveList?(): Promise<void>;
   /** Reclaims the space of deleted blobs. */
   compact(): Promise<void>;
   close(): Promise<void>;
@@ -101,22 +106,53 @@ export class BackupRepository {
 
   /** The id of the cluster whose backups it holds. */
   async owner(): Promise<string | undefined> {
-    const found = await this.deps.kv.get(ownerKey);
-    return found && (decodeJsonRow(found.value) as { readonly cluster: string }).cluster;
+    return (await this.#owner())?.cluster;
   }
 
-  /** Binds the repository to `cluster`. Throws `failed_precondition` if it is bound to another one than that or `predecessor`. */
-  async belongTo(cluster: string, predecessor?: string): Promise<void> {
-    const { kv } = this.deps;
-    const owner = await this.owner();
-    if (owner === cluster) return;
-    if (owner !== undefined && owner !== predecessor) {
-      throw new CairnError(
-        'failed_precondition',
-        `it holds the backups of ${owner}, not of ${cluster}: choose another repository`,
-      );
+  async #owner(): Promise<Owner | undefined> {
+    const found = await this.deps.kv.get(ownerKey);
+    return found && decodeOwner(found.value);
+  }
+
+  /**
+   * Binds the repository to `cluster`. Throws `failed_precondition` if it is bound to another one, unless that is
+   * `predecessor`, or `cluster` is a former owner that `takesBack` the repository.
+   */
+  async belongTo(cluster: string, predecessor?: string, takesBack = false): Promise<void> {
+    const owner = await this.#owner();
+    if (owner?.cluster === cluster) return;
+    const put = (next: Owner) =>
+      this.deps.kv.txn({ success: [{ kind: 'put', key: ownerKey, value: encodeOwner(next) }] });
+    if (owner === undefined) return void (await put({ cluster }));
+    const { former = [], isTakenBack } = owner;
+    const succeeds = owner.cluster === predecessor && !(isTakenBack && former.includes(cluster));
+    if (!succeeds) {
+      const wasOwner = former.includes(cluster) || (await this.#hasSnapshotOf(cluster));
+      const remedy = wasOwner
+        ? 'that server has taken it over. If it should not have, as in a drill, back up once with --take-back'
+        : 'choose another repository';
+      if (!(wasOwner && takesBack))
+        throw new CairnError(
+          'failed_precondition',
+          `it holds the backups of ${owner.cluster}, not of ${cluster}: ${remedy}`,
+        );
     }
-    await kv.txn({ success: [{ kind: 'put', key: ownerKey, value: encodeJsonRow({ version: 1, cluster }) }] });
+    const others = [...former.filter((id) => id !== cluster), owner.cluster].slice(-formerOwnersCountMax);
+    await put({ cluster, former: others, isTakenBack: succeeds ? undefined : true });
+  }
+
+  /** Releases before 0.10.0 do not record the former owners. */
+  async #hasSnapshotOf(cluster: string): Promise<boolean> {
+    for await (const snapshot of this.list()) if ((await clusterOf(this.store, snapshot)) === cluster) return true;
+    return false;
+  }
+
+  /** The cluster of the newest snapshot, if the repository has changed hands since it was taken. */
+  async previousOwner(): Promise<string | undefined> {
+    const { value: newest } = await this.list().next();
+    const owner = await this.#owner();
+    const cluster = newest && ((await clusterOf(this.store, newest)) ?? owner?.former?.at(-1));
+    return cluster === owner?.cluster ? undefined : cluster;
   }
 
   /** The number of a snapshot with data that later snapshots lack, because the server was rolled back. */
@@ -139,6 +175,7 @@ export class BackupRepository {
     const { kv } = this.deps;
     this.#hasOrphans = (await kv.get(unfinishedKey)) !== undefined;
     if (!this.#hasOrphans) await kv.txn({ success: [{ kind: 'put', key: unfinishedKey, value: new Uint8Array(0) }] });
+    await this.deps.saveList?.();
   }
 
   /** Call after adding the snapshot and pruning. Deletes the orphans of interrupted runs. */
@@ -245,9 +282,8 @@ export class BackupRepository {
     const known = await this.#knownDamaged();
     const damaged = [...known, ...(await this.verify(addingTo(allBlobs(store), listed), signal, { whole, progress }))];
     for (const { hash } of damaged) unusable.add(hash);
-    const incomplete: IncompleteRoot[] = [];
     const present = { has: (hash: BlobHash) => listed.has(hash) && !unusable.has(hash) };
-    await findReachable({ store, kv, kinds, present, onIncomplete: (root) => void incomplete.push(root) });
+    const incomplete = await findIncomplete({ store, kv, kinds, present });
     const errors: CairnError[] = [];
     if (damaged.length > 0) {
       const names = summarizeNames(damaged.map(({ hash }) => formatHash(hash)));
@@ -255,7 +291,7 @@ export class BackupRepository {
         new CairnError('corrupt', `damaged: ${names}; the next backup copies them again if the server has them`),
       );
     }
-    for (const root of incomplete) errors.push(await describeIncomplete(root, 'cannot be restored'));
+    for (const root of incomplete) errors.push(await describeIncomplete(root, 'cannot be restored completely'));
     return { damaged, errors };
   }
 

@@ -16,7 +16,7 @@ import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { summarizeNames } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
-import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
+import { describeIncomplete, findIncomplete } from './reachable-set.js';
 import type { BackupSnapshot } from './snapshot.js';
 import { addingTo } from './snapshot.js';
 
@@ -55,14 +55,7 @@ export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
     if (takes(key)) await writer.add({ kind: 'put', key, value });
   await writer.end();
 
-  const incomplete: IncompleteRoot[] = [];
-  await findReachable({
-    store: from,
-    kv: snapshot.rows,
-    kinds,
-    present,
-    onIncomplete: (root) => void incomplete.push(root),
-  });
+  const incomplete = await findIncomplete({ store: from, kv: snapshot.rows, kinds, present });
   for (const root of incomplete) losses.push(await describeIncomplete(root, 'is only partly restored'));
   return losses;
 }

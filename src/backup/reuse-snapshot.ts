@@ -45,7 +45,7 @@ export async function reuseSnapshot(
   try {
     const newest = await repository.find();
     const { about, rows } = await BackupSnapshot.open(store, newest);
-    if (about.fingerprints === undefined) return undefined;
+    if (about?.fingerprints === undefined) return undefined;
     const changeToken = await source.changeToken();
     const hasSameToken = changeToken !== undefined && changeToken === about.changeToken;
     if (!hasSameToken && !(await hasFingerprints(source, about.fingerprints))) return undefined;

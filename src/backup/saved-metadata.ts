@@ -1,18 +1,23 @@
-// Stores a backup repository's metadata in its bucket: the newest object under `saved/` is a snapshot of all rows.
+// Stores a backup repository's metadata in its bucket: the newest objects under `saved/` are two copies of a snapshot of all rows.
+//
 // Deletions of objects are deferred until after the next save, so that the last snapshot always remains usable.
 
 import { join } from 'node:path';
 import { Semaphore } from '../base/async/semaphore.js';
-import { hashHex, parseHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { type BlobHash, hashesEqual, hashHex, parseHash } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { bucketLimits } from '../base/limits/bucket.js';
+import { createHasher } from '../lib/blake3/hasher.js';
 import { filePieces } from '../lib/log/file-pieces.js';
 import { privateFileSystem as fs } from '../lib/log/node-file-system.js';
-import type { ObjectStore } from '../lib/object-store/object-store.js';
+import type { ObjectStore, StoredObject } from '../lib/object-store/object-store.js';
 import { loadSnapshot, writeSnapshot } from '../meta/raft/snapshot-file.js';
 import type { RowDb } from '../meta/row-db.js';
 
 const folder = 'saved/';
+const copies = [1, 2];
+/** Releases before 0.10.0 write one object, whose name has no number of a copy. They read the last of any. */
+const copyName = /^saved\/\d+-\d-/;
 
 /** Throws `failed_precondition` if the bucket is a backup repository: a server would treat its objects as orphans. */
 export async function refuseBackups(objects: Pick<ObjectStore, 'list'>): Promise<void> {
@@ -29,6 +34,8 @@ export interface SavedMetadataDeps {
   readonly db: RowDb;
   /** A scratch directory with space for a copy of the metadata. */
   readonly directory: string;
+  /** Called for each object that is missing or damaged, if another copy is intact. */
+  onDamaged(name: string): void;
 }
 
 export class SavedMetadata {
@@ -39,6 +46,7 @@ export class SavedMetadata {
   readonly #known = new Set<string>();
   #released: string[] = [];
   #number = 0;
+  #hasCopies = false;
 
   constructor(private readonly deps: SavedMetadataDeps) {
     const { objects } = deps;
@@ -57,34 +65,67 @@ export class SavedMetadata {
     };
   }
 
-  /** Loads the newest snapshot into the empty database. Returns false if there is none. */
+  /** Whether `load` has found a snapshot that was saved in two copies. */
+  get hasCopies(): boolean {
+    return this.#hasCopies;
+  }
+
+  /** Loads the newest snapshot into the empty database, and verifies each copy. Returns false if there is none. */
   async load(): Promise<boolean> {
-    const { objects, db, directory } = this.deps;
-    let newest: { readonly name: string; readonly sizeBytes: number } | undefined;
+    const { objects, db, directory, onDamaged } = this.deps;
+    const listed: StoredObject[] = [];
     for await (const object of objects.list(folder)) {
       this.#known.add(object.name);
-      newest = object;
+      listed.push(object);
     }
+    const newest = listed.at(-1)?.name;
     if (newest === undefined) return false;
-    const { name, sizeBytes } = newest;
-    this.#number = Number.parseInt(name.slice(folder.length), 10);
+    this.#number = Number.parseInt(newest.slice(folder.length), 10);
+    this.#hasCopies = copyName.test(newest);
     const path = join(directory, 'loading');
+    const damaged: string[] = [];
+    let isLoaded = false;
+    for (const object of listed.filter(({ name }) => name.endsWith(newest.slice(-64)))) {
+      const hash = parseHash(newest.slice(-64));
+      const found = await this.#download(object, path).catch((error: unknown) => {
+        if (errorCode(error) !== 'corrupt') throw error;
+      });
+      if (!found || !hashesEqual(found, hash)) damaged.push(object.name);
+      else if (!isLoaded) {
+        await loadSnapshot(fs, { path, hash, bytes: object.sizeBytes }, db);
+        isLoaded = true;
+      }
+      await fs.remove(path);
+    }
+    if (!isLoaded) {
+      const remedy = 'put back an earlier version of it, or back up to a new repository';
+      throw new CairnError('corrupt', `the repository's metadata, the object ${newest}, is damaged: ${remedy}`);
+    }
+    // An interrupted save leaves the earlier copies too.
+    if (this.#hasCopies && listed.length === 1) damaged.push(`the other copy of ${newest}`);
+    for (const name of damaged) onDamaged(name);
+    return true;
+  }
+
+  /** Returns the hash of the object's bytes. */
+  async #download({ name, sizeBytes }: StoredObject, path: string): Promise<BlobHash> {
     const file = await fs.create(path);
+    const hasher = createHasher();
     try {
       for (let start = 0; start < sizeBytes; start += bucketLimits.objectReadBytesMax) {
-        const bytes = await objects.get(name, {
-          start,
-          end: Math.min(start + bucketLimits.objectReadBytesMax, sizeBytes),
-        });
+        const end = Math.min(start + bucketLimits.objectReadBytesMax, sizeBytes);
+        const bytes = await this.deps.objects.get(name, { start, end });
         if (bytes === undefined) throw new CairnError('conflict', 'another backup is being written: try again');
+        hasher.update(bytes);
         await file.write([bytes], start);
       }
+      return hasher.digest().hash;
+    } catch (error) {
+      hasher.discard();
+      throw error;
     } finally {
       await file.close();
     }
-    await loadSnapshot(fs, { path, hash: parseHash(name.slice(-64)), bytes: sizeBytes }, db);
-    await fs.remove(path);
-    return true;
   }
 
   /** Saves the current metadata. Throws `conflict` if another process has saved a snapshot in the meantime. */
@@ -106,11 +147,14 @@ export class SavedMetadata {
     this.#released = [];
     const rows = await db.snapshot();
     const snapshot = await writeSnapshot(fs, join(directory, 'saving'), rows).finally(() => rows.close());
-    const name = `${folder}${String(++this.#number).padStart(16, '0')}-${hashHex(snapshot.hash)}`;
-    this.#known.add(name);
+    const number = String(++this.#number).padStart(16, '0');
     const file = await fs.open(snapshot.path, 'read');
     try {
-      await objects.putLarge(name, snapshot.bytes, (start, end) => filePieces(file!, start, end));
+      for (const copy of copies) {
+        const name = `${folder}${number}-${copy}-${hashHex(snapshot.hash)}`;
+        this.#known.add(name);
+        await objects.putLarge(name, snapshot.bytes, (start, end) => filePieces(file!, start, end));
+      }
     } catch (error) {
       this.#released = released.concat(this.#released);
       throw error;

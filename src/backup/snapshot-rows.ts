@@ -2,7 +2,7 @@
 
 import { concatBytes } from '../base/bytes.js';
 import { type Digest, formatHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { metadataLimits } from '../base/limits/metadata.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
 import type { BlobStore } from '../base/store/blob-store.js';
@@ -10,15 +10,37 @@ import { compareKeys, spanOf } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, RangeOptions, RangePage } from '../meta/kv.js';
 import { decodePage, type MetadataRow } from './metadata-pages.js';
 
+/** The keys of the intact rows around lost ones; undefined at either end of all rows. */
+export interface LostRows {
+  readonly after: Uint8Array | undefined;
+  readonly before: Uint8Array | undefined;
+}
+
 export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
   /** Caches the last page read, since adjacent rows are usually read in sequence. */
   #latest: { readonly index: number; readonly rows: readonly MetadataRow[] } | undefined;
 
-  /** `pages` must be sorted by key. */
+  /** By the index of a page. */
+  readonly #lost = new Map<number, LostRows>();
+
+  /**
+   * `pages` must be sorted by key, and undefined stands for unknown ones. A read that reaches a lost page throws
+   * `corrupt`, unless `onLost` takes the loss: the page then counts as empty.
+   */
   constructor(
     private readonly store: Pick<BlobStore, 'open'>,
-    private readonly pages: readonly Digest[],
+    private readonly pages: readonly (Digest | undefined)[],
+    private readonly onLost?: (rows: LostRows) => void,
   ) {}
+
+  /** Whether one of the lost pages that reads have reached may have had a row in the range. */
+  mayLack(range: KeyRange): boolean {
+    const { start, end } = spanOf(range, undefined);
+    return [...this.#lost.values()].some(
+      ({ after, before }) =>
+        !(after && end && compareKeys(after, end) >= 0) && !(before && compareKeys(before, start) <= 0),
+    );
+  }
 
   async get(key: Uint8Array): Promise<KeyValue | undefined> {
     return (await this.range({ start: key }, { limit: 1 })).items[0];
@@ -55,16 +77,44 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
     let [from, to] = [0, this.pages.length];
     while (to - from > 1) {
       const middle = (from + to) >> 1;
-      const [first] = await this.#read(middle);
-      if (compareKeys(first!.key, key) <= 0) from = middle;
+      const found = await this.#nextIntact(middle, 1);
+      if (found !== undefined && found.index < to && compareKeys(found.rows[0]!.key, key) <= 0) from = found.index;
       else to = middle;
     }
     return from;
   }
 
   async #read(index: number): Promise<readonly MetadataRow[]> {
+    const rows = await this.#readIfIntact(index);
+    if (rows !== undefined || this.#lost.has(index)) return rows ?? [];
+    const after = (await this.#nextIntact(index - 1, -1))?.rows.at(-1)?.key;
+    const before = (await this.#nextIntact(index + 1, 1))?.rows[0]?.key;
+    this.#lost.set(index, { after, before });
+    this.onLost?.({ after, before });
+    return [];
+  }
+
+  async #nextIntact(from: number, step: 1 | -1) {
+    for (let index = from; index >= 0 && index < this.pages.length; index += step) {
+      const rows = await this.#readIfIntact(index);
+      if (rows !== undefined) return { index, rows };
+    }
+    return undefined;
+  }
+
+  async #readIfIntact(index: number): Promise<readonly MetadataRow[] | undefined> {
     if (this.#latest?.index === index) return this.#latest.rows;
-    const { hash } = this.pages[index]!;
+    try {
+      return await this.#load(index);
+    } catch (error) {
+      if (this.onLost === undefined || errorCode(error) !== 'corrupt') throw error;
+      return undefined;
+    }
+  }
+
+  async #load(index: number): Promise<readonly MetadataRow[]> {
+    const hash = this.pages[index]?.hash;
+    if (hash === undefined) throw new CairnError('corrupt', 'a list of metadata pages is missing');
     const handle = await this.store.open(hash);
     if (handle === undefined) throw new CairnError('corrupt', `metadata page ${formatHash(hash)} is missing`);
     try {

@@ -2,19 +2,21 @@
 // Because it is an ordinary named tree, snapshots share unchanged data, each is a GC root, and any code that reads
 // trees can read them. Layout: docs/reference/formats.md, "Backups".
 
-import { type Digest, hashHex } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { type BlobHash, type Digest, formatHash, hashHex, toHash } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import type { BlobStore, ListOptions } from '../base/store/blob-store.js';
-import { nodesOf } from '../format/tree/node-source.js';
+import { type NodeSource, nodesOf } from '../format/tree/node-source.js';
 import type { FileItem } from '../format/tree/tree-item.js';
+import type { TreePart } from '../format/tree/tree-node.js';
 import { TreeReader } from '../format/tree/tree-reader.js';
 import { allRows } from '../meta/all-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
+import { keyText } from '../meta/keys.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
 import type { StoreView } from '../store/gc/data-kind.js';
 import type { HashSet } from '../store/gc/hash-set.js';
-import { SnapshotRows } from './snapshot-rows.js';
+import { type LostRows, SnapshotRows } from './snapshot-rows.js';
 
 export interface About {
   readonly version: 1;
@@ -48,31 +50,90 @@ function file(path: string, digest: Digest): FileItem {
   return { kind: 'file', path, digest, executable: false, readonly: false };
 }
 
+/** Takes each loss in a snapshot's own structure, once. */
+type OnLoss = (error: CairnError) => void;
+
+type SnapshotStore = Pick<BlobStore, 'open' | 'list'>;
+
+/** In place of the items that a damaged node had. */
+const gap = Symbol('gap');
+
 export class BackupSnapshot {
   private constructor(
-    private readonly tree: TreeReader,
-    readonly about: About,
+    private readonly store: SnapshotStore,
+    private readonly itemsIn: (folder: keyof typeof folders) => AsyncGenerator<FileItem | typeof gap>,
+    /** Undefined only with `onLoss`. */
+    readonly about: About | undefined,
     readonly rows: SnapshotRows,
     readonly keyRecords: SnapshotRows,
   ) {}
 
-  /** Throws `failed_precondition` if the tree is not a snapshot, or has an unknown format version. */
-  static async open(store: Pick<BlobStore, 'open'>, { name, version, tree }: NamedTree): Promise<BackupSnapshot> {
-    const read = nodesOf(store);
-    const reader = await TreeReader.open(read, tree);
-    const item = await reader.find(aboutPath);
-    const bytes = item?.kind === 'file' ? await read(item.digest.hash) : undefined;
-    const about = bytes && (decodeJsonRow(bytes) as About);
-    if (about?.version !== 1) {
+  /**
+   * Throws `failed_precondition` if the tree is not a snapshot, or has an unknown format version, and `corrupt` if its
+   * root is lost. Any other lost node or page is `corrupt` too, unless `onLoss` takes it: the snapshot then has the rest.
+   */
+  static async open(
+    store: SnapshotStore,
+    { name, version, tree }: NamedTree,
+    onLoss?: OnLoss,
+  ): Promise<BackupSnapshot> {
+    const read = onLoss === undefined ? nodesOf(store) : orMissing(nodesOf(store));
+    const reported = new Set<string>();
+    const lose = (message: string) => {
+      if (onLoss === undefined) throw new CairnError('corrupt', message);
+      if (!reported.has(message)) onLoss(new CairnError('corrupt', message));
+      reported.add(message);
+    };
+    const reader = await TreeReader.open(read, tree).catch((cause: unknown) => {
+      if (errorCode(cause) !== 'not_found') throw cause;
+      const lost = `its root ${formatHash(tree)} is missing or damaged`;
+      throw new CairnError('corrupt', `backup ${version} is lost, because ${lost}: select another with --at`, {
+        cause,
+      });
+    });
+    const about = await readAbout(read, reader).catch((error: unknown) => {
+      if (errorCode(error) !== 'corrupt') throw error;
+      lose(`the description of backup ${version} is damaged: ${(error as Error).message}`);
+      return null;
+    });
+    if (about !== null && about?.version !== 1) {
       const what = about?.version === undefined ? 'not a backup' : 'written by a newer release';
       throw new CairnError('failed_precondition', `${name}@${version} is ${what}`);
     }
-    const rowsIn = async (folder: 'metadata' | 'keyRecords') => {
-      const pages: Digest[] = [];
-      for await (const page of digestsIn(reader, folder)) pages.push(page);
-      return new SnapshotRows(store, pages);
+    async function* itemsIn(folder: keyof typeof folders) {
+      let hasGap = false;
+      const onMissing = ({ node }: TreePart) => {
+        const outcome = 'in place of the blobs that it listed, a restore takes all that it may have listed';
+        lose(`the node ${formatHash(node.hash)} of backup ${version} is missing or damaged: ${outcome}`);
+        hasGap = true;
+      };
+      const path = folders[folder];
+      for await (const item of reader.items({ path, after: `${path}/`, onMissing })) {
+        if (hasGap) yield gap;
+        hasGap = false;
+        if (item.kind === 'file') yield item;
+      }
+      if (hasGap) yield gap;
+    }
+    const rowsIn = async (folder: 'metadata' | 'keyRecords', what: string) => {
+      const pages: (Digest | undefined)[] = [];
+      for await (const item of itemsIn(folder)) {
+        // A gap before the first page had only items of other folders.
+        if (item !== gap && Number(nameOf(item)) === 0) pages.length = 0;
+        pages.push(item === gap ? undefined : item.digest);
+      }
+      const describe = (key: Uint8Array) =>
+        folder === 'metadata' ? JSON.stringify(keyText(key)) : hashHex(toHash(key));
+      const onLost = ({ after, before }: LostRows) => {
+        const bounds = [after && ` after ${describe(after)}`, before && ` before ${describe(before)}`];
+        lose(
+          `backup ${version} has lost its ${what}${bounds.filter(Boolean).join(' and')}: another backup may have them`,
+        );
+      };
+      return new SnapshotRows(store, pages, onLoss && onLost);
     };
-    return new BackupSnapshot(reader, about, await rowsIn('metadata'), await rowsIn('keyRecords'));
+    const rows = await rowsIn('metadata', 'metadata rows');
+    return new BackupSnapshot(store, itemsIn, about ?? undefined, rows, await rowsIn('keyRecords', 'key records'));
   }
 
   get view(): StoreView {
@@ -83,13 +144,60 @@ export class BackupSnapshot {
     };
   }
 
-  blobs(folder: 'standalone' | 'collectable'): AsyncGenerator<Digest> {
-    return digestsIn(this.tree, folder);
+  /** The items are sorted by hash, so the repository's blobs between those around a gap include all that it had. */
+  async *blobs(folder: 'standalone' | 'collectable'): AsyncGenerator<Digest> {
+    let after: BlobHash | undefined;
+    let isInGap = false;
+    for await (const item of this.itemsIn(folder)) {
+      if (item !== gap) {
+        if (isInGap) yield* this.#between(after, item.digest.hash);
+        after = item.digest.hash;
+        yield item.digest;
+      }
+      isInGap = item === gap;
+    }
+    if (isInGap) yield* this.#between(after, undefined);
+  }
+
+  async *#between(after: BlobHash | undefined, before: BlobHash | undefined): AsyncGenerator<Digest> {
+    for await (const blob of allBlobs(this.store, { after, limit: protocolLimits.listPageCountMax })) {
+      if (before !== undefined && Buffer.compare(blob.hash, before) >= 0) return;
+      yield blob;
+    }
   }
 }
 
-async function* digestsIn(tree: TreeReader, folder: keyof typeof folders): AsyncGenerator<Digest> {
-  for await (const item of tree.items({ path: folders[folder] })) if (item.kind === 'file') yield item.digest;
+function nameOf({ path }: FileItem): string {
+  return path.slice(path.indexOf('/') + 1);
+}
+
+/** Takes a damaged node for a missing one. */
+export function orMissing(read: NodeSource): NodeSource {
+  return (hash) =>
+    read(hash).catch((error: unknown) => {
+      if (errorCode(error) !== 'corrupt') throw error;
+      return undefined;
+    });
+}
+
+/** Undefined if the tree has none. Throws `corrupt` if it is lost. */
+export async function readAbout(read: NodeSource, tree: TreeReader): Promise<About | undefined> {
+  const item = await tree.find(aboutPath);
+  if (item?.kind !== 'file') return undefined;
+  const bytes = await read(item.digest.hash);
+  if (bytes === undefined) throw new CairnError('corrupt', `${formatHash(item.digest.hash)} is missing or damaged`);
+  return decodeJsonRow(bytes) as About;
+}
+
+/** The id of the cluster that the snapshot was taken of; undefined if that is unreadable. */
+export async function clusterOf(store: Pick<BlobStore, 'open'>, { tree }: NamedTree): Promise<string | undefined> {
+  const read = nodesOf(store);
+  try {
+    return (await readAbout(read, await TreeReader.open(read, tree)))?.cluster;
+  } catch (error) {
+    if (error instanceof CairnError) return undefined;
+    throw error;
+  }
 }
 
 /** Yields all blobs of a store, sorted by hash. */

@@ -9,7 +9,6 @@ import { CairnError, errorCode } from '../base/errors.js';
 import { buildTree } from '../format/tree/build-tree.js';
 import { allRows } from '../meta/all-rows.js';
 import { currentRevision } from '../meta/current-revision.js';
-import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
 import { type CopyDeps, type CopyProgress, copyBlobs } from '../store/copy/copy-blobs.js';
@@ -17,7 +16,7 @@ import type { CopySource } from '../store/copy/copy-source.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { backedUpRows } from './backed-up-rows.js';
-import { predecessorOf } from './backup-count.js';
+import { claimRepository } from './backup-count.js';
 import { BlobBatcher } from './blob-batcher.js';
 import { Fingerprint } from './fingerprint.js';
 import { summarizeNames } from './left-out.js';
@@ -61,8 +60,7 @@ export interface TakeBackupDeps {
 
 export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
   const { source, repository, clock, host, signal, onLoss } = deps;
-  const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
-  await repository.belongTo(cluster, await predecessorOf(source.kv));
+  const cluster = await claimRepository(source.kv, repository);
   await repository.begin();
   const damaged = await repository.verifySome(signal);
   // Damaged blobs may belong to older snapshots, and only a full backup copies those again.

@@ -15,6 +15,7 @@ const commits = {
   '0.6.0': 'e5c0f1b0',
   '0.7.0': '16cff510',
   '0.8.0': 'fa3d08ae',
+  '0.9.0': '2eb8fde4',
 } as const;
 
 type Release = keyof typeof commits;

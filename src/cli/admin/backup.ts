@@ -9,6 +9,7 @@ import { type Digest, emptyDigest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/names/keep-rule.js';
 import type { CairnClient } from '../../client/cairn-client.js';
+import type { KvStore } from '../../meta/kv.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
@@ -26,6 +27,7 @@ interface BackupFlags extends KeepFlags {
   readonly whole?: boolean;
   readonly at?: string;
   readonly acceptRollback?: boolean;
+  readonly takeBack?: boolean;
 }
 
 export const repositoryHelp = 'backup repository: a dedicated directory, or s3://BUCKET/PREFIX';
@@ -49,7 +51,8 @@ export function addBackupCommand(program: Command): void {
     .option('--at <backup>', `with --contents: ${atHelp}`)
     .option('--check', 'read all backups instead and report damage; the next backup repairs what it can')
     .option('--whole', `with --check: ${wholeHelp}`)
-    .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups');
+    .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups')
+    .option('--take-back', 'take the repository back from a restored server that has taken it over; prunes nothing');
   addKeepRule(backup, 'backup').action(
     withBackgroundContext(async (context, repository: string, flags: BackupFlags) => {
       const { list, contents, check, whole, at } = flags;
@@ -62,15 +65,22 @@ export function addBackupCommand(program: Command): void {
       }
       const rule = hasKeepRule(flags) ? keepRuleOf(flags) : undefined;
       if (check) await checkRepository(context, repository, whole);
-      else if (contents) await withRepository(repository, false, (opened) => showContents(context, opened, at));
+      else if (contents)
+        await withRepository(context, repository, false, (opened) => showContents(context, opened, at));
       else if (list) {
-        await withRepository(repository, false, async (opened) => {
+        await withRepository(context, repository, false, async (opened) => {
           for await (const each of opened.list()) show(context, each);
         });
       } else {
         const isTrusted = rule === undefined || (await mayPrune(context));
-        const isCurrent = isTrusted && (await isServerCurrent(context, repository, flags.acceptRollback === true));
-        await backUpMakingSpace(context, repository, isCurrent ? rule : undefined);
+        const server = await context.client.metadata();
+        const prunes = await withRepository(context, repository, true, async (opened) => {
+          const wasOwner = await claim(context, server, opened, flags.takeBack === true);
+          return (
+            isTrusted && (await isServerCurrent(context, server, opened, flags.acceptRollback === true)) && wasOwner
+          );
+        });
+        await backUpMakingSpace(context, repository, prunes ? rule : undefined);
       }
     }),
   );
@@ -94,23 +104,39 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
   }
 }
 
+type ServerMetadata = Pick<KvStore, 'get' | 'txn'>;
+
+/** False if this backup takes the repository over. It must not displace the other server's, since this may be a drill. */
+async function claim(
+  { log }: CommandContext,
+  server: ServerMetadata,
+  repository: BackupRepository,
+  takesBack: boolean,
+): Promise<boolean> {
+  const { claimRepository } = await import('../../backup/backup-count.js');
+  await claimRepository(server, repository, takesBack);
+  const previous = await repository.previousOwner();
+  if (previous === undefined) return true;
+  log(
+    `this backup takes the repository over from ${previous}, and prunes nothing; that server can back up into it only with --take-back`,
+  );
+  return false;
+}
+
 /**
  * False if the server's whole data directory was rolled back. The repository records that until the operator accepts
  * it.
  */
 async function isServerCurrent(
-  { client, fail }: CommandContext,
-  repository: string,
+  { fail }: CommandContext,
+  server: ServerMetadata,
+  repository: BackupRepository,
   isAccepted: boolean,
 ): Promise<boolean> {
   const { countBackup } = await import('../../backup/backup-count.js');
-  const server = await client.metadata();
-  const newer = await withRepository(repository, true, async (opened) => {
-    const [found, marked] = [await countBackup(server, opened), await opened.newerBackup()];
-    const version = isAccepted ? undefined : (marked ?? found);
-    if (version !== marked) await opened.markNewer(version);
-    return version;
-  });
+  const [found, marked] = [await countBackup(server, repository), await repository.newerBackup()];
+  const newer = isAccepted ? undefined : (marked ?? found);
+  if (newer !== marked) await repository.markNewer(newer);
   if (newer === undefined) return true;
   const message =
     `no backup is pruned: the server was rolled back and may lack data that backup ${newer} has. ` +
@@ -138,7 +164,7 @@ async function backUpMakingSpace(
   let applied: string | undefined;
   for (;;) {
     try {
-      await withRepository(repository, true, async (opened) => {
+      await withRepository(context, repository, true, async (opened) => {
         show(context, await backUp(context, opened));
         if (rule !== undefined) await opened.prune(rule);
         await opened.finish();
@@ -147,7 +173,7 @@ async function backUpMakingSpace(
       return;
     } catch (error) {
       if (errorCode(error) !== 'no_space') throw error;
-      const hasSpace = await withRepository(repository, true, async (opened) => {
+      const hasSpace = await withRepository(context, repository, true, async (opened) => {
         for (let remedy = remedies.shift(); remedy !== undefined; remedy = remedies.shift()) {
           if ((await remedy.apply(opened)) === 0) continue;
           applied = remedy.message;
@@ -163,33 +189,37 @@ async function backUpMakingSpace(
   }
 }
 
-async function checkRepository(
-  { signal, startProgress, fail, output, json }: CommandContext,
-  repository: string,
-  whole: boolean | undefined,
-): Promise<void> {
+async function checkRepository(context: CommandContext, repository: string, whole: boolean | undefined): Promise<void> {
+  const { signal, startProgress, log, fail, output, json } = context;
   const progress = startProgress('checking');
-  const { damaged, errors, usage } = await withRepository(repository, false, async (opened) => {
+  let hasFlaws = false;
+  const onFlaw = (message: string) => {
+    hasFlaws = true;
+    fail(new CairnError('corrupt', message));
+  };
+  const { damaged, errors, usage } = await withRepository({ log, onFlaw }, repository, false, async (opened) => {
     await opened.find();
     return { usage: await opened.store.usage(), ...(await opened.check(signal, progress, whole)) };
   }).finally(() => progress.stop());
   for (const error of errors) fail(error);
-  const result = errors.length === 0 ? 'all backups are intact' : 'some backups are damaged';
-  if (json) output.line(JSON.stringify({ ...usage, damaged: damaged.length, whole: errors.length === 0 }));
+  const isIntact = errors.length === 0 && !hasFlaws;
+  const damage = errors.length > 0 ? 'some backups are damaged' : 'the damage is only in the files named above';
+  const result = isIntact ? 'all backups are intact' : damage;
+  if (json) output.line(JSON.stringify({ ...usage, damaged: damaged.length, whole: isIntact }));
   else output.line(`${count(usage.blobs, 'blob', 'blobs')}, ${formatBytes(usage.bytes)}: ${result}`);
   if (damaged.length === 0 || !repository.startsWith('s3://')) return;
   // A bucket opened read-only cannot record damage, so reopen it for writing: the next backup repairs what is recorded.
-  await withRepository(repository, true, (opened) => opened.verify(damaged, signal, { whole }));
+  await withRepository(context, repository, true, (opened) => opened.verify(damaged, signal, { whole }));
 }
 
 async function showContents(
-  { output, json }: CommandContext,
+  { output, json, fail }: CommandContext,
   repository: BackupRepository,
   at: string | undefined,
 ): Promise<void> {
   const { BackupSnapshot } = await import('../../backup/snapshot.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
-  const { view } = await BackupSnapshot.open(repository.store, await repository.find(at));
+  const { view } = await BackupSnapshot.open(repository.store, await repository.find(at), fail);
   for (const kind of dataKinds.all) {
     for await (const name of kind.list(view)) {
       output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
@@ -198,14 +228,15 @@ async function showContents(
   }
 }
 
-/** `isWritten`: see `openRepository`. */
+/** `isWritten`: see `openRepository`. Damage that the repository has survived is logged, unless `onFlaw` takes it. */
 export async function withRepository<T>(
+  { log, onFlaw = log }: Pick<CommandContext, 'log'> & { readonly onFlaw?: (message: string) => void },
   repository: string,
   isWritten: boolean,
   work: (opened: BackupRepository) => Promise<T>,
 ): Promise<T> {
   const { openRepository } = await loadServer(() => import('../../server/offline/backup/open-repository.js'));
-  const opened = await openRepository(repository, isWritten);
+  const opened = await openRepository(repository, isWritten, { onWarning: log, onFlaw });
   try {
     return await work(opened);
   } finally {

@@ -89,13 +89,13 @@ export function addRestoreCommand(program: Command): void {
           throw new CairnError('invalid_argument', 'single items are restored into a running server: omit --data');
         }
         const { BackupSnapshot } = await import('../../backup/snapshot.js');
-        await withRepository(place, false, async (opened) => {
-          const snapshot = await BackupSnapshot.open(opened.store, await opened.find(at));
+        await withRepository(context, place, false, async (opened) => {
+          const snapshot = await BackupSnapshot.open(opened.store, await opened.find(at), context.fail);
           if (names.length > 0) await warningOfExpiry(context, (inner) => restoreNames(inner, opened, snapshot, names));
           else if (missing)
             await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to, 'blobs'));
           else if (data !== undefined) {
-            await intoDirectory(data, (to) => restoreEverything(context, opened, snapshot, to));
+            await intoDirectory(data, snapshot, (to) => restoreEverything(context, opened, snapshot, to));
             showAccounts(context, Object.keys(await accountsIn(snapshot)));
           } else {
             // An older server must refuse before anything is copied.
@@ -165,17 +165,19 @@ async function reportLeftOut({ client, signal, fail }: CommandContext, snapshot:
     fail(error);
 }
 
-async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<void>): Promise<void> {
-  const { openStopped, trustMetadata } = await loadServer(
-    () => import('../../server/offline/backup/open-repository.js'),
-  );
+async function intoDirectory(
+  data: string,
+  { rows }: BackupSnapshot,
+  work: (to: RestoreTarget) => Promise<void>,
+): Promise<void> {
+  const { openStopped, markRestored } = await loadServer(() => import('../../server/offline/backup/open-stopped.js'));
   const { beginRestore, finishRestore } = await import('../../backup/unfinished-restore.js');
   const { close, savings, ...stores } = await openStopped(data);
   try {
     // The directory may have chunked blobs whose claims were lost with its metadata.
     const onBegin = () => beginRestore(data).then(() => savings.check());
     await work({ ...stores, store: savings.target, isRunning: false, onBegin });
-    await trustMetadata(data, stores.kv);
+    await markRestored(data, stores.kv, rows);
     await finishRestore(data);
   } finally {
     await close();

@@ -8,6 +8,7 @@ import { type LoadedNode, missing, NodeLoader } from './node-loader.js';
 import type { NodeSource } from './node-source.js';
 import { countUpTo, isPart, TreeCursor } from './tree-cursor.js';
 import { comparePaths, type TreeItem } from './tree-item.js';
+import type { TreePart } from './tree-node.js';
 import { TreeOrder } from './tree-order.js';
 
 export type { NodeSource } from './node-source.js';
@@ -17,6 +18,8 @@ export interface ItemsOptions {
   readonly path?: string | undefined;
   /** Only entries whose path sorts after this one. */
   readonly after?: string | undefined;
+  /** Called in place of an error for a missing node, whose entries are then skipped. Needs `after` if there is a `path`. */
+  readonly onMissing?: ((part: TreePart) => void) | undefined;
 }
 
 export class TreeReader {
@@ -51,10 +54,10 @@ export class TreeReader {
    * Yields entries in path order, reading only the nodes that it needs. Throws `corrupt` for a missing node and
    * `invalid_argument` for a malformed tree; entries yielded before that are valid.
    */
-  async *items({ path = '', after = '' }: ItemsOptions = {}): AsyncGenerator<TreeItem> {
+  async *items({ path = '', after = '', onMissing }: ItemsOptions = {}): AsyncGenerator<TreeItem> {
     const order = new TreeOrder();
     if (path === '') {
-      yield* this.#between(after, undefined, order);
+      yield* this.#between(after, undefined, order, onMissing);
       return;
     }
     if (comparePaths(path, after) > 0) {
@@ -66,16 +69,24 @@ export class TreeReader {
     }
     // '0' comes right after '/'.
     const below = `${path}/`;
-    yield* this.#between(comparePaths(below, after) > 0 ? below : after, `${path}0`, order);
+    yield* this.#between(comparePaths(below, after) > 0 ? below : after, `${path}0`, order, onMissing);
   }
 
-  async *#between(after: string, end: string | undefined, order: TreeOrder): AsyncGenerator<TreeItem> {
+  async *#between(
+    after: string,
+    end: string | undefined,
+    order: TreeOrder,
+    onMissing: ItemsOptions['onMissing'],
+  ): AsyncGenerator<TreeItem> {
     const cursor = new TreeCursor(this.#loader, this.#root, after);
     for (let here = cursor.peek(); here !== undefined; here = cursor.peek()) {
       const path = isPart(here) ? here.firstPath : here.path;
       if (end !== undefined && comparePaths(path, end) >= 0) return;
       if (isPart(here)) {
-        await cursor.enter(here);
+        if (await cursor.tryEnter()) continue;
+        if (onMissing === undefined) throw missing(here.node.hash);
+        onMissing(here);
+        cursor.pass();
       } else {
         order.check(here);
         yield here;

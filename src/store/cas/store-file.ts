@@ -43,6 +43,7 @@ const firstLine = 'CAIRN blob store';
 const formatVersion = 1;
 const noBits = '00000000';
 const incompatibleBits = { collectable: 1, keyRecords: 2, encoded: 4 } as const;
+const knownBits = incompatibleBits.collectable | incompatibleBits.keyRecords | incompatibleBits.encoded;
 /** Kinds of records that the first version did not know. */
 export type NewerRecords = keyof typeof incompatibleBits;
 
@@ -159,6 +160,11 @@ async function createStoreId({ fs, directory, random }: StoreFileDeps): Promise<
   return id;
 }
 
+/** Replaces a lost or damaged file by one that allows all kinds of records. The caller must have the lock. */
+export function replaceStoreFile({ fs, directory, random }: StoreFileDeps): Promise<void> {
+  return replaceFile(fs, join(directory, fileName), Buffer.from(formatStoreText(uniqueName(random), knownBits)));
+}
+
 async function setIncompatible({ fs, directory }: StoreFileDeps, bit: number): Promise<void> {
   const path = join(directory, fileName);
   const text = (await readText(fs, path)) ?? '';
@@ -185,14 +191,14 @@ async function readText(fs: FileSystem, path: string): Promise<string | undefine
   }
 }
 
-function formatStoreText(id: string): string {
+function formatStoreText(id: string, incompatible = 0): string {
   const lines = [
     firstLine,
     `store ${id}`,
     `format ${formatVersion}`,
     `compatible ${noBits}`,
     `read-only ${noBits}`,
-    `incompatible ${noBits}`,
+    `incompatible ${incompatible.toString(16).padStart(8, '0')}`,
   ];
   return checkedLines.encode(`${lines.join('\n')}\n`);
 }
@@ -209,8 +215,7 @@ function parseStoreText(text: string, path: string): string {
     return value;
   };
   if (Number(field('format', '\\d{1,9}')) > formatVersion) throw newer();
-  const known = incompatibleBits.collectable | incompatibleBits.keyRecords | incompatibleBits.encoded;
-  if ((Number.parseInt(field('incompatible', '[0-9a-f]{8}'), 16) & ~known) !== 0) throw newer();
+  if ((Number.parseInt(field('incompatible', '[0-9a-f]{8}'), 16) & ~knownBits) !== 0) throw newer();
   // A store always writes, so a directory that it may only read is of no use.
   if (field('read-only', '[0-9a-f]{8}') !== noBits) throw newer();
   return field('store', '[0-9a-f]{32}');

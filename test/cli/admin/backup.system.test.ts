@@ -62,7 +62,7 @@ it('records the fingerprints that the server computes, also of accounts and cach
   const computed: string[] = [];
   for await (const fingerprint of (await client.retention()).fingerprints()) computed.push(fingerprint);
   client.close();
-  const { about } = await withRepository(repository, false, async (opened) =>
+  const { about } = await withRepository({ log: () => {} }, repository, false, async (opened) =>
     BackupSnapshot.open(opened.store, await opened.find()),
   );
   expect(about.fingerprints).toEqual(computed);

@@ -20,7 +20,7 @@ import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { OfflineSavings } from '../../../savings/offline-savings.js';
 import { nameAfter, sessionsPrefix, storeIdKey } from '../../../store/bucket/format/commit-log-rows.js';
-import { storeObject } from '../../../store/bucket/format/store-id.js';
+import { storeObject, storeObjectRepair } from '../../../store/bucket/format/store-id.js';
 import { endOfSession } from '../../../store/bucket/log/heartbeat.js';
 import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
@@ -38,6 +38,8 @@ export interface BucketBackupDeps extends Runtime {
   /** Closed together with the repository. */
   readonly objects: ObjectStore;
   readonly isWritable: boolean;
+  /** Called for each damaged object of the repository itself, with a sentence that also says what has become of it. */
+  readonly onFlaw?: (message: string) => void;
 }
 
 export async function openBucketBackup(deps: BucketBackupDeps): Promise<RepositoryStore> {
@@ -47,7 +49,11 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     closers.add(() => fs.removeDirectory(directory));
     closers.add(() => objects.close());
     const db = await openLevelRowDb(join(directory, 'meta'));
-    const saved = new SavedMetadata({ objects, db, directory });
+    const outcome = isWritable
+      ? 'this command writes it again'
+      : 'this command does without it, and the next backup writes it again';
+    const onDamaged = (name: string) => deps.onFlaw?.(`${name} in the bucket is missing or damaged: ${outcome}`);
+    const saved = new SavedMetadata({ objects, db, directory, onDamaged });
     const exists = await saved.load().catch(async (error) => {
       await db.close();
       throw error;
@@ -67,6 +73,14 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
       await kv.txn({ success: [{ kind: 'put', key: storeIdKey, value: textKey(uniqueName(random)) }] });
       await saved.save();
     }
+    // Whoever saved two copies wrote no format that this release does not know, so the object says nothing more.
+    const repair = saved.hasCopies ? await storeObjectRepair({ kv, objects }) : undefined;
+    if (repair !== undefined) {
+      onDamaged(storeObject);
+      if (isWritable) await objects.put(storeObject, [repair]);
+    }
+    const get: ObjectStore['get'] = async (name, ...rest) =>
+      repair !== undefined && name === storeObject ? repair : objects.get(name, ...rest);
     // No other process uses this copy of the metadata, so any session in it belongs to an interrupted writer.
     for (const { key } of (await kv.range(prefixRange(textKey(sessionsPrefix)))).items) {
       await kv.txn({ success: endOfSession(nameAfter(sessionsPrefix, key)) });
@@ -75,7 +89,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
     const { indexMemoryBytes, maintenanceIntervalMilliseconds } = serverConfig();
     const store = await openBucketStore({
       kv,
-      objects: saved.objects,
+      objects: { ...saved.objects, get },
       clock,
       random,
       fs,

@@ -98,7 +98,27 @@ export async function refuseWithoutBucket(kv: Pick<KvStore, 'get'>): Promise<voi
 }
 
 function writeStoreObject(objects: Pick<ObjectStore, 'put'>, id: string, format: string): Promise<void> {
-  return objects.put(storeObject, [textKey(`CAIRN bucket\nstore ${id}\nformat ${format}\n`)]);
+  return objects.put(storeObject, [encodeStoreObject(id, format)]);
+}
+
+function encodeStoreObject(id: string, format: string): Uint8Array {
+  return textKey(`CAIRN bucket\nstore ${id}\nformat ${format}\n`);
+}
+
+/** For a bucket that is known to belong to this metadata: the bytes that should replace a lost or damaged object. */
+export async function storeObjectRepair({
+  kv,
+  objects,
+}: Pick<StoreIdDeps, 'kv' | 'objects'>): Promise<Uint8Array | undefined> {
+  const known = await kv.get(storeIdKey);
+  if (known === undefined) return undefined;
+  const [encoded, plain] = [encodedFormat, plainFormat].map((format) =>
+    encodeStoreObject(keyText(known.value), format),
+  );
+  const found = await objects.get(storeObject);
+  // A new store gets the object when it is first opened.
+  if (found === undefined && !(await findSession(objects, async () => true))) return undefined;
+  return found && [encoded!, plain!].some((bytes) => Buffer.compare(bytes, found) === 0) ? undefined : encoded;
 }
 
 /** Undefined where there is no store yet. */

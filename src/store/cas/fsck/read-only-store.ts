@@ -14,7 +14,6 @@ import { tablePath } from '../load-known.js';
 import { BlobTable } from '../rows/blob-table.js';
 import { loadTable } from '../rows/table-file.js';
 import { isHidden, unlessKeyRecord } from '../rows/table-slot.js';
-import { readStoreId } from '../store-file.js';
 import { applyRecord, type BlobCheck, decode, locatorOf } from './check-blobs.js';
 
 type Directory = Pick<BlobCheck, 'fs' | 'directory' | 'random'>;
@@ -23,9 +22,8 @@ interface ReadOnlyStore extends BlobStore {
   readonly encodings: Pick<EncodableStore, 'findStored' | 'manifestOf' | 'openStored'>;
 }
 
-/** Writes and deletions fail with `failed_precondition`. */
+/** The caller checks the directory's `CAIRN` file. Writes and deletions fail with `failed_precondition`. */
 export async function openReadOnlyStore(deps: Directory): Promise<ReadOnlyStore> {
-  await readStoreId(deps);
   const table = await readTable(deps);
   const segments = new SegmentFiles(deps.fs, join(deps.directory, 'log'));
   const locator = {

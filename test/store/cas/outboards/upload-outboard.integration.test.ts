@@ -8,7 +8,7 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { groupBytes } from '../../../../src/lib/blake3/slice/slice-walk.js';
 import { SubtreeHasher } from '../../../../src/lib/blake3/slice/subtree-hasher.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
-import { openStopped } from '../../../../src/server/offline/backup/open-repository.js';
+import { openStopped } from '../../../../src/server/offline/backup/open-stopped.js';
 import { outboardPath } from '../../../../src/store/cas/outboards/outboard-paths.js';
 import { itRandom } from '../../../support/it-random.js';
 import { openStoreIn, withDirectory } from '../../../support/local-store.js';

@@ -1,0 +1,209 @@
+// Opens a backup repository in a directory, and first rebuilds what is damaged and can be derived: `meta/` from the
+// file `snapshots` and the reverse, `index/` from the log, and `CAIRN`. On read-only media it changes nothing, and
+// rebuilds the metadata in a scratch directory.
+
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { RepositoryStore } from '../../../backup/repository.js';
+import {
+  isBehind,
+  listOf,
+  readSnapshotList,
+  rebuildFromList,
+  type SnapshotList,
+  snapshotListFile,
+  writeSnapshotList,
+} from '../../../backup/snapshot-list.js';
+import { closingOnFailure } from '../../../base/async/closers.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
+import { systemCode } from '../../../base/node/system-error.js';
+import { systemRandom } from '../../../base/random.js';
+import { checkLevelFiles, copyLevelFiles, damagedTable } from '../../../lib/leveldb/level-files.js';
+import { nodeFileSystem, ownFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
+import { makePrivateDirectory, warnIfOpen } from '../../../lib/log/private-directory.js';
+import { LevelKv } from '../../../meta/level-kv.js';
+import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
+import { tablePath } from '../../../store/cas/load-known.js';
+import { lockStore, openStoreFile, readStoreId, replaceStoreFile } from '../../../store/cas/store-file.js';
+import { localForms } from '../../../store/copy/local-forms.js';
+import { isReadOnly } from '../../backend/data-directory.js';
+import { openStopped } from './open-stopped.js';
+
+export interface DirectoryBackupDeps {
+  readonly data: string;
+  readonly isWritable: boolean;
+  onWarning(message: string): void;
+  /** Called for each damaged file of the repository itself, with a sentence that also says what has become of it. */
+  onFlaw(message: string): void;
+}
+
+/** A repository's files, on a writable disk or not. */
+interface Medium {
+  /** Continues "X was damaged: ". */
+  readonly outcome: string;
+  /** With `isRebuilt`, the metadata is empty. */
+  open(isRebuilt: boolean): Promise<RepositoryStore>;
+}
+
+export async function openDirectoryBackup(deps: DirectoryBackupDeps): Promise<RepositoryStore> {
+  const { data, isWritable, onWarning, onFlaw } = deps;
+  const names = await nodeFileSystem.list(data);
+  const exists = names.includes('CAIRN') || (names.includes(snapshotListFile) && names.includes('log'));
+  if (!exists && !isWritable) throw new CairnError('not_found', `there is no backup in ${data}`);
+  // The blobs of a backup include password hashes.
+  if (names.length === 0) await makePrivateDirectory(data);
+  // An empty directory of another user, such as a mounted disk, does not make a new repository that user's.
+  if (!exists) await (await openStoreFile({ fs: ownFileSystem, directory: data, random: systemRandom })).release();
+
+  const isFrozen = !isWritable && (await isReadOnly(data));
+  const medium = isFrozen ? readOnlyMedium(data) : writableMedium(data);
+  const report = (name: string) => onFlaw(`${join(data, name)} was damaged: ${medium.outcome}`);
+  const { list, isListDamaged, isMetadataDamaged } = await examine({ ...deps, isFrozen, report });
+  if (list === undefined && isMetadataDamaged)
+    onFlaw(`${join(data, 'meta')} is damaged, so snapshots may be missing: back up to a new repository`);
+  const opened = await (list === undefined
+    ? openWithoutList(medium)
+    : openWithList(medium, list, isMetadataDamaged, () => report('meta')));
+  if (isListDamaged) report(snapshotListFile);
+  if (isFrozen) return opened;
+  await warnIfOpen({ warn: (_, message) => onWarning(message) }, data);
+  // A repository of an earlier release gets its list from a backup.
+  if (!isWritable && list === undefined && !isListDamaged) return opened;
+
+  let saved = list;
+  const saveList = async () => {
+    const current = await listOf(opened.kv);
+    if (current === undefined || JSON.stringify(current) === JSON.stringify(saved)) return;
+    try {
+      await writeSnapshotList(privateFileSystem, data, current);
+      saved = current;
+    } catch (error) {
+      // A full disk must not stop the prune that frees it. A rebuild allows for an older list.
+      if (errorCode(error) !== 'no_space') throw error;
+    }
+  };
+  return { ...opened, saveList, close: () => saveList().finally(() => opened.close()) };
+}
+
+interface ExamineDeps extends DirectoryBackupDeps {
+  readonly isFrozen: boolean;
+  report(name: string): void;
+}
+
+/** Runs before LevelDB opens anything, since it verifies no checksum, and gives a damaged row a valid one when it compacts. */
+async function examine({ data, isFrozen, report, onWarning }: ExamineDeps) {
+  const directory = { fs: privateFileSystem, directory: data, random: systemRandom };
+  const list = await readSnapshotList(nodeFileSystem, data).catch(unlessDamage);
+  const id = await readStoreId(directory).catch((error: unknown) => {
+    if (!list) throw error;
+    return unlessDamage(error);
+  });
+  // Only an intact list proves that a directory without its `CAIRN` is a repository.
+  if (!id && !list) throw new CairnError('failed_precondition', `${data} is not a backup repository`);
+  const lock = isFrozen ? undefined : await lockStore(directory);
+  try {
+    if (!id) {
+      if (!isFrozen) await replaceStoreFile(directory);
+      report('CAIRN');
+    }
+    const wasClosed = existsSync(tablePath(data, 'clean'));
+    if (!isFrozen && (await isDamaged(join(data, 'index'), wasClosed))) {
+      await nodeFileSystem.removeDirectory(join(data, 'index'));
+      onWarning(`${join(data, 'index')} was damaged: this command has rebuilt it`);
+    }
+    const isMetadataDamaged = await isDamaged(join(data, 'meta'), wasClosed);
+    return { list: list ?? undefined, isListDamaged: list === null, isMetadataDamaged };
+  } finally {
+    await lock?.release();
+  }
+}
+
+/** Returns null for a wrong checksum or a bad sector, and rethrows any other error. */
+function unlessDamage(error: unknown): null {
+  const cause = error instanceof CairnError ? error.cause : error;
+  if (errorCode(error) !== 'corrupt' && systemCode(cause) !== 'EIO') throw error;
+  return null;
+}
+
+/** Whether a closed LevelDB has a damaged file. A crash leaves unfinished files, which are no damage. */
+async function isDamaged(directory: string, wasClosed: boolean): Promise<boolean> {
+  if (!existsSync(directory)) return false;
+  try {
+    if (wasClosed) return (await checkLevelFiles(directory, true)).length > 0;
+    return (await damagedTable(directory, Number.POSITIVE_INFINITY)) !== undefined;
+  } catch (error) {
+    // LevelDB reports a missing file when it opens.
+    return systemCode(error) !== 'ENOENT' && unlessDamage(error) === null;
+  }
+}
+
+function openWithoutList(medium: Medium): Promise<RepositoryStore> {
+  return medium.open(false).catch((cause: unknown) => {
+    if (errorCode(cause) !== 'corrupt') throw cause;
+    const remedy = `it has no intact file \`${snapshotListFile}\` to rebuild from: run \`cairn fsck\` on it, or back up to a new repository`;
+    throw new CairnError('corrupt', `the repository is damaged (${(cause as Error).message}), and ${remedy}`, {
+      cause,
+    });
+  });
+}
+
+async function openWithList(
+  medium: Medium,
+  list: SnapshotList,
+  isMetadataDamaged: boolean,
+  onRebuilt: () => void,
+): Promise<RepositoryStore> {
+  const open = (isRebuilt: boolean, prepare: (opened: RepositoryStore) => Promise<void>) =>
+    closingOnFailure(async (closers) => {
+      const opened = await medium.open(isRebuilt);
+      closers.add(() => opened.close());
+      await prepare(opened);
+      return opened;
+    });
+  const refuseBehind = async ({ kv }: RepositoryStore) => {
+    if (await isBehind(kv, list)) throw new CairnError('corrupt', 'the metadata has lost changes');
+  };
+  const intact = isMetadataDamaged ? null : await open(false, refuseBehind).catch(unlessDamage);
+  if (intact !== null) return intact;
+  const rebuilt = await open(true, ({ kv, store }) => rebuildFromList(kv, store, list));
+  onRebuilt();
+  return rebuilt;
+}
+
+function writableMedium(data: string): Medium {
+  return {
+    outcome: 'this command has rebuilt it',
+    async open(isRebuilt) {
+      if (isRebuilt && existsSync(join(data, 'meta'))) {
+        const lock = await lockStore({ fs: privateFileSystem, directory: data });
+        try {
+          await nodeFileSystem.removeDirectory(join(data, 'meta-damaged'));
+          await nodeFileSystem.rename(join(data, 'meta'), join(data, 'meta-damaged'));
+        } finally {
+          await lock.release();
+        }
+      }
+      return openStopped(data, privateFileSystem);
+    },
+  };
+}
+
+/** LevelDB writes when it is opened, so this opens a copy of the metadata, with links to the large files. */
+function readOnlyMedium(directory: string): Medium {
+  return {
+    outcome: 'this command does without it, and one that can write there rebuilds it',
+    open: (isRebuilt) =>
+      closingOnFailure(async (closers) => {
+        const copy = await makeScratchDirectory();
+        closers.add(() => nodeFileSystem.removeDirectory(copy));
+        if (!isRebuilt && existsSync(join(directory, 'meta'))) await copyLevelFiles(join(directory, 'meta'), copy);
+        const kv = await LevelKv.open({ directory: copy, nodeId: 'backup' });
+        closers.add(() => kv.close());
+        const store = await openReadOnlyStore({ fs: nodeFileSystem, directory, random: systemRandom });
+        closers.add(() => store.close());
+        const forms = localForms(store, store.encodings);
+        return { store, kv, forms, compact: async () => {}, close: () => closers.close() };
+      }),
+  };
+}
