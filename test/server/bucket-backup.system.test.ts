@@ -119,3 +119,23 @@ it("refuses the prefix of a server's store, without advising a rebuild", () =>
     await expect(openIn(nodes.objects, true)).rejects.toThrow(/server's store.*choose another prefix$/);
     expect([...nodes.objects.keys()]).toEqual(before);
   }));
+
+it.each(['CAIRN', 'saved/'])('survives damage to an object %s, and the next backup writes it again', async (prefix) => {
+  const bucket = new Map<string, Uint8Array>();
+  const original = await openOriginal();
+  await original.files.upload('film', seededRandom(1).bytes(1000));
+  const first = await openIn(bucket, true);
+  await backUp(original, first);
+  await first.close();
+  const name = [...bucket.keys()].findLast((each) => each.startsWith(prefix))!;
+  bucket.set(name, bucket.get(name)!.with(20, 0xff));
+  const flaws: string[] = [];
+  const onFlaw = (message: string) => void flaws.push(message);
+  for (const isWritable of [false, true, false]) {
+    const objects = new MemoryObjectStore(bucket);
+    const opened = await openRepositoryIn(await openBucketBackup({ ...machine, objects, isWritable, onFlaw }));
+    expect(await restored(opened)).toEqual(await contentsOf(original.plain, original.kv));
+    await opened.close();
+  }
+  expect(flaws).toEqual([expect.stringContaining(name), expect.stringContaining(name)]);
+});

@@ -1,6 +1,6 @@
 // Backups and restores that meet damage, or are interrupted.
 
-import { open, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, open, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { backupVerifiedBytesMin } from '../../../src/backup/scrub-share.js';
@@ -10,6 +10,7 @@ import { connect } from '../../../src/client/connect.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { openRepository } from '../../../src/server/offline/backup/open-repository.js';
+import { knownMetadataFile } from '../../../src/store/trust/known-metadata.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
@@ -113,19 +114,60 @@ it('deletes the orphans of an interrupted backup', () =>
 it('does not serve a directory until its restore has finished', () =>
   withBackup(async ({ work, place, run }) => {
     const data = join(work, 'restored');
-    // A missing metadata page fails the restore after the blobs were copied.
+    // A directory in place of a file fails the restore at its end, when it records the metadata.
+    await (await openStoreIn(data)).close();
+    await mkdir(join(data, 'metadata-known', 'obstacle'), { recursive: true });
+    expect((await run('restore', place, '--data', data)).code).toBe(exitCodes.failed);
+    await rm(join(data, 'metadata-known'), { recursive: true });
+    await expect(serve(undefined, { data })).rejects.toMatchObject({ code: 'failed_precondition' });
+    expect((await run('fsck', '--data', data)).stdout).toContain('a restore has not finished');
+    expect((await run('restore', place, '--data', data)).code).toBe(exitCodes.ok);
+    await (await serve(undefined, { data })).server.close();
+  }));
+
+it('restores the blobs of a snapshot that has lost its metadata, and lets no server trust what is left', () =>
+  withBackup(async ({ work, place, blobs, run }) => {
+    const data = join(work, 'restored');
     const opened = await openRepository(place, true);
     const tree = await TreeReader.open(nodesOf(opened.store), (await opened.find()).tree);
     for await (const item of tree.items({ path: 'metadata' })) {
       if (item.kind === 'file') await opened.store.delete([item.digest.hash]);
     }
     await opened.close();
-    expect((await run('restore', place, '--data', data)).code).toBe(exitCodes.corrupt);
-    await expect(serve(undefined, { data })).rejects.toMatchObject({ code: 'failed_precondition' });
-    expect((await run('fsck', '--data', data)).stdout).toContain('a restore has not finished');
-    await run('backup', place);
-    expect((await run('restore', place, '--data', data)).code).toBe(exitCodes.ok);
-    await (await serve(undefined, { data })).server.close();
+    expect(await run('restore', place, '--data', data)).toMatchObject({
+      code: exitCodes.corrupt,
+      stderr: expect.stringContaining('has lost its metadata rows'),
+    });
+    const store = await openStoreIn(data);
+    expect(await store.stat(blobs.map(({ hash }) => hash)).finally(() => store.close())).not.toContain(undefined);
+    expect(await knownMetadataFile(data).read()).toMatchObject({ revision: 'distrusted' });
+    await expect(serve(undefined, { data })).rejects.toThrow('would admit every caller');
+  }));
+
+it('rebuilds damaged metadata, which a check reports once', () =>
+  withBackup(async ({ work, place, run }) => {
+    const listed = await run('backup', place, '--list');
+    const table = (await readdir(join(place, 'meta'))).findLast((name) => name.endsWith('.ldb'))!;
+    const file = await open(join(place, 'meta', table), 'r+');
+    await file.write('damage', 20).finally(() => file.close());
+    expect(await run('backup', place, '--check')).toMatchObject({
+      code: exitCodes.corrupt,
+      stderr: `cairn: ${join(place, 'meta')} was damaged: this command has rebuilt it\n`,
+    });
+    expect(await run('backup', place, '--list')).toMatchObject({ code: exitCodes.ok, stdout: listed.stdout, stderr: '' });
+    await rm(join(place, 'CAIRN'));
+    await rm(join(place, 'meta'), { recursive: true });
+    expect(await run('restore', place, '--data', join(work, 'restored'))).toMatchObject({ code: exitCodes.ok });
+  }));
+
+it('reports an emptied log as damage, in its own words', () =>
+  withBackup(async ({ work, place, run }) => {
+    for (const name of await readdir(join(place, 'log'))) await writeFile(join(place, 'log', name), '');
+    for (const command of [['restore', place, '--data', join(work, 'restored')], ['backup', place, '--check']]) {
+      expect(await run(...command)).toMatchObject({ code: exitCodes.corrupt, stderr: expect.stringMatching(/^(cairn: .*\n)+$/) });
+    }
+    await run('backup', place, '--keep-last', '1');
+    expect(await run('backup', place, '--check')).toMatchObject({ code: exitCodes.ok, stderr: '' });
   }));
 
 it('stops pruning after a server rollback, until the operator accepts it', () =>
