@@ -2,8 +2,8 @@
 
 import { ByteBudget } from '../base/async/byte-budget.js';
 import type { Clock } from '../base/clock.js';
-import type { BlobHash, Digest } from '../base/digest.js';
-import { errorCode } from '../base/errors.js';
+import { type BlobHash, type Digest, formatHash } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { storeLimits } from '../base/limits/store.js';
 import type { TreeOmissions } from '../base/names/tree-omissions.js';
 import type { BlobStore } from '../base/store/blob-store.js';
@@ -16,13 +16,13 @@ import { readFile } from '../names/file/read-file.js';
 import type { NoAttributes } from '../names/file/version-attributes.js';
 import { decodeTreeName, decodeVersion, treeNameKeys } from '../names/tree/tree-name-rows.js';
 import { parseTreeReference, type TreeReference } from '../names/tree/tree-reference.js';
-import type { BackupSnapshot } from './snapshot.js';
+import { type BackupSnapshot, orMissing } from './snapshot.js';
 
 export interface BackedUpTree {
   readonly name: string;
   readonly tree: BlobHash;
   readonly omissions: TreeOmissions | undefined;
-  /** Yields the tree's nodes and file contents. */
+  /** Yields the tree's nodes, also lost ones, and file contents. Throws `corrupt` if the root is lost. */
   blobs(): AsyncGenerator<Digest>;
 }
 
@@ -49,7 +49,11 @@ export async function findTree(
     tree,
     omissions,
     async *blobs() {
-      for await (const { nodes, files } of treeBlobs(nodesOf(store), tree)) yield* [...nodes, ...files];
+      const read = orMissing(nodesOf(store));
+      if ((await read(tree)) === undefined)
+        throw new CairnError('corrupt', `${formatHash(tree)} is damaged or missing in the backup`);
+      for await (const { nodes, missingNodes, files } of treeBlobs(read, tree))
+        yield* [...nodes, ...missingNodes, ...files];
     },
   };
 }

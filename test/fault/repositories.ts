@@ -83,9 +83,12 @@ export async function restoreNamingLosses(
 export const noLoss: Outcome = { blobs: [], rows: [], messages: '' };
 
 /** Closes the repository afterwards. */
-export function check(repository: BackupRepository) {
-  const checking = repository.check(new AbortController().signal, { expect: () => {}, advance: () => {} });
-  return checking.finally(() => repository.close());
+export async function check(repository: BackupRepository) {
+  try {
+    return await repository.check(new AbortController().signal, { expect: () => {}, advance: () => {} });
+  } finally {
+    await repository.close();
+  }
 }
 
 /** Expects the next backup, with a prune of all others, to leave an intact repository. */

@@ -252,8 +252,9 @@ async function restoreNames(
         text.endsWith('/') && (await restoreFolder(context, filesInFolder(store, snapshot, folder, clock)));
       if (!isFolder) await restoreOther(context, source, snapshot, text).catch(failItem(context, text));
     }
-    if (tree !== undefined) await restoreTree(context, source, tree);
-    if (file !== undefined) await withFileClient(context, (files) => restoreFile(context, files, file));
+    if (tree !== undefined) await restoreTree(context, source, tree).catch(failItem(context, text));
+    if (file !== undefined)
+      await withFileClient(context, (files) => restoreFile(context, files, file)).catch(failItem(context, text));
   }
 }
 

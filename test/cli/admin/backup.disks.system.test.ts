@@ -85,4 +85,18 @@ describeWith('a read-only repository', 'root and unshare', smallDisks, () => {
       await disk.remove();
     }
   });
+
+  it('can be restored although its metadata and its store file are damaged', async () => {
+    const disk = await makeSmallDisk('32m');
+    const place = join(disk.directory, 'place');
+    try {
+      await printed('backup', place);
+      for (const name of ['CAIRN', 'meta/CURRENT']) writeFileSync(join(place, name), 'damage');
+      disk.makeReadOnly();
+      await printed('restore', place, '--data', join(work, 'despite-damage'));
+      expect((await run('backup', place, '--check')).code).toBe(exitCodes.corrupt);
+    } finally {
+      await disk.remove();
+    }
+  });
 });

@@ -3,12 +3,15 @@
 import { mkdir, open, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { findTree } from '../../../src/backup/restore-name.js';
 import { backupVerifiedBytesMin } from '../../../src/backup/scrub-share.js';
+import { BackupSnapshot } from '../../../src/backup/snapshot.js';
 import { hashHex } from '../../../src/base/digest.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { openRepository } from '../../../src/server/offline/backup/open-repository.js';
 import { knownMetadataFile } from '../../../src/store/trust/known-metadata.js';
 import { runCairn } from '../../support/cairn-process.js';
@@ -154,7 +157,11 @@ it('rebuilds damaged metadata, which a check reports once', () =>
       code: exitCodes.corrupt,
       stderr: `cairn: ${join(place, 'meta')} was damaged: this command has rebuilt it\n`,
     });
-    expect(await run('backup', place, '--list')).toMatchObject({ code: exitCodes.ok, stdout: listed.stdout, stderr: '' });
+    expect(await run('backup', place, '--list')).toMatchObject({
+      code: exitCodes.ok,
+      stdout: listed.stdout,
+      stderr: '',
+    });
     await rm(join(place, 'CAIRN'));
     await rm(join(place, 'meta'), { recursive: true });
     expect(await run('restore', place, '--data', join(work, 'restored'))).toMatchObject({ code: exitCodes.ok });
@@ -163,11 +170,35 @@ it('rebuilds damaged metadata, which a check reports once', () =>
 it('reports an emptied log as damage, in its own words', () =>
   withBackup(async ({ work, place, run }) => {
     for (const name of await readdir(join(place, 'log'))) await writeFile(join(place, 'log', name), '');
-    for (const command of [['restore', place, '--data', join(work, 'restored')], ['backup', place, '--check']]) {
-      expect(await run(...command)).toMatchObject({ code: exitCodes.corrupt, stderr: expect.stringMatching(/^(cairn: .*\n)+$/) });
+    for (const command of [
+      ['restore', place, '--data', join(work, 'restored')],
+      ['backup', place, '--check'],
+    ]) {
+      expect(await run(...command)).toMatchObject({
+        code: exitCodes.corrupt,
+        stderr: expect.stringMatching(/^(cairn: .*\n)+$/),
+      });
     }
     await run('backup', place, '--keep-last', '1');
     expect(await run('backup', place, '--check')).toMatchObject({ code: exitCodes.ok, stderr: '' });
+  }));
+
+it('names the single items that damage has cost, and restores those after them', () =>
+  withBackup(async ({ work, place, run }) => {
+    await mkdir(join(work, 'docs'));
+    for (const name of ['docs/page', 'lost', 'kept']) await writeFile(join(work, name), name);
+    await run('sync', join(work, 'docs'), '--name', 'docs');
+    for (const name of ['lost', 'kept']) await run('file', 'put', join(work, name));
+    await run('backup', place);
+    const opened = await openRepository(place, true);
+    const docs = await findTree(opened.store, await BackupSnapshot.open(opened.store, await opened.find()), 'docs');
+    await opened.store.delete([docs!.tree, digestBlob(Buffer.from('lost')).hash]);
+    await opened.close();
+    expect(await run('restore', place, 'docs', 'lost', 'kept')).toMatchObject({
+      code: exitCodes.corrupt,
+      stdout: expect.stringMatching(/^file\tkept\t/),
+      stderr: expect.stringMatching(/^cairn: "docs": .*\ncairn: "lost": .*\n$/),
+    });
   }));
 
 it('stops pruning after a server rollback, until the operator accepts it', () =>

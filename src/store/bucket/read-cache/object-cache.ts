@@ -234,6 +234,7 @@ export class ObjectCache implements ReadCache, Lender {
     return this.deps.objects.get(name, { start, end }, options).then((found) => {
       if (found === undefined) throw new CairnError('not_found', `the object ${name} is missing`);
       if (found.length === end - start) return found;
+      this.#readAround.onTruncated(name);
       throw new CairnError('corrupt', `the object ${name} has fewer than ${objectBytes} bytes`);
     });
   }

@@ -21,6 +21,14 @@ export class ReadAround {
   /** What the last misses have fetched. */
   readonly #recent: Extent[] = [];
   #creditBytes = 0;
+  /** The last objects that were shorter than recorded. */
+  readonly #truncated: string[] = [];
+
+  /** A window that reaches beyond the object's real end would fail the reads of its intact blobs. */
+  onTruncated(name: string): void {
+    if (this.#truncated.includes(name)) return;
+    if (this.#truncated.push(name) > cacheReadAround.missesCountMax) this.#truncated.shift();
+  }
 
   /** Call for every read, also for a hit. */
   onRead({ start, end }: Extent): void {
@@ -30,6 +38,7 @@ export class ReadAround {
 
   /** The most that a miss may fetch. It contains `needed`. */
   windowOf(needed: Extent): Extent {
+    if (this.#truncated.includes(needed.name)) return needed;
     const { windowBytesMax, growth } = cacheReadAround;
     let nearbyBytes = 0;
     for (const { name, start, end } of this.#recent) {

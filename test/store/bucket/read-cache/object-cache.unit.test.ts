@@ -36,6 +36,17 @@ async function read(name: string, size: number, { start, end }: ByteRange, isSha
 afterEach(() => cache.close());
 
 describe('a cache of objects', () => {
+  it('reads the intact part of a truncated object at the second attempt', async () => {
+    const objects = new CountedObjects();
+    const sector = bucketLimits.cacheSectorBytes;
+    await objects.put('a', [seededRandom(1).bytes(12 * sector)]);
+    await open(objects, 100);
+    for (let start = 0; start < 12 * sector; start += sector) {
+      const attempt = () => read('a', page, { start, end: start + sector }, true);
+      expect(await attempt().catch(attempt)).toHaveLength(sector);
+    }
+  });
+
   it('fetches a missing page once for all its readers', async () => {
     const objects = new CountedObjects();
     const bytes = seededRandom(1).bytes(10 * page + 5);

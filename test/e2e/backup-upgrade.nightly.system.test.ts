@@ -1,0 +1,145 @@
+// Backup repositories that an earlier release has written, or continues to write.
+
+import { readdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { concatBytes } from '../../src/base/bytes.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { compressibleBytes } from '../support/converted-blobs.js';
+import { withDirectory } from '../support/local-store.js';
+import { seededRandom } from '../support/random.js';
+import { compileRelease, findRelease } from '../support/released-program.js';
+import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
+import { describeWith } from '../support/shared.js';
+
+type Run = (...args: string[]) => Promise<string>;
+
+interface Setup {
+  readonly directory: string;
+  readonly url: string;
+  /** Both expect success, and return the output. */
+  readonly old: Run;
+  readonly current: Run;
+  /** Returns the content of the file `day` in a snapshot. */
+  dayIn(run: Run, repository: string, at: number): Promise<string>;
+  setDay(day: string): Promise<void>;
+}
+
+/** A server of the earlier release, with a compressed and a chunked blob. */
+function withServer(program: string, env: Record<string, string>, body: (setup: Setup) => Promise<void>) {
+  return withDirectory(async (directory) => {
+    const server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '0'], { program });
+    const runner =
+      (program: string | undefined): Run =>
+      async (...args) => {
+        const { code, stdout, stderr } = await runCairn(args, { server: server.url, program, env, ownProcess: true });
+        expect(code, stderr).toBe(0);
+        return stdout;
+      };
+    const [old, current] = [runner(program), runner(undefined)];
+    const setDay = async (body: string) => void (await fetch(`${server.url}/files/day`, { method: 'PUT', body }));
+    const dayIn = async (run: Run, repository: string, at: number) => {
+      const data = join(directory, 'restored');
+      await rm(data, { recursive: true, force: true });
+      await run('restore', repository, '--at', String(at), '--data', data);
+      const restored = await startCairnServer(['--data', data, '--workers', '0']);
+      return fetch(`${restored.url}/files/day`)
+        .then((response) => response.text())
+        .finally(() => restored.stop());
+    };
+    try {
+      const version = compressibleBytes(seededRandom(1), 2_200_000);
+      for (const bytes of [version, concatBytes([version, Buffer.from('more')])]) {
+        await writeFile(join(directory, 'blob'), bytes);
+        await old('put', join(directory, 'blob'));
+      }
+      expect(await old('gc')).toContain('saved');
+      await body({ directory, url: server.url, old, current, dayIn, setDay });
+    } finally {
+      await server.stop();
+    }
+  });
+}
+
+const numbersIn = async (run: Run, repository: string) => (await run('backup', repository, '--list')).match(/^\d+/gm);
+
+for (const wanted of ['0.8.0', '0.9.0'] as const) {
+  describeWith(`a repository of ${wanted}`, 'the git history', findRelease(wanted), (release) => {
+    it('restores as it is, and survives lost metadata after its next backup, whatever that release does later', async () =>
+      withServer(await compileRelease(release), {}, async ({ directory, old, current, dayIn, setDay }) => {
+        const repository = join(directory, 'repository');
+        const loseMetadata = () => writeFile(join(repository, 'meta/CURRENT'), '');
+        await setDay('one');
+        await old('backup', repository);
+        expect(await dayIn(current, repository, 1)).toBe('one');
+        expect(await readdir(repository)).not.toContain('snapshots');
+        await setDay('two');
+        await current('backup', repository);
+        await loseMetadata();
+        expect(await dayIn(current, repository, 1)).toBe('one');
+        expect(await dayIn(old, repository, 2)).toBe('two');
+
+        await setDay('three');
+        await old('backup', repository, '--keep-last', '2');
+        expect(await numbersIn(current, repository)).toEqual(['3', '2']);
+
+        // The list is outdated when the metadata is lost.
+        for (const day of ['four', 'five']) {
+          await setDay(day);
+          await old('backup', repository, '--keep-last', '3');
+        }
+        await loseMetadata();
+        expect(await numbersIn(current, repository)).toEqual(['5', '4', '3']);
+        expect(await dayIn(current, repository, 4)).toBe('four');
+        await current('backup', repository, '--keep-last', '2');
+        expect(await dayIn(current, repository, 5)).toBe('five');
+        await old('backup', repository, '--check');
+        await current('backup', repository, '--check', '--whole');
+      }));
+
+    describeWith('in a bucket', 'SeaweedFS', weedProgram, (weed) => {
+      it('is written by both releases in turn', async () => {
+        const bucket = await startSeaweed(weed);
+        await withServer(await compileRelease(release), bucket.variables, async ({ old, current, dayIn, setDay }) => {
+          const repository = 's3://cairn/backups';
+          for (const [at, [writer, reader]] of (
+            [
+              [old, current],
+              [current, old],
+              [old, current],
+            ] as const
+          ).entries()) {
+            await setDay(`day ${at}`);
+            await writer('backup', repository, '--keep-last', '2');
+            expect(await dayIn(reader, repository, at + 1)).toBe(`day ${at}`);
+          }
+          expect(await numbersIn(current, repository)).toEqual(['3', '2']);
+          await current('backup', repository, '--check');
+        }).finally(() => bucket.stop());
+      });
+    });
+  });
+}
+
+describeWith(
+  'a repository that a drill has taken over with 0.9.0',
+  'the git history',
+  findRelease('0.9.0'),
+  (release) => {
+    it('can be taken back', async () =>
+      withServer(await compileRelease(release), {}, async ({ directory, url, old, current }) => {
+        const repository = join(directory, 'repository');
+        await old('backup', repository);
+        const drill = await startCairnServer(['--data', join(directory, 'drill'), '--workers', '0']);
+        try {
+          await old('restore', repository, '--with-accounts', '--server', drill.url);
+          await old('backup', repository, '--server', drill.url);
+        } finally {
+          await drill.stop();
+        }
+        expect((await runCairn(['backup', repository], { server: url })).stderr).toContain('--take-back');
+        await current('backup', repository, '--take-back');
+        await old('backup', repository);
+      }));
+  },
+);
