@@ -30,7 +30,7 @@ async function expectSurvived(name: string): Promise<void> {
   } finally {
     for (const { message } of (await check(repository)).errors) flaws.push(message);
   }
-  if (/^(meta\/|index\/|snapshots|CAIRN)/.test(name)) expect(flaws).not.toEqual([]);
+  if (/^(meta\/|snapshots|CAIRN)/.test(name)) expect(flaws).not.toEqual([]);
   if (!/^(log|large)\//.test(name)) return expect(outcomes).toEqual([noLoss, noLoss, noLoss]);
   expect(outcomes.filter((outcome) => outcome === undefined).length).toBeLessThanOrEqual(1);
   for (const outcome of outcomes) expect(outcome?.blobs.length ?? 0).toBeLessThanOrEqual(1);

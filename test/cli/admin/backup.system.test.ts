@@ -65,7 +65,7 @@ it('records the fingerprints that the server computes, also of accounts and cach
   const { about } = await withRepository({ log: () => {} }, repository, false, async (opened) =>
     BackupSnapshot.open(opened.store, await opened.find()),
   );
-  expect(about.fingerprints).toEqual(computed);
+  expect(about?.fingerprints).toEqual(computed);
 });
 
 it('restores everything into an empty data directory', async () => {

@@ -1,6 +1,6 @@
 // Opens a backup repository in a directory, and first rebuilds what is damaged and can be derived: `meta/` from the
-// file `snapshots` and the reverse, `index/` from the log, and `CAIRN`. On read-only media it changes nothing, and
-// rebuilds the metadata in a scratch directory.
+// file `snapshots` and the reverse, and `CAIRN`. The store rebuilds its own index. On read-only media nothing changes,
+// and the metadata is rebuilt in a scratch directory.
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -46,8 +46,12 @@ interface Medium {
   open(isRebuilt: boolean): Promise<RepositoryStore>;
 }
 
-export async function openDirectoryBackup(deps: DirectoryBackupDeps): Promise<RepositoryStore> {
-  const { data, isWritable, onWarning, onFlaw } = deps;
+export async function openDirectoryBackup({
+  data,
+  isWritable,
+  onWarning,
+  onFlaw,
+}: DirectoryBackupDeps): Promise<RepositoryStore> {
   const names = await nodeFileSystem.list(data);
   const exists = names.includes('CAIRN') || (names.includes(snapshotListFile) && names.includes('log'));
   if (!exists && !isWritable) throw new CairnError('not_found', `there is no backup in ${data}`);
@@ -59,7 +63,7 @@ export async function openDirectoryBackup(deps: DirectoryBackupDeps): Promise<Re
   const isFrozen = !isWritable && (await isReadOnly(data));
   const medium = isFrozen ? readOnlyMedium(data) : writableMedium(data);
   const report = (name: string) => onFlaw(`${join(data, name)} was damaged: ${medium.outcome}`);
-  const { list, isListDamaged, isMetadataDamaged } = await examine({ ...deps, isFrozen, report });
+  const { list, isListDamaged, isMetadataDamaged } = await examine(data, isFrozen, report);
   if (list === undefined && isMetadataDamaged)
     onFlaw(`${join(data, 'meta')} is damaged, so snapshots may be missing: back up to a new repository`);
   const opened = await (list === undefined
@@ -86,13 +90,8 @@ export async function openDirectoryBackup(deps: DirectoryBackupDeps): Promise<Re
   return { ...opened, saveList, close: () => saveList().finally(() => opened.close()) };
 }
 
-interface ExamineDeps extends DirectoryBackupDeps {
-  readonly isFrozen: boolean;
-  report(name: string): void;
-}
-
 /** Runs before LevelDB opens anything, since it verifies no checksum, and gives a damaged row a valid one when it compacts. */
-async function examine({ data, isFrozen, report, onWarning }: ExamineDeps) {
+async function examine(data: string, isFrozen: boolean, report: (name: string) => void) {
   const directory = { fs: privateFileSystem, directory: data, random: systemRandom };
   const list = await readSnapshotList(nodeFileSystem, data).catch(unlessDamage);
   const id = await readStoreId(directory).catch((error: unknown) => {
@@ -107,12 +106,7 @@ async function examine({ data, isFrozen, report, onWarning }: ExamineDeps) {
       if (!isFrozen) await replaceStoreFile(directory);
       report('CAIRN');
     }
-    const wasClosed = existsSync(tablePath(data, 'clean'));
-    if (!isFrozen && (await isDamaged(join(data, 'index'), wasClosed))) {
-      await nodeFileSystem.removeDirectory(join(data, 'index'));
-      onWarning(`${join(data, 'index')} was damaged: this command has rebuilt it`);
-    }
-    const isMetadataDamaged = await isDamaged(join(data, 'meta'), wasClosed);
+    const isMetadataDamaged = await isDamaged(join(data, 'meta'), existsSync(tablePath(data, 'clean')));
     return { list: list ?? undefined, isListDamaged: list === null, isMetadataDamaged };
   } finally {
     await lock?.release();
