@@ -46,5 +46,5 @@ it('--with-accounts adds the missing accounts, and lets the server continue the 
   // The second backup may have data that the restored server lacks.
   expect((await target.run('backup', repository, '--keep-last', '1')).stderr).toContain('that backup 2 has');
   expect(await target.run('backup', repository, '--keep-last', '5', '--accept-rollback')).toMatchObject({ code: 0 });
-  expect((await lost.run('backup', repository)).stderr).toContain('choose another repository');
+  expect((await lost.run('backup', repository)).stderr).toContain('--take-back');
 });
