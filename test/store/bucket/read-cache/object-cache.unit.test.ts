@@ -41,6 +41,8 @@ describe('a cache of objects', () => {
     const sector = bucketLimits.cacheSectorBytes;
     await objects.put('a', [seededRandom(1).bytes(12 * sector)]);
     await open(objects, 100);
+    // These reads pay for wider fetches.
+    for (let i = 0; i < 50; i++) await read('a', page, { start: 0, end: sector }, true);
     for (let start = 0; start < 12 * sector; start += sector) {
       const attempt = () => read('a', page, { start, end: start + sector }, true);
       expect(await attempt().catch(attempt)).toHaveLength(sector);
