@@ -6,6 +6,7 @@
 import { copyFile, readdir, readFile, rm, symlink, truncate } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import { foreignOwnerOf, inheritOwner } from '../../base/node/inherit-owner.js';
+import type { LevelChange } from './level-recovery.js';
 import { decompressSnappy } from './snappy.js';
 
 const footerBytes = 48;
@@ -15,6 +16,8 @@ const tableMagic = 0xdb4775248b80fb57n;
 const trailerBytes = 5;
 const logBlockBytes = 32_768;
 const recordHeadBytes = 7;
+/** A write batch begins with a sequence number and a count: see LevelDB's db/write_batch.cc. */
+const writeHeadBytes = 12;
 /** The record types that start a write batch: FULL and FIRST. */
 const beginnings = [1, 2];
 /** Those that end one: FULL and LAST. */
@@ -89,33 +92,20 @@ export async function cutChanges(directory: string): Promise<void> {
   await truncate(damaged.path, damaged.at);
 }
 
-/** The intact write batches of each write-ahead log that the tables do not have yet, oldest first. No log is empty. */
-export type LoggedWrites = readonly (readonly Buffer[])[];
-
-export async function loggedWrites(directory: string): Promise<LoggedWrites> {
+/** The intact changes in the write-ahead logs that the tables do not have yet, oldest first. */
+export async function loggedChanges(directory: string): Promise<LevelChange[]> {
   const { firstLog } = await readManifest(directory);
-  const paths = (await changeLogs(directory)).filter((path) => Number.parseInt(basename(path), 10) >= firstLog);
-  const logs = await Promise.all(paths.map(async (path) => [...recordsOf(await readFile(path))]));
-  return logs.filter((writes) => writes.length > 0);
-}
-
-/** The sequence number of the last change that the manifest knows. Opening a database records it. */
-export async function recordedSequence(directory: string): Promise<number> {
-  return (await readManifest(directory)).lastSequence;
-}
-
-/** A write batch has the sequence number of its first change, their count, and the changes: see db/write_batch.cc. */
-export function lastSequenceOf(write: Buffer): number {
-  return Number(write.readBigUInt64LE(0)) + write.readUInt32LE(8) - 1;
-}
-
-export function* changesOf(
-  write: Buffer,
-): Generator<{ type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del'; key: Uint8Array }> {
-  for (const fields = new Reader(write.subarray(12)); !fields.isAtEnd; ) {
-    const [isPut, key] = [fields.number() === 1, fields.bytes(fields.number())];
-    yield isPut ? { type: 'put', key, value: fields.bytes(fields.number()) } : { type: 'del', key };
+  const changes: LevelChange[] = [];
+  for (const path of await changeLogs(directory)) {
+    if (Number.parseInt(basename(path), 10) < firstLog) continue;
+    for (const write of recordsOf(await readFile(path))) {
+      for (const fields = new Reader(write.subarray(writeHeadBytes)); !fields.isAtEnd; ) {
+        const [isPut, key] = [fields.number() === 1, fields.bytes(fields.number())];
+        changes.push({ key, value: isPut ? fields.bytes(fields.number()) : undefined });
+      }
+    }
   }
+  return changes;
 }
 
 /** In the order in which they were written. */
@@ -263,19 +253,18 @@ function logFlaw(bytes: Buffer, wasClosed: boolean): Flaw | undefined {
 }
 
 /** The tags of a manifest's fields, from LevelDB's db/version_edit.cc. The others are one number. */
-const tags = { comparator: 1, firstLog: 2, lastSequence: 4, compactPointer: 5, deletedTable: 6, newTable: 7 };
+const tags = { comparator: 1, firstLog: 2, compactPointer: 5, deletedTable: 6, newTable: 7 };
 
 interface Manifest {
   /** The size of each table, by its number. */
   readonly tables: Map<number, number>;
   firstLog: number;
-  lastSequence: number;
 }
 
 /** Empty if CURRENT names no manifest. Throws the system's error if a file is missing. */
 async function readManifest(directory: string): Promise<Manifest> {
   const [name] = /^MANIFEST-\d+/.exec(await readFile(join(directory, 'CURRENT'), 'latin1')) ?? [];
-  const manifest: Manifest = { tables: new Map(), firstLog: 0, lastSequence: 0 };
+  const manifest: Manifest = { tables: new Map(), firstLog: 0 };
   const { tables } = manifest;
   for (const record of name === undefined ? [] : recordsOf(await readFile(join(directory, name)))) {
     for (const fields = new Reader(record); !fields.isAtEnd; ) {
@@ -283,7 +272,6 @@ async function readManifest(directory: string): Promise<Manifest> {
       const skipKey = () => fields.bytes(fields.number());
       if (tag === tags.comparator) fields.bytes(value);
       else if (tag === tags.firstLog) manifest.firstLog = value;
-      else if (tag === tags.lastSequence) manifest.lastSequence = value;
       else if (tag === tags.compactPointer) skipKey();
       else if (tag === tags.deletedTable) tables.delete(fields.number());
       else if (tag === tags.newTable) {

@@ -69,10 +69,7 @@ export class RefusedRows {
     const rows = [...this.#rows.values()];
     const isDone = rows.every(({ change }, i) => isSame(now[i], change === undefined ? before[i] : change.value));
     if (!isDone) throw new CairnError('corrupt', 'the database lost rows when it was reopened after a failed write');
-    const undo = rows.map(({ key }, i) => {
-      const value = before[i];
-      return value === undefined ? { type: 'del' as const, key } : { type: 'put' as const, key, value };
-    });
+    const undo = rows.map(({ key }, i) => operationOf({ key, value: before[i] }));
     await db.batch(undo, { sync: true });
   }
 
@@ -81,10 +78,14 @@ export class RefusedRows {
   }
 }
 
-function nameOf(key: Uint8Array): string {
+export function operationOf({ key, value }: LevelChange) {
+  return value === undefined ? { type: 'del' as const, key } : { type: 'put' as const, key, value };
+}
+
+export function nameOf(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1');
 }
 
-function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+export function isSame(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
   return a === undefined || b === undefined ? a === b : Buffer.compare(a, b) === 0;
 }

@@ -187,6 +187,23 @@ it.each([
   expect(await restarted(db)).toBe('a=2 b=1');
 });
 
+it('keeps the writes of a skipped log although a later flush has recorded their sequence number', async () => {
+  let db = await open({ writeBufferBytes: 1 << 16 });
+  await put(db, 'large', 'x'.repeat(1 << 22));
+  // This write begins a new log, and the flush of the old one ends after it.
+  await put(db, 'small', '1');
+  const logs = () => readdirSync(directory).filter((name) => name.endsWith('.log'));
+  await expect.poll(logs).toHaveLength(1);
+  await db.close();
+  const create = (path: string) => {
+    rmSync(join(directory, logs()[0]!));
+    return disk.create(path);
+  };
+  db = await open({ create });
+  expect(`${Buffer.from(db.getNow(Buffer.from('small')) ?? [])}`).toBe('1');
+  await db.close();
+});
+
 itRandom('holds exactly the acknowledged writes, whatever fails', 2, async (random) => {
   const oracle = new Map<string, string>();
   const expected = () =>
