@@ -11,7 +11,7 @@ import { compileRelease, findRelease } from '../support/released-program.js';
 import { describeWith } from '../support/shared.js';
 import { testDirectory } from '../support/tiers.js';
 
-describeWith('a directory of this version', 'the whole git history', findRelease('0.8.0'), (release) => {
+describeWith('a directory of this version', 'the whole git history', findRelease('0.9.0'), (release) => {
   it.each([
     { kind: 'store', signal: 'SIGTERM' },
     { kind: 'store', signal: 'SIGKILL' },
