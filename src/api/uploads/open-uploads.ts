@@ -41,6 +41,12 @@ export interface UploadHolder {
   partSenders(): Promise<PartSender[]>;
 }
 
+export interface UploadNames {
+  readonly name: string;
+  /** A second name, which several uploads may have. It stands for the longest of them, and then for the one that was fed last. */
+  readonly alias?: string | undefined;
+}
+
 export interface UploadPlace {
   readonly name: string;
   /** Absent for this node. */
@@ -137,7 +143,7 @@ class OpenUpload {
   }
 }
 
-interface Entry {
+interface Entry extends UploadNames {
   readonly upload: OpenUpload;
   readonly account: string;
   /**
@@ -173,26 +179,26 @@ export class OpenUploads implements UploadHolder {
    * replaced. Returns undefined if one is still receiving bytes, or if too many are open.
    */
   begin<T>(
-    name: string,
+    names: UploadNames,
     account: string,
     write: ConstructorParameters<typeof OpenUpload>[0],
     feed: (upload: OpenUpload) => Promise<T>,
   ): Promise<T> | undefined {
-    const replaced = this.#entries.get(name);
+    const replaced = this.#entries.get(names.name);
     const isRefused = replaced ? replaced.state !== 'idle' : !this.#makeRoomFor(account);
     if (isRefused || this.#isClosed) return undefined;
     replaced?.upload.cancel();
-    const entry = this.#add(name, account, write);
-    return feed(entry.upload).finally(() => this.#setIdle(name, entry));
+    const entry = this.#add(names, account, write);
+    return feed(entry.upload).finally(() => this.#setIdle(entry));
   }
 
   /** Begins an upload that `append` feeds, unless it is open already. Throws `overloaded` if too many are. */
-  openForParts(name: string, account: string, write: ConstructorParameters<typeof OpenUpload>[0]): void {
+  openForParts(names: UploadNames, account: string, write: ConstructorParameters<typeof OpenUpload>[0]): void {
     if (this.#isClosed) throw unknownUpload();
-    if (this.#entries.has(name)) return;
+    if (this.#entries.has(names.name)) return;
     if (!this.#makeRoomFor(account)) throw new CairnError('overloaded', 'too many uploads are open; try again');
-    this.#add(name, account, write).state = 'in parts';
-    this.#use(name);
+    this.#add(names, account, write).state = 'in parts';
+    this.#use(names.name);
     if (this.#cancelCheck === undefined) this.#checkPartsLater();
   }
 
@@ -260,8 +266,10 @@ export class OpenUploads implements UploadHolder {
     return true;
   }
 
-  #add(name: string, account: string, write: ConstructorParameters<typeof OpenUpload>[0]): Entry {
+  #add({ name, alias }: UploadNames, account: string, write: ConstructorParameters<typeof OpenUpload>[0]): Entry {
     const entry: Entry = {
+      name,
+      alias,
       upload: new OpenUpload(write, this.clock),
       account,
       state: 'in first call',
@@ -278,8 +286,8 @@ export class OpenUploads implements UploadHolder {
     return entry;
   }
 
-  #setIdle(name: string, entry: Entry): void {
-    if (this.#entries.get(name) !== entry || entry.state === 'committing') return;
+  #setIdle(entry: Entry): void {
+    if (this.#entries.get(entry.name) !== entry || entry.state === 'committing') return;
     entry.state = 'idle';
     // An upload that is too large to keep waits only for its client's immediate retry.
     const fits = entry.upload.receivedBytes <= this.idleBytesMax;
@@ -298,8 +306,17 @@ export class OpenUploads implements UploadHolder {
     }
   }
 
+  #find(name: string): Entry | undefined {
+    return (
+      this.#entries.get(name) ??
+      [...this.#entries.values()]
+        .filter(({ alias }) => alias === name)
+        .sort(({ upload: a }, { upload: b }) => b.receivedBytes - a.receivedBytes || b.movedAt - a.movedAt)[0]
+    );
+  }
+
   async status(name: string): Promise<UploadStatus | undefined> {
-    const entry = this.#entries.get(name);
+    const entry = this.#find(name);
     if (entry === undefined) return undefined;
     const { receivedBytes, hasStalled } = entry.upload;
     return { receivedBytes, wasInterrupted: entry.state !== 'in first call' || hasStalled };
@@ -318,7 +335,7 @@ export class OpenUploads implements UploadHolder {
   }
 
   #use(name: string): Entry {
-    const entry = this.#entries.get(name);
+    const entry = this.#find(name);
     if (entry === undefined) throw unknownUpload();
     if (entry.state === 'in first call' || entry.state === 'committing') return entry;
     entry.cancelExpiry();
@@ -328,7 +345,7 @@ export class OpenUploads implements UploadHolder {
       return entry;
     }
     entry.state = 'resumed';
-    entry.cancelExpiry = this.clock.after(resumedUploadPauseMillisecondsMax, () => this.#setIdle(name, entry));
+    entry.cancelExpiry = this.clock.after(resumedUploadPauseMillisecondsMax, () => this.#setIdle(entry));
     return entry;
   }
 
@@ -344,8 +361,7 @@ export class OpenUploads implements UploadHolder {
 export type FedUpload = Pick<OpenUpload, 'append' | 'finish'> & Partial<Pick<OpenUpload, 'stored'>>;
 
 /** Throws `out_of_range` unless the upload has all bytes before `start`. */
-export async function resumeUpload(all: UploadFinder, name: string, start: number): Promise<FedUpload> {
-  const found = await all.find(name, start);
+export function resumeUpload(all: UploadFinder, found: FoundUpload | undefined, start: number): FedUpload {
   if (found === undefined || start > found.receivedBytes) throw notReceived(start, found?.receivedBytes ?? 0);
   return fedAt(all, found);
 }

@@ -12,10 +12,13 @@ import type { Principal } from '../auth/principal.js';
 import { quotaOfCaller } from '../auth/write-quota.js';
 import {
   type FedUpload,
+  type FoundUpload,
   fedAt,
   feedUpload,
   notReceived,
   resumeUpload,
+  type UploadFinder,
+  type UploadNames,
   type UploadPlace,
   type Uploads,
 } from './open-uploads.js';
@@ -42,21 +45,37 @@ export interface Resumption {
 }
 
 /** Has no slash, so no ByteStream resource has this name. */
-function nameOf({ principal, digest, collectable, copiesMin }: UploadIdentity): string {
+function nameOf(
+  { principal, digest, collectable, copiesMin }: UploadIdentity,
+  credentials: string | undefined,
+): string {
   const { name, accountStamp, job, issuerStamp } = principal;
-  const caller = [name, accountStamp, job?.issuer ?? issuerStamp, credentialsOf(principal)];
+  const caller = [name, accountStamp, job?.issuer ?? issuerStamp, credentials];
   return encodeURIComponent(JSON.stringify([caller, hashHex(digest.hash), digest.size, collectable, copiesMin || 0]));
 }
 
-/** Scoped tokens that expire are renewed during long uploads. Those with the same parent and grants count as one. */
-function credentialsOf({ session, expiresAt, operations, parent, grants = [] }: Principal): string | undefined {
-  if (session?.kind !== 'token' || expiresAt === undefined || operations.size > 0) return session?.id;
-  return hash('sha256', JSON.stringify([parent?.id, grants.filter(({ isPublic }) => !isPublic)]), 'base64url');
+/**
+ * Scoped tokens that expire are renewed during long uploads, so those with the same parent and grants share an alias. They
+ * may also belong to different people, so each begins an upload of its own.
+ */
+function namesOf(upload: UploadIdentity): UploadNames {
+  const { session, expiresAt, operations, parent, grants = [] } = upload.principal;
+  const name = nameOf(upload, session?.id);
+  if (session?.kind !== 'token' || expiresAt === undefined || operations.size > 0) return { name };
+  const rights = JSON.stringify([parent?.id, grants.filter(({ isPublic }) => !isPublic)]);
+  return { name, alias: nameOf(upload, hash('sha256', rights, 'base64url')) };
+}
+
+/** The upload that a caller continues at `start`: its own if that reaches so far, and otherwise that of an equal token. */
+async function findToContinue(all: UploadFinder, names: UploadNames, start: number): Promise<FoundUpload | undefined> {
+  const own = await all.find(names.name, start);
+  if (names.alias === undefined || (own !== undefined && own.receivedBytes >= start)) return own;
+  return (await all.find(names.alias, start)) ?? own;
 }
 
 /** The offset at which the caller can resume: 0 for an unknown upload, and the size for a stored blob. */
 export async function resumeOffset({ store, uploads }: ResumableWriteDeps, upload: UploadIdentity): Promise<number> {
-  const status = await uploads?.all.find(nameOf(upload), 0);
+  const status = uploads && (await findToContinue(uploads.all, namesOf(upload), 0));
   return status?.receivedBytes ?? ((await isStored(store, upload)) ? upload.digest.size : 0);
 }
 
@@ -80,19 +99,19 @@ export async function writeResumable(
     if (start) throw new CairnError('out_of_range', 'this upload cannot be resumed: send the whole blob');
     return write(source, options.signal);
   }
-  const name = nameOf(options);
+  const names = namesOf(options);
   const feed = async (upload: FedUpload) => {
     const { stored, end } = await feedUpload(upload, source, { start: start ?? 0, end: digest.size });
     if (stored !== undefined) return stored;
     if (end === digest.size) return upload.finish();
     throw new CairnError('digest_mismatch', `the upload ended after ${end} of ${digest.size} bytes`);
   };
-  if (start) return feed(await resumeUpload(uploads.all, name, start));
-  const earlier = start === undefined ? await uploads.all.find(name, 0) : undefined;
+  if (start) return feed(resumeUpload(uploads.all, await findToContinue(uploads.all, names, start), start));
+  const earlier = start === undefined ? await uploads.all.find(names.name, 0) : undefined;
   if (earlier?.wasInterrupted && earlier.receivedBytes >= offeredUploadBytesMin) {
     throw new CairnError('conflict', 'an interrupted upload of this blob is open: get its offset, and resume it');
   }
-  return uploads.own.begin(name, options.principal.name, write, feed) ?? write(source, options.signal);
+  return uploads.own.begin(names, options.principal.name, write, feed) ?? write(source, options.signal);
 }
 
 /**
@@ -109,15 +128,17 @@ export async function writePart(
   if (part.length === upload.digest.size) return write(part, undefined);
   if (uploads === undefined) throw new CairnError('unimplemented', 'calls from nodes must send the whole blob');
   const { own, all } = uploads;
-  const name = nameOf(upload);
+  const names = namesOf(upload);
+  const { name } = names;
   // The way through `all` copies the part twice, even if it leads back to this thread.
   const here = start > 0 ? ((await own.status(name))?.receivedBytes ?? 0) : 0;
-  const found = start > 0 && here >= start ? undefined : await all.find(name, start);
+  const begins = start === 0 && part.length > 0;
+  const found = start > 0 && here >= start ? undefined : await findToContinue(all, begins ? { name } : names, start);
   const receivedBytes = found?.receivedBytes ?? here;
   if (start > receivedBytes) throw notReceived(start, receivedBytes);
   if (found === undefined && start === 0) {
     if (part.length === 0) return 0;
-    own.openForParts(name, upload.principal.name, write);
+    own.openForParts(names, upload.principal.name, write);
   }
   const fed = found === undefined ? fedAt(own, name) : fedAt<UploadPlace>(all, found);
   const end = Math.max(receivedBytes, start + part.length);

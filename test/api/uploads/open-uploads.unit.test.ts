@@ -21,7 +21,7 @@ function setUp(idleBytesMax = 1000, monotonic = () => 0) {
   const store = new MemoryStore();
   const begin = (name: string, call: Promise<void> = Promise.resolve()) =>
     uploads.begin(
-      name,
+      { name },
       'account',
       (source, signal) => store.write(source, { signal }),
       (upload) => upload.append(0, Uint8Array.of(1, 2, 3)).then(() => call),
@@ -119,7 +119,7 @@ function setUpParts() {
     }
   };
   const open = async (name: string, account: string) => {
-    uploads.openForParts(name, account, (source, signal) => store.write(source, { signal }));
+    uploads.openForParts({ name }, account, (source, signal) => store.write(source, { signal }));
     await uploads.append(name, 0, Uint8Array.of(1, 2, 3));
   };
   return { clock, uploads, open, otherThread, wait };

@@ -73,7 +73,7 @@ export async function writeResource(
     const write = (source: BlobSource, signal: AbortSignal) => store(deps, resource, source, { signal, quota });
     const isLarge = resource.digest.size >= gatewayLimits.resumableBlobBytesMin;
     const feeding = isLarge
-      ? deps.uploads.own.begin(name, principal.name, write, (upload) => feed(upload, sequence, blob))
+      ? deps.uploads.own.begin({ name }, principal.name, write, (upload) => feed(upload, sequence, blob))
       : undefined;
     if (feeding !== undefined) return await feeding;
     await write(blob, signal);
@@ -86,7 +86,7 @@ export async function writeResource(
 
 async function resume(deps: GatewayReading, sequence: WriteSequence, blob: AsyncIterable<Uint8Array>) {
   const { name, start, resource } = sequence;
-  const upload = await resumeUpload(deps.uploads.all, name, start);
+  const upload = resumeUpload(deps.uploads.all, await deps.uploads.all.find(name, start), start);
   try {
     return await feed(upload, sequence, blob);
   } catch (error) {

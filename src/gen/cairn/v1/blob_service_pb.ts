@@ -874,7 +874,8 @@ export const BlobService: GenService<{
    *
    * Any node takes any part. The upload is lost if the node that took the first part stops, or if the caller pauses for two
    * minutes between parts. The next part then fails with OUT_OF_RANGE. So does a part with other credentials, unless both are
-   * scoped tokens that expire, of the same account, and with the same parent and grants.
+   * scoped tokens that expire, of the same account, and with the same parent and grants. Even such a token begins an
+   * upload of its own if it sends bytes at offset 0.
    *
    * @generated from rpc cairn.v1.BlobService.UploadPart
    */

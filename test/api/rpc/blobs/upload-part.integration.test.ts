@@ -82,6 +82,19 @@ it('lets a renewed short token continue an upload, but no token with other grant
   expect(await send(await short('ann'), 10, size)).toBe(size);
 });
 
+it.each([0, 2])('lets each short token begin its own upload, and renew it, with %i workers', async (workers) => {
+  const teams = await startTeams(await testDirectory(), { workers });
+  onTestFinished(() => teams.close());
+  const short = () => teams.scoped({ inbox: ['write'] }, 900);
+  const [first, second, renewed] = [await short(), await short(), await short()];
+  await send(first, 0, 10, { data: new Uint8Array(10) });
+  expect(await send(second, 0, 5)).toBe(5);
+  expect(await send(second, 0, 0)).toBe(5);
+  expect(await send(second, 5, 20)).toBe(20);
+  expect(await send(renewed, 0, 0)).toBe(20);
+  expect(await send(renewed, 20, size)).toBe(size);
+});
+
 it('limits the open uploads, but still takes a blob in one part', async () => {
   // On a slow machine, the first upload would stall and be replaced.
   lowerLimits(fileLimits, { openUploadsCountMax: 8, uploadStalledMilliseconds: Number.POSITIVE_INFINITY });
