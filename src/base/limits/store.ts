@@ -3,6 +3,8 @@
 import { kib, mib } from '../units.js';
 
 export const storeLimits = {
+  /** A damaged blob that is not chunked is hashed before it is read, up to this size. */
+  recheckedBlobBytesMax: 256 * mib,
   reserveDiskDivisor: 8,
   /** Records that compaction scans per event loop turn. */
   compactionStepRecordsMax: 256,

@@ -44,6 +44,8 @@ export interface OpenOptions {
   readonly asSlice?: boolean | undefined;
   /** The caller has no use for the intact blocks of a blob that is known to be damaged, so the store may report it as missing. */
   readonly intactOnly?: true | undefined;
+  /** The caller serves no bytes, but examines the copy. It also gets one that is known to have other content. */
+  readonly isInspection?: true | undefined;
 }
 
 export interface StatOptions {

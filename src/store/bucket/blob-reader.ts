@@ -19,6 +19,7 @@ import type { ChunkSource } from '../cas/encoding/encodable-store.js';
 import { FileFrames, packedFrames } from '../cas/encoding/stored-frames.js';
 import { type BlobContent, type DamageReporter, LocalHandle } from '../cas/files/blob-handles.js';
 import { LargeFile } from '../cas/files/large-file.js';
+import { refuseWrongCopy } from '../cas/files/refuse-wrong-copy.js';
 import { blobRecordBytes, decodeBlobRecord } from '../cas/rows/blob-records.js';
 import type { BlobRow } from '../cas/rows/blob-table.js';
 import {
@@ -44,7 +45,9 @@ export interface RecordLocation {
 export interface OpenAtRowDeps {
   readonly cache: ReadCache;
   readonly chunks: ChunkSource;
-  readonly store: Pick<BlobStore, 'prefetch'>;
+  readonly store: Pick<BlobStore, 'prefetch'> & {
+    findRecords(hashes: readonly BlobHash[]): Promise<(RecordLocation | undefined)[]>;
+  };
   readonly clock: Clock;
   /** Called once, when the handle is closed. */
   readonly release: () => void;
@@ -57,6 +60,7 @@ interface OpenedBlob {
   readonly content: BlobContent;
   /** The name of its large object, if it has one. */
   readonly large?: string;
+  readonly manifest?: Manifest;
   /** Absent for a blob that is within its record, which the first miss fetches whole. */
   readonly prefetch?: (range: ByteRange) => Prefetch | undefined;
 }
@@ -66,10 +70,15 @@ export function isLoss(error: unknown): boolean {
   return ['corrupt', 'not_found'].includes(errorCode(error));
 }
 
-export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: RecordLocation): Promise<BlobHandle> {
-  const { cache, release, damaged } = deps;
+export async function openAtRow(
+  deps: OpenAtRowDeps,
+  hash: BlobHash,
+  placed: RecordLocation,
+  isInspection?: true,
+): Promise<BlobHandle> {
+  const { cache, chunks, store, release, damaged } = deps;
   const record = await openRecord(cache, placed);
-  const { digest, content, large, prefetch } = placed.row.large
+  const { digest, content, large, manifest, prefetch } = placed.row.large
     ? openLarge(deps, record)
     : openPacked(deps, record, placed);
   expectHash(digest, hash);
@@ -98,7 +107,17 @@ export async function openAtRow(deps: OpenAtRowDeps, hash: BlobHash, placed: Rec
       return content.close();
     },
   };
-  return new LocalHandle(digest, uncaching, { damaged: (error) => damaged((error as Error).cause) });
+  const owner = { damaged: (error: unknown) => damaged((error as Error).cause) };
+  if (placed.row.damaged && !placed.row.keyRecord && !isInspection) {
+    const mayBeLost = async (chunk: BlobHash) => {
+      const [found] = await store.findRecords([chunk]);
+      return found === undefined || found.row.damaged === true;
+    };
+    // After a failure, the caller releases the record.
+    const borrowed = new LocalHandle(digest, uncaching, { release: async () => {}, ...owner });
+    await refuseWrongCopy(borrowed, { position: placed.row, manifest, chunks, mayBeLost });
+  }
+  return new LocalHandle(digest, uncaching, owner);
 }
 
 function openLarge({ cache, clock }: OpenAtRowDeps, record: RecordReader): OpenedBlob {
@@ -135,7 +154,7 @@ function openPacked({ chunks, store }: OpenAtRowDeps, record: RecordReader, plac
   if (blob?.kind === 'chunked') {
     const prefetch = (range: ByteRange) =>
       store.prefetch?.(range, new ManifestReader(chunks, blob.manifest).chunksIn(range));
-    return { digest: blob.digest, content: new ChunkedBlob({ ...blob, chunks }), prefetch };
+    return { digest: blob.digest, content: new ChunkedBlob({ ...blob, chunks }), manifest: blob.manifest, prefetch };
   }
   if (blob?.kind !== 'packed') throw unexpectedRecord(placed);
   const { digest, frameStarts } = blob;

@@ -193,7 +193,7 @@ export class BucketStore implements BlobStore {
 
   open(hash: BlobHash, options?: OpenOptions): Promise<BlobHandle | undefined> {
     if (!options?.isBackground) this.encodings.uses.touch(hash);
-    return this.#call(({ store }) => store.open(hash));
+    return this.#call(({ store }) => store.open(hash, options));
   }
 
   prefetch(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch | undefined {

@@ -19,6 +19,7 @@ import {
   type DeleteOptions,
   type ListOptions,
   type NamedBlob,
+  type OpenOptions,
   type Prefetch,
   type StatOptions,
   type StoreUsage,
@@ -159,8 +160,8 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     if (!this.deps.isGuest) this.deps.fence.refuseSuperseded();
   }
 
-  open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    return this.#open(hash, undefined, 'read');
+  open(hash: BlobHash, options?: Pick<OpenOptions, 'isInspection'>): Promise<BlobHandle | undefined> {
+    return this.#open(hash, undefined, 'read', options?.isInspection);
   }
 
   /** Ignores pending deletes, so that the server's own reads do not withdraw a blob from one. */
@@ -176,11 +177,12 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     hash: BlobHash,
     keyRecord: true | undefined,
     access: Access | undefined,
+    isInspection?: true,
   ): Promise<BlobHandle | undefined> {
     if (!keyRecord && isEmptyBlob(hash)) return emptyHandle(emptyDigest);
     const { cache, chunks, clock } = this.deps;
     return this.openWith(hash, keyRecord, access, ({ location, release, damaged }) =>
-      openAtRow({ cache, chunks, clock, store: this, release, damaged }, hash, location),
+      openAtRow({ cache, chunks, clock, store: this, release, damaged }, hash, location, isInspection),
     );
   }
 
@@ -255,7 +257,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
     const find = () => this.deps.rows.catalog.find(hash);
     return verifyCopy(
-      { find, open: () => this.openStored(hash), damaged: (...copy) => this.damaged(...copy) },
+      { find, open: () => this.#open(hash, undefined, undefined, true), damaged: (...copy) => this.damaged(...copy) },
       hash,
       onRead,
     );

@@ -24,6 +24,7 @@ interface StoredCopies extends Pick<BlobLocator, 'find'>, Pick<BlobStore, 'open'
   damaged(hash: BlobHash, row: BlobRow, error: unknown): Promise<unknown>;
 }
 
+const inspection = { isInspection: true } as const;
 const smallBlob = new Uint8Array(storeLimits.packedBlobBytesMax);
 
 /** The synchronous fast path, for small blobs. False proves nothing. */
@@ -34,12 +35,12 @@ export function isIntactNow(store: Pick<BlobStore, 'readNow'>, hash: BlobHash): 
 
 /** `verifyCopy` on a disk. */
 export function verifyBlob(locator: BlobLocator, hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
-  return verifyCopy({ open: () => openBlob(locator, hash), ...locator }, hash, onRead);
+  return verifyCopy({ open: () => openBlob(locator, hash, inspection), ...locator }, hash, onRead);
 }
 
 /** Reads only the record of a chunked blob. Its chunks are blobs, and the check of claims applies their condition to it. */
 export async function verifyRecord(locator: BlobLocator, hash: BlobHash): Promise<BlobCondition> {
-  const handle = await unlessCorrupt(openBlob(locator, hash));
+  const handle = await unlessCorrupt(openBlob(locator, hash, inspection));
   if (handle === 'corrupt') return 'damaged';
   await handle?.close();
   return handle === undefined ? 'absent' : 'whole';
@@ -104,7 +105,7 @@ export async function damagedRanges(
   { hash, size }: Digest,
 ): Promise<ByteRange[] | undefined> {
   const found: { start: number; end: number }[] = [];
-  const handle = await unlessCorrupt(store.open(hash));
+  const handle = await unlessCorrupt(store.open(hash, inspection));
   if (handle === undefined) return undefined;
   if (handle === 'corrupt') return [{ start: 0, end: size }];
   try {

@@ -217,7 +217,7 @@ export class ExplicitDeletes {
   /** `stat` reports a damaged blob as missing, but it may still be partly readable, and can be deleted. */
   async #isDamaged(hash: BlobHash): Promise<boolean> {
     try {
-      const handle = await this.deps.store.open(hash);
+      const handle = await this.deps.store.open(hash, { isInspection: true });
       await handle?.close();
       return handle !== undefined;
     } catch {

@@ -3,7 +3,7 @@
 
 import { yieldTurn } from '../../../base/async/interruptible.js';
 import { type BlobHash, formatHash, hashKey, toDigest, toHash } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { BufferScope } from '../../../base/node/buffer-scope.js';
 import type { ByteRange } from '../../../base/range.js';
@@ -77,7 +77,11 @@ async function findBlob(deps: ContentDeps, hash: BlobHash, signal: AbortSignal):
   const manifest = isSmall ? undefined : await deps.edits?.manifestOf(hash).catch(() => undefined);
   if (manifest === undefined) return found && blobSource(deps, hash, found.size, signal);
   // This also counts as a use of the blob.
-  const handle = await deps.store.open(hash, { range: { start: 0, end: 0 } });
+  const handle = await deps.store.open(hash, { range: { start: 0, end: 0 } }).catch((error: unknown) => {
+    // A blob with other content has no chunks of use, and must not fail an upload that names it as its base.
+    if (errorCode(error) !== 'corrupt') throw error;
+    return undefined;
+  });
   await handle?.close();
   return handle && chunksSource(deps, manifest, signal);
 }

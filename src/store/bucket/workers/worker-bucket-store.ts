@@ -26,7 +26,7 @@ import { emptyHandle } from '../../cas/files/blob-handles.js';
 import { isEmptyBlob } from '../../cas/files/open-blob.js';
 import { WorkerStore, type WorkerStoreDeps } from '../../cas/worker-store.js';
 import { firstExtentOf, isLoss, openAtRow } from '../blob-reader.js';
-import { locateChunks } from '../locate-chunks.js';
+import { type FindRecords, locateChunks } from '../locate-chunks.js';
 import { PrefetchWindow } from '../read-cache/prefetch-window.js';
 import type { BucketCalls, SharedBucket } from './bucket-calls.js';
 import { WorkerCache, type WorkerCacheDeps } from './worker-cache.js';
@@ -92,6 +92,10 @@ export class WorkerBucketStore extends WorkerStore<WorkerBucketStoreDeps> {
       cache.forget(record.object.name);
       return this.#open(hash, isChunk, true);
     }
+  }
+
+  findRecords(hashes: readonly BlobHash[]): ReturnType<FindRecords> {
+    return this.deps.bucket.findRecords(hashes);
   }
 
   prefetch(range: ByteRange, chunks: AsyncIterator<ChunkAt>): Prefetch {

@@ -6,7 +6,7 @@ import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../../../ba
 import { CairnError, damagedContent, errorCode } from '../../../base/errors.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import { blockStart } from '../../../base/node/buffer-pair.js';
-import { type ByteRange, clampRange } from '../../../base/range.js';
+import { type ByteRange, clampRange, emptyRange } from '../../../base/range.js';
 import type { BlobHandle, OpenOptions } from '../../../base/store/blob-store.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import type { Log } from '../../../lib/log/log.js';
@@ -29,6 +29,7 @@ import { type DamageReporter, emptyHandle, LocalHandle } from './blob-handles.js
 import { LargeFile } from './large-file.js';
 import type { FileSize, LargeFileName } from './large-files.js';
 import type { BlobFile, OpenLargeFiles } from './open-large-files.js';
+import { type MarkedCopy, refuseWrongCopy } from './refuse-wrong-copy.js';
 
 export interface BlobLocator {
   /** `unavailable` when the store is closed. */
@@ -60,7 +61,7 @@ export function isSameRow(one: BlobRow | undefined, other: LogPosition): boolean
 export async function openBlob(
   locator: BlobLocator,
   hash: BlobHash,
-  options?: Pick<OpenOptions, 'intactOnly' | 'range'>,
+  options?: Pick<OpenOptions, 'intactOnly' | 'isInspection' | 'range'>,
 ): Promise<BlobHandle | undefined> {
   let suspect: BlobRow | undefined;
   for (;;) {
@@ -74,9 +75,13 @@ export async function openBlob(
       return damagedContent(`${formatHash(hash)} is damaged`, { cause: error });
     };
     const open = row.large ? locator.openFiles.find(hash, row, damaged) : undefined;
-    if (open !== undefined) return open;
+    const isDoubted = row.damaged && !row.keyRecord && !options?.isInspection;
+    if (open !== undefined && !isDoubted) return open;
     try {
-      return await openAt(locator, hash, row, damaged, options?.range);
+      const marked = isDoubted ? await markedCopy(locator, row) : undefined;
+      const handle = open ?? (await openAt(locator, hash, row, damaged, options?.range));
+      if (marked !== undefined) await refuseWrongCopy(handle, marked);
+      return handle;
     } catch (error) {
       if (!isSameRow(await locator.find(hash), row)) continue;
       if (errorCode(error) !== 'corrupt') throw error;
@@ -84,6 +89,20 @@ export async function openBlob(
       suspect = row;
     }
   }
+}
+
+async function markedCopy(locator: BlobLocator, row: BlobRow): Promise<MarkedCopy> {
+  const { chunks } = locator;
+  const record = row.encoding === 'chunked' ? await recordAt(locator, row) : undefined;
+  const mayBeLost = async (hash: BlobHash) => {
+    const here = await locator.find(hash);
+    if (here !== undefined) return here.damaged === true;
+    // Other nodes may have it.
+    const handle = await chunks.open(hash, { range: emptyRange }).catch(() => undefined);
+    await handle?.close();
+    return handle === undefined;
+  };
+  return { position: row, manifest: record?.kind === 'chunked' ? record.manifest : undefined, chunks, mayBeLost };
 }
 
 /** Where a long record has the blocks of a range. Only its head locates compressed frames, so their place is an estimate. */

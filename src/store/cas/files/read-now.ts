@@ -35,7 +35,7 @@ export function readBlobNow(
   let record: RecordReader | undefined;
   try {
     const row = find();
-    if (row === undefined || row.large || row.encoding === 'chunked') return undefined;
+    if (row === undefined || row.damaged || row.large || row.encoding === 'chunked') return undefined;
     if (row.size > Math.min(target.length, storeLimits.packedBlobBytesMax)) return undefined;
     record = log.openRecordNow(row, blobRecordBytes(row), recordScratch);
     const blob = record && decodeBlobRecord(record);
@@ -64,7 +64,7 @@ export function readBlobRangeNow(
   }
   try {
     const row = find();
-    if (row?.size !== size || row.large || row.encoding === 'chunked' || row.encoding === 'compressed')
+    if (row?.size !== size || row.damaged || row.large || row.encoding === 'chunked' || row.encoding === 'compressed')
       return undefined;
     const from = blockStart(range.start);
     const length = scratchBytes(range, size);

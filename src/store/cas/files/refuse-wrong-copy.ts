@@ -1,0 +1,119 @@
+// Decides whether a copy that is marked as damaged may be read, on a disk and in a bucket. Its intact parts are of use if
+// a part that cannot be read explains the mark. But if all parts pass their checksums and form other content, none is
+// intact. The mark does not record its cause, so each thread finds that out when it first opens the copy.
+
+import { yieldTurn } from '../../../base/async/interruptible.js';
+import { type BlobHash, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
+import { damagedContent, errorCode } from '../../../base/errors.js';
+import { storeLimits } from '../../../base/limits/store.js';
+import { type BoundedMap, boundedMap } from '../../../base/memory/bounded-map.js';
+import { withBuffer } from '../../../base/node/buffers.js';
+import type { ByteRange } from '../../../base/range.js';
+import type { BlobHandle } from '../../../base/store/blob-store.js';
+import type { Manifest } from '../../../format/chunk/manifest-builder.js';
+import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
+import { createHasher } from '../../../lib/blake3/hasher.js';
+import type { LogPosition } from '../../../lib/log/record.js';
+import type { ChunkSource } from '../encoding/encodable-store.js';
+
+const findingsCountMax = 4096;
+
+export interface MarkedCopy {
+  readonly position: LogPosition;
+  /** Undefined unless the copy is chunked. */
+  readonly manifest: Manifest | undefined;
+  /** The same object for all copies of a store. */
+  readonly chunks: ChunkSource;
+  /** A cheap hint that a chunk is missing or marked. It saves reading the others. */
+  mayBeLost(chunk: BlobHash): Promise<boolean>;
+}
+
+/** A range cannot be read. */
+type Finding = 'right' | 'wrong' | ByteRange;
+
+const findingsByStore = new WeakMap<ChunkSource, BoundedMap<string, Promise<Finding>>>();
+
+/** Throws `corrupt` if the copy has other content than its digest names. Closes the handle before it throws anything. */
+export async function refuseWrongCopy(handle: BlobHandle, copy: MarkedCopy): Promise<void> {
+  const { hash, size } = handle.digest;
+  // The search for a bad block would delay a read of an intact range beyond the timeouts of clients.
+  if (copy.manifest === undefined && size > storeLimits.recheckedBlobBytesMax) return;
+  try {
+    if ((await findingOf(handle, copy)) === 'wrong') throw damagedContent(`${formatHash(hash)} has other content`);
+  } catch (error) {
+    await handle.close();
+    throw error;
+  }
+}
+
+async function findingOf(handle: BlobHandle, copy: MarkedCopy): Promise<Finding> {
+  const { position, manifest, chunks } = copy;
+  const findings = findingsByStore.get(chunks) ?? boundedMap(findingsCountMax);
+  findingsByStore.set(chunks, findings);
+  const key = `${position.segment} ${position.offset} ${hashKey(handle.digest.hash)}`;
+  const earlier = findings.get(key);
+  if (earlier !== undefined) {
+    const found = await earlier;
+    // A lost chunk may be back.
+    if (typeof found === 'string' || manifest === undefined || (await findUnreadable(handle, found))) return found;
+  }
+  const finding = examine(handle, copy);
+  findings.set(key, finding);
+  finding.catch(() => findings.delete(key));
+  return finding;
+}
+
+async function examine(handle: BlobHandle, copy: MarkedCopy): Promise<Finding> {
+  const { hash, size } = handle.digest;
+  for await (const range of suspectRanges(copy)) {
+    const unreadable = await findUnreadable(handle, range);
+    if (unreadable !== undefined) return unreadable;
+  }
+  const hasher = createHasher();
+  let isRead = false;
+  try {
+    const unreadable = await findUnreadable(handle, { start: 0, end: size }, (bytes) => hasher.update(bytes));
+    if (unreadable !== undefined) return unreadable;
+    isRead = true;
+    return hashesEqual(hasher.digest().hash, hash) ? 'right' : 'wrong';
+  } finally {
+    if (!isRead) hasher.discard();
+  }
+}
+
+async function* suspectRanges({ manifest, chunks, mayBeLost }: MarkedCopy): AsyncGenerator<ByteRange> {
+  if (manifest === undefined) return;
+  let end = 0;
+  try {
+    for await (const { digest, offset } of new ManifestReader(chunks, manifest).chunksFrom(0)) {
+      if (await mayBeLost(digest.hash)) yield { start: offset, end: offset + digest.size };
+      end = offset + digest.size;
+      await yieldTurn();
+    }
+  } catch (error) {
+    if (errorCode(error) !== 'corrupt') throw error;
+    yield { start: end, end: Math.min(end + 1, manifest.bytes) };
+  }
+}
+
+/** Reads a range in pieces, and returns the first that is corrupt. */
+function findUnreadable(
+  handle: BlobHandle,
+  range: ByteRange,
+  take?: (bytes: Uint8Array) => void,
+): Promise<ByteRange | undefined> {
+  return withBuffer(storeLimits.readBytesMax, async (scratch) => {
+    for (let start = range.start; start < range.end; start += storeLimits.readBytesMax) {
+      const piece = { start, end: Math.min(start + storeLimits.readBytesMax, range.end) };
+      try {
+        const bytes = await handle.read(piece, scratch);
+        take?.(bytes);
+      } catch (error) {
+        if (errorCode(error) !== 'corrupt') throw error;
+        return piece;
+      }
+      await yieldTurn();
+    }
+    return undefined;
+  });
+}
