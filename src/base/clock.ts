@@ -10,6 +10,27 @@ export interface Clock {
    * `keepsAlive`: timeouts and periodic upkeep must not, but a timer that a caller waits for must.
    */
   after(milliseconds: number, callback: () => void, keepsAlive?: boolean): () => void;
+  /** Only in a server's main thread. Use `agreedTime`. */
+  agreed?(): AgreedTime;
+}
+
+/** In milliseconds since the Unix epoch. The two differ only while the clocks of the nodes have no majority. */
+export interface AgreedTime {
+  /** For a date that is stored, and from which something will expire. */
+  readonly now: number;
+  /** For the decision that something has expired. 0 if no clock can be trusted. */
+  readonly earliest: number;
+}
+
+export function withAgreedTime(clock: Clock, agreed: () => AgreedTime): Clock {
+  return { now: () => clock.now(), monotonic: () => clock.monotonic(), after: clock.after.bind(clock), agreed };
+}
+
+/** The time of the deployment, which a wrong clock on one node does not affect. */
+export function agreedTime(clock: Pick<Clock, 'now' | 'agreed'>): AgreedTime {
+  if (clock.agreed !== undefined) return clock.agreed();
+  const now = clock.now();
+  return { now, earliest: now };
 }
 
 export const systemClock: Clock = {

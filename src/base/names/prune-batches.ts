@@ -2,7 +2,7 @@
 // pauses its scan after a full batch. The next call resumes that scan unless the name has changed, and so a long prune
 // reads each version once.
 
-import type { Clock } from '../clock.js';
+import { agreedTime, type Clock } from '../clock.js';
 import { gcLimits } from '../limits/gc.js';
 import { boundedMap } from '../memory/bounded-map.js';
 import type { KeepRule, PruneVersionsOptions } from './keep-rule.js';
@@ -29,7 +29,7 @@ export interface PrunedHistory<Version extends DatedVersion> extends VersionHist
 export class PruneBatches<Version extends DatedVersion> {
   readonly #paused = boundedMap<string, AsyncIterator<Version>>(pausedScansCountMax);
 
-  constructor(private readonly clock: Pick<Clock, 'now'>) {}
+  constructor(private readonly clock: Pick<Clock, 'now' | 'agreed'>) {}
 
   /** Removes and returns up to `prunedPerTxnCountMax` versions, newest first. Undefined after a conflict. */
   async prune(
@@ -39,7 +39,7 @@ export class PruneBatches<Version extends DatedVersion> {
   ): Promise<Version[] | undefined> {
     const keyAt = (...position: number[]) => JSON.stringify([history.id, rule, options, position]);
     const key = keyAt(history.revision, before);
-    const scan = this.#paused.peek(key) ?? dueVersions(history, rule, this.clock.now(), options);
+    const scan = this.#paused.peek(key) ?? dueVersions(history, rule, agreedTime(this.clock).earliest, options);
     this.#paused.delete(key);
     const batch: Version[] = [];
     const isFull = () => batch.length === gcLimits.prunedPerTxnCountMax;

@@ -126,6 +126,11 @@ export class ClusterClient {
     }
   }
 
+  /** Returns the responding node's clock, in Unix milliseconds. Needs a server of 0.10.0. */
+  async time(signal?: AbortSignal): Promise<number> {
+    return Number((await called(this.#service.getTime({}, signal && { signal }))).timeMs);
+  }
+
   /** Lists what would fail if a node (by default the responding one) stopped now. `not_found` for an unknown node. */
   async checkStop(nodeId = '', signal?: AbortSignal): Promise<{ nodeId: string; obstacles: string[] }> {
     const response = await called(this.#service.checkStop({ nodeId }, signal && { signal }));

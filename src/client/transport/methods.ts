@@ -213,6 +213,7 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
     WatchNodes: { retry: true, streams: true, idle: 'never' },
     GetClusterInfo: { retry: true },
     GetNodeHealth: { retry: true },
+    GetTime: { retry: true },
     CheckStop: { retry: true },
     LocateReplicas: { retry: true },
   }),

@@ -2,7 +2,7 @@
 // use optimistic concurrency on the file's row; the loser of a race reapplies its blocks to the newer version.
 
 import { NameLocks } from '../../base/async/name-locks.js';
-import type { Clock } from '../../base/clock.js';
+import { agreedTime, type Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import {
   checkKeepRule,
@@ -205,7 +205,7 @@ export class NumberedFiles {
       });
       if (after === undefined) return undefined;
       const version = (before?.version ?? 0) + 1;
-      const latest = { ...after, ino, version, storedAt: nextVersionTime(clock.now(), before?.storedAt) };
+      const latest = { ...after, ino, version, storedAt: nextVersionTime(agreedTime(clock).now, before?.storedAt) };
       const value = encodeBlockVersion(latest);
       const { succeeded } = await retention.commitRoot(
         () => added.refuseDeleted(),

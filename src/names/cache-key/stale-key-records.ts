@@ -1,7 +1,7 @@
 // Drops key records whose blobs are gone, typically after cache eviction. A full scan runs only after many deletions,
 // so both the work and the space of stale records are proportional to the deletions.
 
-import type { Clock } from '../../base/clock.js';
+import { agreedTime, type Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
@@ -72,7 +72,7 @@ export class StaleKeyRecords {
     onStale: OnStale,
   ): Promise<void> {
     const { dropStale, isDropCheap, deletedCount, clock } = this.deps;
-    const now = clock.now();
+    const now = agreedTime(clock).earliest;
     const deletedBefore = now - deletedKeyMilliseconds;
     // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
     // the future by a fast clock, because a writer must read it to supersede it.

@@ -2,6 +2,7 @@
 // conditional on the rows that it read, and is retried on conflict. All writers in a process share one catalog, so that
 // it can keep them from starving each other.
 
+import { agreedTime } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { checkKeepRule, type ExpiringVersions, type KeepRule } from '../../base/names/keep-rule.js';
@@ -209,7 +210,7 @@ export class FileCatalog {
   async expiring({ fileId, name }: FileInfo): Promise<ExpiringVersions | undefined> {
     const rule = this.#rules.keepRuleOf(name);
     const found = rule && (await this.#findById(fileId));
-    return found && expiringOfFile(this.deps.kv, found.row, rule, this.deps.clock.now());
+    return found && expiringOfFile(this.deps.kv, found.row, rule, agreedTime(this.deps.clock).now);
   }
 
   /** See `NamedFiles.prune`. */

@@ -5,7 +5,7 @@
 import { allDone } from '../../base/async/all-done.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { yieldTurn } from '../../base/async/interruptible.js';
-import type { Clock } from '../../base/clock.js';
+import { agreedTime, type Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { type ExpiringVersions, keepsAsMuch, mayPrune } from '../../base/names/keep-rule.js';
 import { rowCost, type WriteRules } from '../../base/names/namespace.js';
@@ -27,7 +27,7 @@ export const filesMovedPerTxnCountMax = 40;
 
 export interface FileMoverDeps {
   readonly kv: KvStore;
-  readonly clock: Pick<Clock, 'now'>;
+  readonly clock: Pick<Clock, 'now' | 'agreed'>;
   readonly adder: Pick<VersionAdder, 'change'>;
   readonly rules: WriteRules;
   /** Throws `not_found` if there is no such file. */
@@ -143,7 +143,7 @@ export class FileMover {
     const { rules, clock } = this.deps;
     const rule = rules.keepRuleOf(name);
     const isAtRisk = mayPrune(rule, row.versions) && !keepsAsMuch(rule, rules.keepRuleOf(row.name));
-    return { ...row, name, moved: isAtRisk ? { version: row.latest.version, at: clock.now() } : row.moved };
+    return { ...row, name, moved: isAtRisk ? { version: row.latest.version, at: agreedTime(clock).now } : row.moved };
   }
 
   /** Returns undefined if a file or the counters changed since they were read. */
@@ -151,7 +151,7 @@ export class FileMover {
     const { kv, rules, clock } = this.deps;
     const rows = moves.map((move) => this.#rowAfter(move));
     const expiring = await Promise.all(
-      rows.map((row) => expiringOfFile(kv, row, rules.keepRuleOf(row.name), clock.now())),
+      rows.map((row) => expiringOfFile(kv, row, rules.keepRuleOf(row.name), agreedTime(clock).now)),
     );
     const operations = moves.flatMap(({ row }, index) => operationsOf(row.name, rows[index]!));
     // The totals stay the same, but every server validates its list cursors by the revision of the counters.

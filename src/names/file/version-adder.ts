@@ -8,7 +8,7 @@
 
 import { Batcher, type Queued } from '../../base/async/batcher.js';
 import { NameLocks } from '../../base/async/name-locks.js';
-import { type Clock, nextTurn } from '../../base/clock.js';
+import { agreedTime, type Clock, nextTurn } from '../../base/clock.js';
 import { hashesEqual, toHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
@@ -218,7 +218,7 @@ export class VersionAdder {
     const { extra } = added;
     if (before !== undefined) return { before, row: nextVersion(clock, before.row, added), extra };
     const { name, manifest, attributes, isRestored } = added;
-    const now = clock.now();
+    const now = agreedTime(clock).now;
     const latest: VersionRow = { version: 1, manifest, attributes, isRestored, storedAt: now };
     const row: FileRow = {
       fileId: `f_${idStart}${this.#randomHex(7)}`,
@@ -278,12 +278,12 @@ function fileExists(id: string): CairnError {
 }
 
 export function nextVersion(
-  clock: Pick<Clock, 'now'>,
+  clock: Pick<Clock, 'now' | 'agreed'>,
   row: FileRow,
   added: Pick<NewVersion, 'manifest' | 'attributes' | 'isRestored' | 'idempotencyKey'>,
 ): FileRow {
   const { manifest, attributes, isRestored } = added;
-  const storedAt = nextVersionTime(clock.now(), row.latest.storedAt);
+  const storedAt = nextVersionTime(agreedTime(clock).now, row.latest.storedAt);
   const latest: VersionRow = { version: row.latest.version + 1, manifest, attributes, isRestored, storedAt };
   const chunks = row.chunks + manifest.chunkCount;
   const uploads = withUpload(row.uploads, added, latest.version);

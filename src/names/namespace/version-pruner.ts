@@ -3,7 +3,7 @@
 // change and every hour. That covers grace periods, and the writes of a server that has crashed or runs an older release.
 // It uses the ordinary `prune`, so pins and read holds keep their content.
 
-import type { Clock } from '../../base/clock.js';
+import { agreedTime, type Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { type KeepRule, mayPrune } from '../../base/names/keep-rule.js';
@@ -42,7 +42,7 @@ export interface VersionPrunerDeps {
   readonly catalog: Pick<NamespaceCatalog, 'all' | 'allAfter' | 'isCurrent'>;
   readonly files: Pick<NamedFiles, 'prune'>;
   readonly treeNames: Pick<TreeNames, 'prune' | 'history'>;
-  readonly clock: Pick<Clock, 'now' | 'monotonic'>;
+  readonly clock: Pick<Clock, 'now' | 'agreed' | 'monotonic'>;
   readonly tasks: TaskRunner;
   /** Whether this server is the one that scans. */
   scansAll(): boolean;
@@ -106,7 +106,7 @@ export class VersionPruner {
   async preview(changes: NamespaceSettings, signal: AbortSignal): Promise<Required<PrunePreview>> {
     const all = this.deps.catalog.allAfter(changes);
     const sum = { names: 0, versions: 0, bytes: 0, laterVersions: 0 };
-    const [pause, now] = [this.#scans.pacer('now', signal), this.deps.clock.now()];
+    const [pause, now] = [this.#scans.pacer('now', signal), agreedTime(this.deps.clock).earliest];
     for await (const row of this.#namesIn(all.some(({ keep }) => keep) ? [changes] : [])) {
       const { versions: before } = sum;
       for await (const { version, keptUntil, sparedUntil } of this.#surplusOf(row, all, now)) {
@@ -124,7 +124,7 @@ export class VersionPruner {
 
   /** Applies the rules to a namespace now. Returns the cost in a quota of the versions that stay although no rule keeps them. */
   async pruneNow(namespace: string): Promise<number> {
-    const [pause, now] = [this.#scans.pacer('now'), this.deps.clock.now()];
+    const [pause, now] = [this.#scans.pacer('now'), agreedTime(this.deps.clock).earliest];
     let sparedBytes = 0;
     for await (const row of this.#namesIn([{ namespace }])) {
       let isDue = false;
@@ -151,7 +151,8 @@ export class VersionPruner {
       return task.wake(this.#restsUntil - start);
     }
     for (const [key, at] of this.#timed) {
-      if (at > clock.now()) task.wake(Math.max(pruneDelayMilliseconds, at - clock.now()));
+      const delay = Math.min(scanMilliseconds, at - agreedTime(clock).earliest);
+      if (delay > 0) task.wake(Math.max(pruneDelayMilliseconds, delay));
       else if (this.#timed.delete(key)) this.#written.add(key);
     }
     for (const key of [...this.#written]) {
@@ -210,7 +211,7 @@ export class VersionPruner {
   }
 
   #applyAgainAt({ key }: KeyValue, at: number): void {
-    const delay = at - this.deps.clock.now();
+    const delay = at - agreedTime(this.deps.clock).earliest;
     if (delay <= 0 || delay > scanMilliseconds || this.#timed.size >= writtenNamesCountMax) return;
     this.#timed.set(Buffer.from(key).toString(), at);
     this.#afterWrites.wake(delay);

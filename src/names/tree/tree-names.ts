@@ -1,7 +1,7 @@
 // Named, versioned trees. Changes use optimistic concurrency: each is one transaction, conditional on the name's row,
 // and is retried on conflict. Removing a version releases its blobs to the collector.
 
-import type { Clock } from '../../base/clock.js';
+import { agreedTime, type Clock } from '../../base/clock.js';
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
@@ -133,7 +133,7 @@ export class TreeNames {
       }
       if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
       const version = (row?.last ?? 0) + 1;
-      const latest = { ...added, version, storedAt: nextVersionTime(clock.now(), row?.latest.storedAt) };
+      const latest = { ...added, version, storedAt: nextVersionTime(agreedTime(clock).now, row?.latest.storedAt) };
       const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version));
       return succeeded ? latest : undefined;
     });
@@ -231,7 +231,7 @@ export class TreeNames {
 
   /** The name's versions that its namespace's rule will remove after a grace period. Undefined if there are none. */
   async expiring(name: string): Promise<ExpiringVersions | undefined> {
-    const [rule, now] = [this.deps.rules.keepRuleOf(name), this.deps.clock.now()];
+    const [rule, now] = [this.deps.rules.keepRuleOf(name), agreedTime(this.deps.clock).now];
     return rule && expiringVersions(surplusVersions(this.history(name), rule, now), now);
   }
 

@@ -8,6 +8,7 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { StreamClient } from '../../client/services/stream-client.js';
+import type { ClockPeers } from '../../cluster/agreed-clock.js';
 import { type ClusterHealthSource, type NodeRole, nodeRoles, type RecoveryTask } from '../../cluster/cluster.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { ClusterMember } from '../../cluster/cluster-member.js';
@@ -140,6 +141,14 @@ function coordinatorCalls(client: ClusterClient): CoordinatorCalls {
       const nodes = await client.nodes({ stewardTurn: BigInt(term) });
       return nodes.map(({ nodeId, status, heartbeat }) => ({ nodeId, isSuspect: status === 'suspect', heartbeat }));
     },
+  };
+}
+
+export function clockPeers({ nodes, peers }: NodeView, nodeId: string): ClockPeers {
+  return {
+    others: () => nodes.list().filter((node) => node.nodeId !== nodeId),
+    onChange: (listener) => nodes.onChange(listener),
+    timeOf: async (other, signal) => new ClusterClient(transportOver(peers.transportTo(other))).time(signal),
   };
 }
 

@@ -13,7 +13,9 @@ import { LastBackup } from '../../backup/last-backup.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import { type Closers, closingOnFailure } from '../../base/async/closers.js';
 import { Listeners } from '../../base/async/listeners.js';
+import { withAgreedTime } from '../../base/clock.js';
 import { kib } from '../../base/units.js';
+import { AgreedClock } from '../../cluster/agreed-clock.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { shareEvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { storedSizes } from '../../savings/stored-sizes.js';
@@ -44,6 +46,7 @@ import { composeAccounts } from './accounts.js';
 import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner, startKeyCleaner } from './cache-keys.js';
 import { whenCacheMustRestart } from './cache-losses.js';
 import { watchCertificates } from './certificates.js';
+import { clockPeers } from './cluster.js';
 import { takesFrames } from './copies.js';
 import { composeGateways, composeTierCalls, keepsKeyValues } from './gateways.js';
 import { composeHandlers, type Handlers } from './handlers.js';
@@ -98,7 +101,9 @@ export function compose(deps: ComposeDeps): Promise<Composition> {
 }
 
 async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composition> {
-  const { logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt, silentWorkers } = deps;
+  const agreedClock = new AgreedClock(deps.clock);
+  const clock = withAgreedTime(deps.clock, () => agreedClock.read());
+  const { logger, random, tracer, connections, workerSnapshots, lastWorkerDeathAt, silentWorkers } = deps;
   const tier = deps.config.upstream && (await openTier(deps.config, deps.config.upstream, deps));
   closers.add(() => tier?.upstream.close());
   deps.shutdownDeadline?.addEventListener('abort', () => tier?.upstream.close());
@@ -167,6 +172,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const { nodes } = nodeView;
   closers.add(() => nodeView.close());
+  closers.add(() => agreedClock.close());
+  await agreedClock.follow(clockPeers(nodeView, config.nodeId));
   const clusterClosers = closers.reserve();
   const backend = await storage.openBackend(nodeView);
   const { replication } = backend;

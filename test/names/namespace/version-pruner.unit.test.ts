@@ -33,7 +33,12 @@ const size = 2000;
 
 /** The pruner runs only when the test or a quota asks for it. */
 async function begin(...all: NamespaceSettings[]) {
-  const clock = new ManualClock();
+  const [manual, skew] = [new ManualClock(), { own: 0, earliest: 0 }];
+  const { now } = manual;
+  const clock = Object.assign(manual, {
+    now: () => now() + skew.own,
+    agreed: () => ({ now: now(), earliest: now() + skew.earliest }),
+  });
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
   const work = { reads: 0, rows: 0, duringRead: undefined as (() => Promise<unknown>) | undefined };
   const range = kv.range.bind(kv);
@@ -98,8 +103,30 @@ async function begin(...all: NamespaceSettings[]) {
       : await treeNames.versions(name, { limit: 1000 });
     return found.map(({ version }) => version);
   };
-  return { clock, work, rules, files, treeNames, pruner, put, sync, versionsOf };
+  return { clock, skew, work, rules, files, treeNames, pruner, put, sync, versionsOf };
 }
+
+it.each([
+  { own: 8 * day, earliest: 0 },
+  { own: -8 * day, earliest: 0 },
+  { own: 0, earliest: -8 * day },
+])('dates and expires versions by the agreed time, with the skew %o', async (wrong) => {
+  const { clock, skew, pruner, put, sync, versionsOf } = await begin({
+    namespace: 'a',
+    keep: { last: 1, withinSeconds: (7 * day) / 1000 },
+  });
+  const prunedVersions = async () => {
+    await pruner.pruneNow('a');
+    return [await versionsOf('a/file'), await versionsOf('a/tree')].map(String);
+  };
+  Object.assign(skew, wrong);
+  for (const version of [1, 2]) await Promise.all([put('a/file'), sync('a/tree', version)]);
+  expect(await prunedVersions()).toEqual(['2,1', '2,1']);
+  skew.own = 0;
+  expect(await prunedVersions()).toEqual(['2,1', '2,1']);
+  clock.advance(7 * day);
+  expect(await prunedVersions()).toEqual(wrong.earliest ? ['2,1', '2,1'] : ['2', '2']);
+});
 
 interface ModelVersion {
   readonly version: number;

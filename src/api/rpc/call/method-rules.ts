@@ -263,6 +263,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     watchNodes: { need: 'read', isEndless: true },
     getClusterInfo: { need: 'read', tier: 'serves' },
     getNodeHealth: { need: 'read', tier: 'serves' },
+    getTime: { need: 'public', tier: 'serves' },
     checkStop: { need: 'read' },
     locateReplicas: { need: 'read' },
   }),

@@ -106,6 +106,7 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
       const conditions = withoutConditions ? [] : (await deps.health.localConditions()).map(toConditionMessage);
       return { conditions, nodeId: deps.nodeId, timeMs: BigInt(deps.clock.now()) };
     },
+    getTime: () => ({ timeMs: BigInt(deps.clock.now()) }),
     async checkStop(request) {
       const nodeId = request.nodeId || deps.nodeId;
       return { nodeId, obstacles: await deps.health.stopObstacles(nodeId) };

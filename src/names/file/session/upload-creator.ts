@@ -4,7 +4,7 @@
 import { hash } from 'node:crypto';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
-import { sleep } from '../../../base/clock.js';
+import { agreedTime, sleep } from '../../../base/clock.js';
 import { CairnError, type ErrorSubject, errorCode } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { rowCost } from '../../../base/names/namespace.js';
@@ -120,7 +120,7 @@ export class UploadCreator {
     return this.#admit(terms, source, async (left) => {
       throwIfCanceled(placement.signal);
       const uploadId = placement.uploadId ?? `${idStart ?? 'u_'}${uniqueName(random)}`.slice(0, uploadIdCharacters);
-      const createdAt = clock.now();
+      const createdAt = agreedTime(clock).now;
       const expiresAt = createdAt + fileLimits.uploadLifetimeMilliseconds;
       const row = { uploadId, createdAt, expiresAt, offset: 0, tail: undefined, ...terms };
       const replaced = new Map([...left, ...surplus].map((held) => [held.row.uploadId, held]));
@@ -267,7 +267,7 @@ export class UploadCreator {
       : [];
     // A part in flight survives this change of its row, but a completion does not.
     if (replacedIds.includes(uploadId) || (offset === size && leases.isActive(uploadId))) return writes;
-    const expiresAt = clock.now() + copiedUploadLifetimeMilliseconds;
+    const expiresAt = agreedTime(clock).now + copiedUploadLifetimeMilliseconds;
     return [...writes, putUpload({ ...source, copy: { ...copy, offset, expiresAt } })];
   }
 }

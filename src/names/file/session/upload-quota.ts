@@ -5,7 +5,7 @@
 //   yielding    it belongs to an upload link, and is idle                    the bytes that have arrived
 //   superseded  a copy has its bytes, and it has received nothing since      the bytes that it does not share
 
-import type { Clock } from '../../../base/clock.js';
+import { agreedTime, type Clock } from '../../../base/clock.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { rowCost, type WriteRules } from '../../../base/names/namespace.js';
 import type { KvStore } from '../../../meta/kv.js';
@@ -14,7 +14,7 @@ import { decodeDoneRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 
 export interface UploadCostDeps {
   readonly kv: Pick<KvStore, 'get'>;
-  readonly clock: Pick<Clock, 'now'>;
+  readonly clock: Pick<Clock, 'now' | 'agreed'>;
 }
 
 export interface UploadQuotaDeps extends UploadCostDeps {
@@ -22,11 +22,11 @@ export interface UploadQuotaDeps extends UploadCostDeps {
 }
 
 /** The time since the session's row last showed a sign of its sender. */
-export function quietMilliseconds({ expiresAt }: UploadRow, clock: Pick<Clock, 'now'>): number {
-  return clock.now() - (expiresAt - fileLimits.uploadLifetimeMilliseconds);
+export function quietMilliseconds({ expiresAt }: UploadRow, clock: Pick<Clock, 'now' | 'agreed'>): number {
+  return agreedTime(clock).earliest - (expiresAt - fileLimits.uploadLifetimeMilliseconds);
 }
 
-export function isIdle(row: UploadRow, clock: Pick<Clock, 'now'>): boolean {
+export function isIdle(row: UploadRow, clock: Pick<Clock, 'now' | 'agreed'>): boolean {
   return quietMilliseconds(row, clock) >= fileLimits.uploadIdleMilliseconds;
 }
 

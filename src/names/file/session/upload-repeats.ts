@@ -3,6 +3,7 @@
 // client may have reused its key for other content. After a part with other bytes, the completion fails too.
 
 import { hash } from 'node:crypto';
+import { agreedTime } from '../../../base/clock.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { encodeWriter } from '../../../base/names/writer.js';
 import type { ByteRange } from '../../../base/range.js';
@@ -90,7 +91,7 @@ export class UploadRepeats {
       const uploadId = keyName(item.key.subarray(-uploadIdCharacters));
       // The terms include the checksum, which the first completion has verified.
       const offset = options.expectedSha256 === undefined ? 0 : size;
-      const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
+      const expiresAt = agreedTime(clock).now + fileLimits.uploadLifetimeMilliseconds;
       const begun = { isRepeated: true, comparedBytes: offset, differs: undefined, expiresAt } as const;
       if (await this.#update(uploadId, () => begun)) return { uploadId, expiresAt, offset, file };
     }
@@ -120,7 +121,7 @@ export class UploadRepeats {
       return {
         comparedBytes: isEqual || withholdsVerdict ? reached : size,
         differs: differs || !isEqual || undefined,
-        expiresAt: this.deps.clock.now() + fileLimits.uploadLifetimeMilliseconds,
+        expiresAt: agreedTime(this.deps.clock).now + fileLimits.uploadLifetimeMilliseconds,
       };
     });
     if (done === undefined) throw noSuchUpload(uploadId);

@@ -5,6 +5,7 @@
 // another sender may have sent it.
 
 import { Semaphore } from '../../../base/async/semaphore.js';
+import { agreedTime } from '../../../base/clock.js';
 import { emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode, rethrowWithoutDigests } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
@@ -150,7 +151,7 @@ export class UploadSessions {
         if (this.#closed) throw closedError();
       },
     });
-    this.#expiresFrom = deps.clock.now() + uploadStartupGraceMilliseconds;
+    this.#expiresFrom = agreedTime(deps.clock).now + uploadStartupGraceMilliseconds;
   }
 
   /** Deletes expired sessions now and every `uploadSweepMilliseconds`, until `close`. */
@@ -556,7 +557,7 @@ export class UploadSessions {
   #endOf(held: HeldUpload, sha256: string | undefined): ExtraTxn {
     const { uploadId, metadata, by, sender = null } = held.row;
     const { kv, clock } = this.deps;
-    const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
+    const expiresAt = agreedTime(clock).now + fileLimits.uploadLifetimeMilliseconds;
     return {
       compares: [uploadUnchanged(held)],
       operations: ({ fileId, version }) => [

@@ -1,6 +1,6 @@
 // Deletes expired upload sessions, expired records of completed ones, and orphaned staging files.
 
-import type { Clock } from '../../../base/clock.js';
+import { agreedTime, type Clock } from '../../../base/clock.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { StagingArea } from '../../../base/store/staging.js';
 import { prefixRange } from '../../../meta/keys.js';
@@ -71,7 +71,7 @@ export async function releaseUpload(
 
 async function dropExpired(deps: SweepDeps): Promise<void> {
   const { kv, clock, expiresFrom, unlessHeld } = deps;
-  const now = clock.now();
+  const now = agreedTime(clock).earliest;
   if (now < expiresFrom) return;
   for await (const { value, revision } of rowsIn(kv, prefixRange(uploadKeys.sessions()))) {
     const row = decodeUploadRow(value);

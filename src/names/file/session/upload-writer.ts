@@ -4,6 +4,7 @@
 // no second pass.
 
 import { allDone } from '../../../base/async/all-done.js';
+import { agreedTime } from '../../../base/clock.js';
 import { type BlobHash, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
@@ -146,7 +147,7 @@ export class UploadWriter extends StoringSink {
   async #update(change: Partial<UploadRow>, puts: readonly Operation[]): Promise<void> {
     const { kv, clock } = this.deps;
     const { uploadId } = this.row;
-    const expiresAt = clock.now() + fileLimits.uploadLifetimeMilliseconds;
+    const expiresAt = agreedTime(clock).now + fileLimits.uploadLifetimeMilliseconds;
     const row: UploadRow = { ...this.row, ...change, expiresAt, copy: undefined };
     for (let held = this.#held; ; ) {
       const txn = { compares: [uploadUnchanged(held)], success: [putUpload(row), ...puts] };

@@ -5,7 +5,7 @@
 //
 // A backup of the metadata is a reader without a watermark. For its sake, the objects can be kept for a further time.
 
-import type { Clock } from '../../../base/clock.js';
+import { agreedTime, type Clock } from '../../../base/clock.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import { metadataLimits } from '../../../base/limits/metadata.js';
 import { type Random, uniqueName } from '../../../base/random.js';
@@ -25,7 +25,7 @@ export interface DeadObjectsDeps {
   readonly commitLog: Pick<CommitLog, 'maintains' | 'isCoordinator'>;
   readonly fence: Pick<GenerationFence, 'confirmDeletion' | 'isTrusted'>;
   readonly keepSeconds: number;
-  readonly clock: Pick<Clock, 'now' | 'monotonic'>;
+  readonly clock: Pick<Clock, 'now' | 'agreed' | 'monotonic'>;
   readonly random: Random;
 }
 
@@ -106,7 +106,9 @@ export class DeadObjects {
     await this.#cleanDead(ofAll, !ofAll && keepSeconds > 0);
     if (keepSeconds > 0 && clock.monotonic() >= this.#kept.dueAt) await this.#sumKept();
     if (!ofAll && !commitLog.isCoordinator) return;
-    const end = ofAll ? prefixRange(textKey(replacedPrefix)).end! : keptKey(Math.floor(clock.now()), '~');
+    const end = ofAll
+      ? prefixRange(textKey(replacedPrefix)).end!
+      : keptKey(Math.floor(agreedTime(clock).earliest), '~');
     do {
       const expired = await this.#readRows({ start: keptKey(0), end });
       if (expired.length === 0 || !(await this.#delete(expired.flatMap(decodeReplaced)))) return;
@@ -142,7 +144,7 @@ export class DeadObjects {
   async #keep(names: readonly string[]): Promise<boolean> {
     const { kv, fence, keepSeconds, clock, random } = this.deps;
     if (!fence.isTrusted) return false;
-    const until = Math.ceil(clock.now()) + 1000 * keepSeconds;
+    const until = Math.ceil(agreedTime(clock).now) + 1000 * keepSeconds;
     for (let at = 0; at < names.length; at += bucketLimits.objectDeleteBatchCountMax) {
       const batch = names.slice(at, at + bucketLimits.objectDeleteBatchCountMax);
       const bytes = batch.reduce((sum, name) => sum + (this.#sizes.get(name) ?? 0), 0);
