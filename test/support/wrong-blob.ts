@@ -12,7 +12,7 @@ const size = 2_500_000;
 /** The content that the blob should have. */
 export const rightBytes: Uint8Array = seededRandom(1).bytes(size);
 const digest = digestBlob(rightBytes);
-export const wrongBlobPath = `/blobs/${hashHex(digest.hash)}`;
+const wrongBlobPath = `/blobs/${hashHex(digest.hash)}`;
 
 export async function storeWrongBlob(client: CairnClient): Promise<void> {
   const other = await client.put(seededRandom(2).bytes(size));
@@ -45,5 +45,12 @@ export async function expectUnreadable(url: string, client: CairnClient): Promis
     const response = await fetch(`${url}/${method}`, { method: 'POST', headers, body });
     expect((await response.text()).slice(0, 300), method).toMatch(/"code": ?"(data_loss|not_found)"/);
   }
+  // A client sends the whole blob if the base of its delta is missing.
+  const listed = await fetch(`${url}/cairn.v1.DeltaService/ListChunks`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ content: { blob: blake3 } }),
+  });
+  expect(await listed.json()).toMatchObject({ code: 'not_found' });
   await expect(client.get(digest, { start: 5, length: 4 }).next()).rejects.toThrow();
 }
