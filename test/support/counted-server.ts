@@ -13,7 +13,7 @@ export interface ServerWork {
   readonly syncs: number;
   /** The input of BLAKE3, which includes manifests and the ETags of JSON responses. */
   readonly hashedBytes: number;
-  /** The calls between nodes, other than heartbeats, pings and Raft's. */
+  /** The calls between nodes, other than heartbeats, clock readings, pings and Raft's. */
   readonly calls: number;
   /** The requests that workers pass to their main thread, with the same exceptions. */
   readonly forwards: number;
@@ -71,8 +71,8 @@ export function workCounter(directory: string): Pick<CountedServer, 'count'> & {
       const sumOf = (pattern: RegExp) => lines.reduce((sum, line) => sum + Number(pattern.exec(line)?.[1] ?? 0), 0);
       return {
         syncs: countOf(/^sync (metadata|.*\/(data|master-\d)\/(log(\/[^.].*)?$|large|temp|staging))/),
-        calls: countOf(/^call (?!.*(Heartbeat|AgentService\/Describe|PeerService))/),
-        forwards: countOf(/^forward (?!.*(Heartbeat|AgentService\/Describe))/),
+        calls: countOf(/^call (?!.*(Heartbeat|GetTime|AgentService\/Describe|PeerService))/),
+        forwards: countOf(/^forward (?!.*(Heartbeat|GetTime|AgentService\/Describe))/),
         workerMessages: countOf(/^message/),
         rounds: countOf(/^round/),
         rowReads: countOf(/^row/),
