@@ -18,6 +18,8 @@ export interface ServerOptions {
   readonly data?: string | undefined;
   /** The port on 127.0.0.1. Default: a free one. */
   readonly port?: number | undefined;
+  /** Also serves S3, on this port of 127.0.0.1, or with 0 on a free one. */
+  readonly s3Port?: number | undefined;
   /** Runs a build cache of this size, like `cairn serve --cache`. */
   readonly cacheBytes?: number | undefined;
   /** The origins whose pages may call the server; `*` allows all. */
@@ -27,8 +29,10 @@ export interface ServerOptions {
 }
 
 export interface Server {
-  /** Such as `http://127.0.0.1:40123`. It serves all protocols. */
+  /** Such as `http://127.0.0.1:40123`. It serves all protocols but S3. */
   readonly url: string;
+  /** The endpoint for S3 clients. Undefined without `s3Port`. */
+  readonly s3Url?: string | undefined;
   /** Gives requests in flight a second to finish, and closes the store. Idempotent. */
   close(): Promise<void>;
 }
@@ -37,6 +41,7 @@ const optionsSchema = Type.Partial(
   Type.Object({
     data: Type.String({ minLength: 1 }),
     port: Type.Integer({ minimum: 0, maximum: 65_535 }),
+    s3Port: Type.Integer({ minimum: 0, maximum: 65_535 }),
     cacheBytes: Type.Integer({ minimum: gcLimits.plausibleCacheBytesMin }),
     corsOrigins: Type.Array(Type.String()),
     logLevel: Type.String({ pattern: '^(silent|error|warn|info|debug)$' }),
@@ -71,7 +76,8 @@ export async function startServer(options: ServerOptions = {}): Promise<Server> 
       server = undefined;
       return closing;
     };
-    return { url: server.listeners[0]!.url, close };
+    const [main, s3] = server.listeners;
+    return { url: main!.url, close, ...(s3 && { s3Url: s3.url }) };
   } catch (error) {
     await removeTemporary();
     throw error;
@@ -84,9 +90,12 @@ function configOf(options: ServerOptions): ServerConfig {
     const name = `options${error.path.replaceAll('/', '.')}`;
     throw new CairnError('invalid_argument', `${name}: ${error.message.toLowerCase()}`);
   }
-  const { port = 0, cacheBytes, corsOrigins = [], logLevel = 'warn' } = options;
+  const { port = 0, s3Port, cacheBytes, corsOrigins = [], logLevel = 'warn' } = options;
   return serverConfig({
-    listen: [{ protocol: 'all', host: '127.0.0.1', port }],
+    listen: [
+      { protocol: 'all', host: '127.0.0.1', port },
+      ...(s3Port === undefined ? [] : [{ protocol: 's3', host: '127.0.0.1', port: s3Port } as const]),
+    ],
     corsOrigins: corsOrigins.map(parseOrigin),
     logLevel,
     // Test runners allow a hook only a few seconds, and a failed test may leave a request open.

@@ -65,6 +65,7 @@ export async function startServer(
   baseClock: Clock = systemClock,
 ): Promise<RunningServer> {
   refuseExposedPeers(config);
+  refuseS3OnTier(config);
   const clock = closableClock(baseClock);
   const logger = createLogger(config.logLevel);
   const listeners: ProtocolListener[] = [];
@@ -181,6 +182,12 @@ function refuseExposedPeers({ meta, raft, insecure, peerInsecure }: ServerConfig
   }
 }
 
+function refuseS3OnTier({ listen, upstream }: ServerConfig): void {
+  if (upstream === undefined || listen.every(({ protocol }) => protocol !== 's3')) return;
+  const message = 'a tier has no files and no named trees, so it cannot serve --listen s3=: set that on its upstream';
+  throw new CairnError('invalid_argument', message);
+}
+
 /** Without accounts, any client can read and delete, so a non-loopback listener requires `insecure`. */
 function refuseExposure({ listen, insecure, data, meta }: ServerConfig, accounts: Pick<Accounts, 'exist'>): void {
   const exposed = listen.find(({ host }) => !isLoopback(host));
@@ -239,7 +246,7 @@ async function drainAndClose(
   { composition, listeners, clock, deadline, tracing, acceptors, workers, forwardingSockets }: Started,
   milliseconds: number,
 ) {
-  const { serving, shutdown, http } = composition;
+  const { serving, shutdown, settled } = composition;
   serving.drain();
   for (const listener of acceptors) if (listener.isListening) void listener.close();
   if (workers !== undefined) {
@@ -253,7 +260,7 @@ async function drainAndClose(
   await forwardingSockets?.close();
   await drainListeners(listeners, shutdown, clock, workers === undefined ? milliseconds : 0);
   deadline.start(0);
-  await http.settled();
+  await settled();
   await composition.close();
   await tracing?.close();
 }

@@ -2,7 +2,8 @@
 // a result that round-trips.
 
 import { expect } from 'vitest';
-import { encodeXml, parseXml, type XmlElement } from '../../src/lib/object-store/s3/xml.js';
+import { escapeXml } from '../../src/base/text/escape-xml.js';
+import { parseXml, type XmlElement } from '../../src/lib/object-store/s3/xml.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 import { mutateText, tryDecode } from './fuzzing.js';
@@ -18,7 +19,7 @@ function randomElement(random: SeededRandom, depth: number): XmlElement {
 function written(random: SeededRandom, { name, text, children }: XmlElement): string {
   const tag = random.pick(['', '', 's3:']) + name;
   const attributes = random.pick(['', '', ' xmlns="http://example.com/doc/"', "\n a = '>' b=\"'\" "]);
-  const spellings = [encodeXml(text), text.replaceAll('&', '&amp;').replaceAll('<', '&#x3C;').replaceAll('>', '&gt;')];
+  const spellings = [escapeXml(text), text.replaceAll('&', '&amp;').replaceAll('<', '&#x3C;').replaceAll('>', '&gt;')];
   if (!text.includes(']]>')) spellings.push(`<![CDATA[${text}]]>`);
   const inner = random.pick(spellings) + children.map((child) => written(random, child)).join('');
   if (inner === '' && random.chance(0.5)) return `<${tag}${attributes}/>`;
@@ -36,6 +37,6 @@ itRandom('a damaged document', 1000, (random) => {
   const root = tryDecode(() => parseXml(document), 'invalid_argument');
   if (root === undefined) return;
   const plain = ({ name, text, children }: XmlElement): string =>
-    `<p:${name}>${encodeXml(text)}${children.map(plain).join('')}</p:${name}>`;
+    `<p:${name}>${escapeXml(text)}${children.map(plain).join('')}</p:${name}>`;
   expect(parseXml(plain(root))).toEqual(root);
 });

@@ -441,6 +441,7 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           authorizer: openAuthorizer,
           admit: () => unrestrictedPrincipal,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
+          tokensWithClaims: async () => [],
           gateways: { uploads: new UploadRouter({} as UploadPeers, systemClock) } as SharedGateways,
           allPaths: [{ path: '/blobs/{hash}' }, { path: '/blobs' }],
           cluster: undefined,

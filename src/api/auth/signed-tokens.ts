@@ -2,6 +2,7 @@
 // account, its kind, and its login or token record. It is valid only while that record exists, which the authenticator
 // checks. Node tokens, links and exchanged tokens have no record.
 
+import { createHmac } from 'node:crypto';
 import { decodeJwt, errors, jwtVerify, SignJWT } from 'jose';
 import { type Clock, dateAt } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -35,6 +36,7 @@ export interface TokenClaims {
 
 const issuer = 'cairn';
 const algorithm = 'HS256';
+const header = { alg: algorithm, typ: 'JWT' };
 
 /** The keys, or a function that fetches them on each use. */
 export type KeySource = SigningKeys | (() => Promise<SigningKeys>);
@@ -74,7 +76,7 @@ export class SignedTokens {
   async sign({ kind, name, id, turn, expiresAt, data, origin }: TokenClaims, issuedAt?: number): Promise<string> {
     const { current } = await this.#presentKeys();
     const jwt = new SignJWT({ kind, sid: id, data, origin, ...(kind === 'refresh' && { turn }) })
-      .setProtectedHeader({ alg: algorithm, typ: 'JWT' })
+      .setProtectedHeader(header)
       .setIssuer(issuer)
       .setSubject(name)
       .setIssuedAt(issuedAt ?? Math.floor(this.#clock.now() / 1000));
@@ -94,6 +96,18 @@ export class SignedTokens {
       return { ...claims, expiresAt: Math.min(claims.expiresAt ?? Number.POSITIVE_INFINITY, until / 1000) };
     }
     throw invalidToken();
+  }
+
+  /**
+   * The tokens that have this encoded text as their claims, one for each signing key. None if it cannot be Cairn's claims. The
+   * caller learns valid signatures, and must compare them only with proofs of them.
+   */
+  async withClaims(claims: string): Promise<string[]> {
+    const signed = `${Buffer.from(JSON.stringify(header)).toString('base64url')}.${claims}`;
+    if (claims.length > accessLimits.credentialCharactersMax || tokenFormOf(`${signed}.`) !== 'own') return [];
+    const { current, earlier } = await this.#presentKeys();
+    const keys = [current, ...earlier.map(({ key }) => key)];
+    return keys.map((key) => `${signed}.${createHmac('sha256', key).update(signed).digest('base64url')}`);
   }
 
   async #presentKeys(): Promise<SigningKeys> {

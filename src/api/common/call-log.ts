@@ -60,9 +60,9 @@ export interface CallRecord {
 /** For HTTP, `method` is the HTTP method and the route, as in `PUT /blobs/{hash}`. */
 export type Call = CallRecord | OtherCall;
 
-/** A call over plain HTTP or LMOF. */
+/** A call over plain HTTP, S3 or LMOF. */
 export interface OtherCall extends Omit<CallRecord, 'protocol' | 'code'> {
-  readonly protocol: 'http' | 'lmof';
+  readonly protocol: 'http' | 's3' | 'lmof';
   readonly code: ErrorCode | 'ok';
 }
 

@@ -19,7 +19,15 @@ import { httpStatus, isServerFault, publicMessage, reasonHeaders, toLumeoError }
 import { lingerOver } from '../common/linger.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { callRefusal } from '../rpc/call/call-refusal.js';
-import { describeErrorAsJson, type ErrorBody, jsonBody, Refusal, type ResponseHeaders } from './response.js';
+import type { Dialect } from './dialect.js';
+import {
+  type DescribeError,
+  describeErrorAsJson,
+  type ErrorBody,
+  jsonBody,
+  Refusal,
+  type ResponseHeaders,
+} from './response.js';
 
 export interface ExchangeDeps {
   readonly clock: Clock;
@@ -27,6 +35,8 @@ export interface ExchangeDeps {
   readonly budget: ByteBudget;
   /** Memory for buffered bodies, shared with RPC messages. */
   readonly messageBudget: ByteBudget;
+  /** Undefined for Cairn's own routes. */
+  readonly dialect?: Dialect | undefined;
 }
 
 export class Exchange {
@@ -56,7 +66,7 @@ export class Exchange {
   /** The cause, if the server was at fault. */
   fault: unknown;
   /** Builds the body of an error, except in the file API. */
-  describeError = describeErrorAsJson;
+  describeError: DescribeError;
   principal = anonymousPrincipal;
   /** Set if the request was refused. */
   refusal: AuditMark | undefined;
@@ -79,6 +89,7 @@ export class Exchange {
     readonly response: NodeResponse,
     readonly memory: ExchangeDeps,
   ) {
+    this.describeError = memory.dialect?.describeError ?? describeErrorAsJson;
     this.method = request.method ?? '';
     this.#setTarget(request.url ?? '');
     this.#whenClosed = new Promise((resolve) => {
@@ -250,7 +261,7 @@ export class Exchange {
     }
     const described: ErrorBody = hasNumberedErrors(this)
       ? { body: jsonBody(toLumeoError(error, this.clock.now())) }
-      : this.describeError(code, publicMessage(error));
+      : this.describeError(code, publicMessage(error), error);
     const allHeaders = {
       'content-type': 'application/json',
       ...described.headers,
@@ -258,7 +269,7 @@ export class Exchange {
       [errorCodeHeader]: code,
       ...always,
     };
-    this.respond(status ?? httpStatus(code), allHeaders, described.body);
+    this.respond(status ?? described.status ?? httpStatus(code), allHeaders, described.body);
   }
 
   /** Makes the error the request's outcome in logs and metrics. */
@@ -290,7 +301,8 @@ function clientLeft(): CairnError {
 }
 
 /** The errors of the file API have the LumeoFS format, whichever layer produces them. */
-function hasNumberedErrors({ method, path }: Exchange): boolean {
+function hasNumberedErrors({ method, path, memory }: Exchange): boolean {
+  if (memory.dialect !== undefined) return false;
   if (path.startsWith('/api/') || path.startsWith('/links/upload/')) return true;
   return path.startsWith('/files/') && (method === 'PUT' || method === 'DELETE');
 }

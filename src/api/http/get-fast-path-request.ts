@@ -18,7 +18,7 @@ import type { ContentRequest } from './open-content.js';
 import type { BodyPieces } from './response.js';
 import type { FoundRange } from './router.js';
 
-export interface GetFastPathRequestDeps extends ProxyDeps, Pick<ExchangeDeps, 'clock' | 'budget'> {
+export interface GetFastPathRequestDeps extends ProxyDeps, Pick<ExchangeDeps, 'clock' | 'budget' | 'dialect'> {
   readonly authorizer: Pick<Authorizer, 'isOpen' | 'admit' | 'watch'>;
   readonly logger: Logger;
   nextCallId(): string;
@@ -43,6 +43,7 @@ export class GetFastPathRequest implements ContentRequest {
   #need: Permission = 'public';
   #code: OtherCall['code'] = 'ok';
   #bytesOut = 0;
+  #query: URLSearchParams | undefined;
 
   constructor(
     private readonly deps: GetFastPathRequestDeps,
@@ -60,8 +61,13 @@ export class GetFastPathRequest implements ContentRequest {
     return this.deps;
   }
 
+  get path(): string {
+    return this.get.path;
+  }
+
   get query(): URLSearchParams {
-    return this.get.search === '' ? noQuery : new URLSearchParams(this.get.search);
+    this.#query ??= this.get.search === '' ? noQuery : new URLSearchParams(this.get.search);
+    return this.#query;
   }
 
   get aborted(): boolean {
@@ -181,7 +187,7 @@ export class GetFastPathRequest implements ContentRequest {
       peer: this.client.peer,
       account: this.account,
       caller: this.principal,
-      protocol: 'http',
+      protocol: deps.dialect?.protocol ?? 'http',
       method,
       code,
       bytesIn: 0,

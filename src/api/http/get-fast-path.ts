@@ -51,11 +51,16 @@ export function serveFastPathGet(
   socket: Socket,
 ): Eventual<boolean> {
   const { path, headers, isFirst } = get;
+  const { dialect } = deps;
   const route = router.findRange(path);
   if (route === undefined) return false;
   const request = new GetFastPathRequest(deps, get, socket, route);
   return andThen(
-    attempt(() => admit(deps, request, headers.authorization)),
+    attempt(() =>
+      dialect === undefined || deps.authorizer.isOpen()
+        ? admit(deps, request, headers.authorization)
+        : andThen(dialect.authorizationOf(request), (authorization) => admit(deps, request, authorization)),
+    ),
     (principal) => {
       if (principal === undefined) return false;
       request.admitted(deps.authorizer, principal, route.need);

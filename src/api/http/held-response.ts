@@ -1,6 +1,7 @@
 // Keeps the content of a streamed response from GC and eviction until the response has ended.
 
-import { type HeldContent, readHoldRenewalMilliseconds } from '../../base/held-content.js';
+import type { BlobHash } from '../../base/digest.js';
+import { type HeldContent, heldReadBytesMin, readHoldRenewalMilliseconds } from '../../base/held-content.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { allowsAnywhere } from '../auth/grants.js';
 import type { ReadHoldCalls } from '../trees/read-holds.js';
@@ -35,6 +36,17 @@ export async function holdContent(
   await renew();
   // Ending fails only when the server stops.
   return { renew, end: () => void readHolds?.end(id).catch(() => {}) };
+}
+
+/** Holds the blob of a long response. An open blob does not survive its deletion if it consists of chunks, or is on another node. */
+export async function heldBlobResponse(
+  deps: HeldResponseDeps,
+  exchange: Exchange,
+  hash: BlobHash,
+  response: HttpResponse,
+): Promise<HttpResponse> {
+  if (response.body === undefined || Number(response.headers['content-length']) < heldReadBytesMin) return response;
+  return heldResponse(await holdContent(deps, exchange, { kind: 'blob', hash }), async () => response);
 }
 
 /** Ends the hold when the body is closed, or when there is none to stream. */

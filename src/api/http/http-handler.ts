@@ -13,7 +13,7 @@ import { failResponse } from '../common/contain-errors.js';
 import type { GetListener } from '../common/get-fast-path-connections.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { Exchange, type ExchangeDeps } from './exchange.js';
-import { fitsGetFastPath, serveFastPathGet } from './get-fast-path.js';
+import { type FastPathGetDeps, fitsGetFastPath, serveFastPathGet } from './get-fast-path.js';
 import { withoutLink } from './link-routes.js';
 import type { HttpResponse } from './response.js';
 import { type Found, type Route, type RoutePath, Router, type RouterDeps, routesAt } from './router.js';
@@ -21,24 +21,27 @@ import { type RoutesDeps, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
 import { sendResponse } from './send-response.js';
 
-export interface HttpDeps extends ExchangeDeps, RouterDeps, RoutesDeps, ProxyDeps {
+export interface HandlerDeps extends ExchangeDeps, RouterDeps, ProxyDeps, Pick<FastPathGetDeps, 'store' | 'random'> {
   /** Consulted before any request body is read. */
   readonly authorizer: Authorizer;
   /** Limits the requests that are not admitted. */
   readonly anonymous: AnonymousRequests;
   readonly logger: Logger;
-  /** Additional routes: the file API, the web UI and gateways. */
-  readonly apiRoutes?: readonly Route[] | undefined;
-  /** In a worker: the paths of the main thread's routes, so that a request matches the same route in every thread. */
-  readonly allPaths?: readonly RoutePath[] | undefined;
-  /** Applied to every route, to restrict what the server offers. */
-  readonly guardRoute?: ((route: Route) => Route) | undefined;
   /** Responds in place of the route if the check of a caller's credentials fails, or throws. */
   readonly respondToRefused?: ((exchange: Exchange, error: unknown) => HttpResponse) | undefined;
   /** May replace the error response of any request. */
   readonly respondToFailed?: ((exchange: Exchange, error: unknown) => HttpResponse | undefined) | undefined;
   nextCallId(): string;
   readonly onCall: CallObserver;
+}
+
+export interface HttpDeps extends Omit<HandlerDeps, 'store'>, RoutesDeps {
+  /** Additional routes: the file API, the web UI and gateways. */
+  readonly apiRoutes?: readonly Route[] | undefined;
+  /** In a worker: the paths of the main thread's routes, so that a request matches the same route in every thread. */
+  readonly allPaths?: readonly RoutePath[] | undefined;
+  /** Applied to every route, to restrict what the server offers. */
+  readonly guardRoute?: ((route: Route) => Route) | undefined;
 }
 
 export interface HttpHandler {
@@ -52,11 +55,18 @@ export interface HttpHandler {
   settled(): Promise<void>;
 }
 
+/** The handler of Cairn's own routes. */
 export function httpHandler(deps: HttpDeps): HttpHandler {
-  const find = (path: string) => router.find('GET', path);
+  const find = (path: string) => handler.router.find('GET', path);
   const own = [...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])];
   const all = deps.allPaths ? routesAt(deps.allPaths, own) : own;
-  const router: Router = new Router(deps.guardRoute ? all.map(deps.guardRoute) : all, deps);
+  const handler: ReturnType<typeof routedHandler> = routedHandler(deps, deps.guardRoute ? all.map(deps.guardRoute) : all);
+  return handler;
+}
+
+export function routedHandler(deps: HandlerDeps, all: readonly Route[]): HttpHandler & { readonly router: Router } {
+  const { dialect } = deps;
+  const router = new Router(all, deps);
   const inFlight = new Set<Promise<void>>();
 
   function run(
@@ -78,7 +88,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
         peer,
         account,
         caller,
-        protocol: 'http',
+        protocol: dialect?.protocol ?? 'http',
         method: name,
         code,
         bytesIn,
@@ -118,7 +128,10 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
         need,
         async handle() {
           const { address, certificateName } = connection;
-          const authorization = exchange.header('authorization');
+          const isTranslated = dialect !== undefined && need !== 'public' && !deps.authorizer.isOpen();
+          const authorization = isTranslated
+            ? await dialect.authorizationOf(exchange)
+            : exchange.header('authorization');
           const admitted = deps.authorizer.admit({ authorization, address, certificateName }, need);
           let principal: Awaited<typeof admitted>;
           try {
@@ -175,7 +188,7 @@ function auditMarkOf(
 }
 
 /** Runs the handler, and resolves when the response is closed. Never rejects. */
-async function ended(deps: HttpDeps, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
+async function ended(deps: HandlerDeps, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
   const { request, response } = exchange;
   try {
     let result: HttpResponse | undefined;

@@ -94,11 +94,11 @@ function queryOf({ query }: ContentRequest): DownloadQuery {
 }
 
 /** Undefined unless the name is that of a file that the caller may read. */
-function findFile(
-  { files }: NamedFileDeps,
+export function findFile(
+  { files }: Pick<NamedFileDeps, 'files'>,
   { principal }: ContentRequest,
   name: string,
-  { version }: DownloadQuery,
+  { version }: { readonly version?: number },
 ): Eventual<OpenFile | undefined> {
   if (!allows(principal, 'read', name)) return undefined;
   return andThen(atHand(files.findByName(name)), (latest) => {

@@ -33,11 +33,14 @@ export function jsonBody(value: unknown): Uint8Array {
 
 /** The body of an error response. It is JSON unless the headers give another `content-type`. */
 export interface ErrorBody {
+  /** By default that of the error's code. */
+  readonly status?: number;
   readonly headers?: ResponseHeaders;
   readonly body: Uint8Array;
 }
 
-export type DescribeError = (code: ErrorCode, message: string) => ErrorBody;
+/** `message` is what the caller may know of the error. */
+export type DescribeError = (code: ErrorCode, message: string, error?: unknown) => ErrorBody;
 
 /** The format of errors unless a route has its own. */
 export const describeErrorAsJson: DescribeError = (code, message) => ({ body: jsonBody({ code, message }) });

@@ -1,6 +1,7 @@
 // cairn token: manages long-lived API tokens. A token's secret is printed only when it is created.
 
 import type { Command } from 'commander';
+import { s3KeysOf, s3Region } from '../../api/auth/s3-keys.js';
 import { formatTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { TokenInfo } from '../../client/services/account-client.js';
@@ -19,6 +20,7 @@ interface TokenFlags extends AccountFlags {
 interface CreateFlags extends TokenFlags, GrantFlags {
   readonly label?: string;
   readonly expires?: number;
+  readonly s3?: boolean;
 }
 
 export function addTokenCommand(program: Command): void {
@@ -38,6 +40,7 @@ export function addTokenCommand(program: Command): void {
     ],
     examples: [
       'cairn token create --label ci --allow read,write --expires 90d',
+      'cairn token create --s3 --namespace ml --expires 30d',
       'cairn token create --account ci --namespace web/main=read --namespace web/pr=read,write',
     ],
   });
@@ -49,20 +52,24 @@ export function addTokenCommand(program: Command): void {
       parseAllow,
     )
     .option('--expires <time>', 'lifetime, such as 90d, 12h, 30m or 60s (default: until revoked)', parseDuration)
+    .option('--s3', 'print the token as S3 credentials, in lines for a shell; it only reads, unless you allow more')
     .action((flags: CreateFlags, command: Command) =>
       runAccountCommand(command, async (admin, { output, json, log }) => {
-        const { account, label, allow, expires } = flags;
-        const grants = grantsOf(flags);
+        const { account, label, expires, s3 } = flags;
+        const byDefault = s3 ? (['read'] as const) : undefined;
+        const grants = grantsOf(flags, byDefault);
         const made = await admin.createToken({
           account,
           label,
           grants,
-          operations: grants ? [] : allow,
+          operations: grants ? [] : (flags.allow ?? byDefault),
           seconds: expires,
         });
-        if (json) output.line(JSON.stringify({ ...tokenJson(made), token: made.token }));
+        const variables = s3 ? s3Variables(made.token) : undefined;
+        if (json) output.line(JSON.stringify({ ...tokenJson(made), token: made.token, s3: variables }));
         else {
-          output.line(made.token);
+          if (variables === undefined) output.line(made.token);
+          for (const [name, value] of Object.entries(variables ?? {})) output.line(`export ${name}=${value}`);
           if (made.id !== '') log(`token ${made.id}`);
           if (made.parentId === undefined && expires === undefined && made.expiresAt !== undefined) {
             log(`valid until ${formatTime(made.expiresAt)}`);
@@ -104,6 +111,17 @@ export function addTokenCommand(program: Command): void {
       }),
     );
   addRotateKey(token);
+}
+
+/** The values need no quotes in a shell. Some tools read one name of the region, and some the other. */
+function s3Variables(token: string): Record<string, string> {
+  const { accessKeyId, secretAccessKey } = s3KeysOf(token);
+  return {
+    AWS_ACCESS_KEY_ID: accessKeyId,
+    AWS_SECRET_ACCESS_KEY: secretAccessKey,
+    AWS_REGION: s3Region,
+    AWS_DEFAULT_REGION: s3Region,
+  };
 }
 
 function addRotateKey(token: Command): void {

@@ -68,7 +68,8 @@ async function run(config: ServerConfig, oidcFile: string | undefined): Promise<
     const reloadIssuers = server.followIssuers(() => readOidcFile(oidcFile));
     process.on('SIGHUP', () => void reloadIssuers());
   }
-  for (const { url } of server.listeners) process.stdout.write(`listening on ${url}\n`);
+  for (const { url, protocol } of server.listeners)
+    process.stdout.write(`listening ${protocol === 's3' ? 'for S3 ' : ''}on ${url}\n`);
   process.stderr.write(hint(server, config));
   const failure = await Promise.race([signal, server.failed]);
   if (failure instanceof Error) {
@@ -108,8 +109,8 @@ function hint(
   { listeners, hasAccounts }: RunningServer,
   { data, ui, upstream, cache, gateways }: ServerConfig,
 ): string {
-  const http = listeners.find(({ protocol }) => protocol !== 'grpc')?.url;
-  const grpc = listeners.find(({ protocol }) => protocol !== 'http')?.url;
+  const http = listeners.find(({ protocol }) => protocol === 'all' || protocol === 'http')?.url;
+  const grpc = listeners.find(({ protocol }) => protocol === 'all' || protocol === 'grpc')?.url;
   const server = grpc === undefined || grpc === 'http://127.0.0.1:9000' ? '' : ` --server ${grpc}`;
   const command = commandName();
   const forBlobs = [

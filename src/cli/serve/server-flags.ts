@@ -102,7 +102,7 @@ export function addServerFlags(command: Command): void {
   command.option('--config <file>', 'read these flags from a TOML file; the command line takes precedence');
   repeated(
     '--listen <address>',
-    'listen on [protocol=]HOST:PORT, where protocol is grpc or http; repeatable (default: 127.0.0.1:9000, all protocols)',
+    'listen on [protocol=]HOST:PORT, where protocol is grpc, http or s3; repeatable (default: 127.0.0.1:9000, for all but S3)',
     parseListenAddress,
   );
   option('--data <directory>', `data directory (default: ${defaults.data})`, nonEmpty);

@@ -184,12 +184,14 @@ export class NamedFiles {
   /** Lists the files and folders directly under a prefix, with the same page sizes as `listAfter`. */
   folder({
     prefix,
+    delimiter,
     after,
     pageSize,
     within,
-  }: Pick<FolderRequest, 'prefix' | 'after'> & Within & Pick<PageRequest, 'pageSize'>): Promise<FolderPage> {
+  }: Omit<FolderRequest, 'limit'> & Within & Pick<PageRequest, 'pageSize'>): Promise<FolderPage> {
     return listFolder(fileNamesWithin(this.deps.kv, within), {
       prefix,
+      delimiter,
       after,
       limit: cursorPageSize(pageSize),
     });

@@ -8,7 +8,7 @@ import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KeyRange } from '../../meta/kv.js';
 
 /** Longest tree name, and longest name of its source host, in UTF-8. */
-const namedTreeNameBytesMax = 255;
+export const namedTreeNameBytesMax = 255;
 const namedTreeHostBytesMax = 255;
 
 export interface TreeReference {

@@ -7,7 +7,6 @@ import type { Links } from '../../api/auth/links.js';
 import { SignIn } from '../../api/auth/sign-in.js';
 import { callIds } from '../../api/common/call-log.js';
 import { historyRoute } from '../../api/http/history-route.js';
-import type { HttpHandler } from '../../api/http/http-handler.js';
 import { lmofHandler } from '../../api/lmof/lmof-handler.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import { TokenHolders } from '../../api/rpc/call/token-holders.js';
@@ -66,8 +65,9 @@ export interface HandlersDeps extends Foundation {
   readonly reclaimer?: DiskReclaimer | undefined;
 }
 
-export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode'> {
-  readonly http: HttpHandler;
+export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode' | 'tokensWithClaims' | 'allPaths'> {
+  /** Resolves when the HTTP requests now in flight have ended. */
+  settled(): Promise<void>;
   /** Aborts the calls that are still in flight when the drain ends. */
   readonly shutdown: AbortController;
   listenersFor(address: ListenAddress): AddressListeners;
@@ -81,6 +81,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   const { authorizer } = accounts;
 
   const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
+  const tokensWithClaims = (claims: string) => accounts.signed.withClaims(claims);
   const { calls, shutdown, admitNode } = callDeps(deps, callIds(), verifyNode);
 
   const outboards = openOutboards(deps, backend.blobs, backend.outboards);
@@ -128,6 +129,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     authorizer,
     metrics,
     treeNames,
+    tokensWithClaims,
     links,
     // A tier fetches an evicted copy again.
     readHolds: tier ? undefined : deps.retentionCalls.readHolds,
@@ -152,7 +154,9 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   );
 
   return {
-    http: clients.http,
+    settled: clients.settled,
+    allPaths: clients.http.router.paths,
+    tokensWithClaims,
     shutdown,
     admit: rpcDeps.admit,
     verifyNode,
@@ -160,7 +164,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
       addressListeners(rpcDeps, address, {
         clients: () => clients,
         nodes,
-        refuse: clients.http.refuse,
+        refusing: clients,
         hasAccounts: () => !authorizer.isOpen(),
         lmof: (socket) => lmof(serving.disk === 'stalled' ? socket.destroy() : socket),
       }),

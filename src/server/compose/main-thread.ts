@@ -79,7 +79,7 @@ export interface ComposeDeps extends Runtime {
   onDiskChange(state: DiskState): void;
 }
 
-export interface Composition extends Pick<Handlers, 'http' | 'shutdown' | 'listenersFor'> {
+export interface Composition extends Pick<Handlers, 'settled' | 'shutdown' | 'listenersFor'> {
   /** The state and services for workers. Undefined if the backend does not support workers. */
   readonly sharing: Sharing | undefined;
   readonly accounts: Pick<Accounts, 'exist'>;
@@ -312,7 +312,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   const retentionCalls = { ...collectorCalls, cacheKeys };
   startKeyCleaner(base, trust);
-  const { http, shutdown, listenersFor, admit, verifyNode } = composeHandlers({
+  const { settled, shutdown, listenersFor, ...forWorkers } = composeHandlers({
     links,
     ...base,
     metrics,
@@ -351,7 +351,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     accounts,
     serving,
     failed: Promise.race(failures.filter((failure) => failure !== undefined)),
-    http,
+    settled,
     shutdown,
     listenersFor,
     sharing: backend.shareable && {
@@ -366,11 +366,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       readHolds: retentionCalls.readHolds,
       links,
       authorizer: accounts.authorizer,
-      admit,
-      verifyNode,
+      ...forWorkers,
       audit,
       gateways: gateways.shared,
-      allPaths: http.router.paths,
       unrecord: cache?.unrecord,
       reclaimer: cache?.reclaimer ?? backend.disk?.gate,
       cluster: replication && { replication, kv, nodeToken: () => nodeView.token.text() },

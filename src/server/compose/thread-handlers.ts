@@ -7,7 +7,7 @@ import type { RequestListeners } from '../../api/common/request-listener.js';
 import type { GatewayRouteDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways, explainUnknownPath } from '../../api/gateway/gateways.js';
 import { gradleDiscards } from '../../api/gateway/http-cache/gradle-discards.js';
-import { type HttpDeps, httpHandler } from '../../api/http/http-handler.js';
+import { type HttpDeps, type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { type LinkRoutesDeps, linkRoutes } from '../../api/http/link-routes.js';
 import { type NamedFileDeps, namedFileRoute } from '../../api/http/named-file-route.js';
 import { respondInOutage } from '../../api/http/routes.js';
@@ -29,6 +29,7 @@ import { nodeMethods } from '../../api/rpc/fast-path/node-methods.js';
 import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import type { FileTransferDeps } from '../../api/rpc/files/file-transfers.js';
 import { type RpcHandlers, rpcHandlers } from '../../api/rpc/rpc-handler.js';
+import { type S3Deps, s3Handler } from '../../api/s3/s3-handler.js';
 import { fastReadValue } from '../../api/tier/read-value.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { KeyRecordCalls } from '../../store/replicated/key-records/node-key-records.js';
@@ -46,7 +47,8 @@ interface ClientDeps
   readonly metrics: Metrics;
   readonly files: LinkRoutesDeps['files'] & NamedFileDeps['files'] & FileTransferDeps['files'];
   readonly sessions: FileTransferDeps['sessions'];
-  readonly treeNames: LinkRoutesDeps['treeNames'];
+  readonly treeNames: S3Deps['treeNames'];
+  readonly tokensWithClaims: S3Deps['tokensWithClaims'];
   readonly links: LinkRoutesDeps['links'];
   readonly keys: GatewayRouteDeps;
   readonly services: readonly RpcService[];
@@ -54,8 +56,14 @@ interface ClientDeps
   readonly forwardsWrites?: boolean;
 }
 
+export interface ThreadHandlers extends ClientHandlers {
+  readonly s3: HttpHandler;
+  /** Resolves when the HTTP requests now in flight have ended. */
+  settled(): Promise<void>;
+}
+
 /** The handlers for clients, over the store stack `thread.store`. */
-export function clientHandlers(thread: ThreadDeps & BlobDeps, deps: ClientDeps): ClientHandlers {
+export function clientHandlers(thread: ThreadDeps & BlobDeps, deps: ClientDeps): ThreadHandlers {
   const { config, clock, logger } = thread;
   const { authorizer, metrics, keys, services, forwardsWrites, apiRoutes = [] } = deps;
   const gateways = enabledGateways(config.gateways);
@@ -68,18 +76,22 @@ export function clientHandlers(thread: ThreadDeps & BlobDeps, deps: ClientDeps):
     fastReadValue({ ...keys, authorizer }, thread),
     ...gateways.fastPathMethods(keys, thread),
   ];
+  const http = httpHandler({
+    ...httpDeps,
+    explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
+    respondToFailed: (...failure) => discard(...failure) ?? respondInOutage(metrics, ...failure),
+    apiRoutes: [...apiRoutes, namedFileRoute(httpDeps), ...linkRoutes(httpDeps), ...gateways.routes(keys)],
+  });
+  const s3 = s3Handler(httpDeps);
   return {
     rpc: rpcHandlers(
       thread,
       forwardsWrites ? [] : services,
       config.fastPath ? new FastPath(thread, methods) : undefined,
     ),
-    http: httpHandler({
-      ...httpDeps,
-      explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
-      respondToFailed: (...failure) => discard(...failure) ?? respondInOutage(metrics, ...failure),
-      apiRoutes: [...apiRoutes, namedFileRoute(httpDeps), ...linkRoutes(httpDeps), ...gateways.routes(keys)],
-    }),
+    http,
+    s3,
+    settled: async () => void (await Promise.all([http.settled(), s3.settled()])),
   };
 }
 
@@ -113,7 +125,11 @@ export function nodeHandlers<Deps extends ThreadDeps & BlobDeps>(
 
 export type AddressListeners = RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
 
-interface ListenersDeps extends Pick<DispatcherDeps, 'clients' | 'nodes' | 'refuse' | 'worker'> {
+interface ListenersDeps extends Pick<DispatcherDeps, 'nodes' | 'worker'> {
+  /** Returns undefined while a worker must forward all requests of clients. */
+  clients(): ThreadHandlers | undefined;
+  /** Any handlers of this thread, for the refusals that precede routing. */
+  readonly refusing: ThreadHandlers;
   hasAccounts(): boolean;
   readonly lmof: ProtocolListenerDeps['lmof'];
 }
@@ -125,10 +141,23 @@ export function addressListeners(
 ): AddressListeners {
   const { config, serving, budget } = thread;
   const originCheck = originChecksFor(config, deps.hasAccounts)(host);
-  const [servesRpc, servesHttp] = [protocol !== 'http', protocol !== 'grpc'];
+  const isS3 = protocol === 's3';
+  const s3Clients = () => {
+    const http = deps.clients()?.s3;
+    return http && { rpc: undefined, http };
+  };
   return {
-    ...createDispatcher({ ...deps, originCheck, cors: createCors(config.corsOrigins), serving, servesRpc, servesHttp }),
-    webSockets: webSocketPolicy(originCheck, thread),
+    ...createDispatcher({
+      ...deps,
+      originCheck,
+      cors: createCors(config.corsOrigins),
+      serving,
+      servesRpc: protocol === 'all' || protocol === 'grpc',
+      servesHttp: protocol !== 'grpc',
+      clients: isS3 ? s3Clients : deps.clients,
+      refuse: deps.refusing[isS3 ? 's3' : 'http'].refuse,
+    }),
+    webSockets: isS3 ? undefined : webSocketPolicy(originCheck, thread),
     lmof: protocol === 'all' ? deps.lmof : undefined,
     budget,
     http2: config.http2,

@@ -1,5 +1,5 @@
 // The composition root of a worker thread. A worker serves the RPC fast path and, over plain HTTP, blobs, trees, links,
-// the gateways, and the uploads and downloads of files. It reads the main thread's store directly, or calls the replicas in a cluster. The main
+// the gateways, S3's objects, and the uploads and downloads of files. It reads the main thread's store directly, or calls the replicas in a cluster. The main
 // thread resolves the names and links that the worker has not cached, and serves all other requests.
 
 import type { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
@@ -20,7 +20,6 @@ import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute } from '../../api/http/v1/file-upload-route.js';
 import { tusRoutes } from '../../api/http/v1/tus-routes.js';
 import { uploadPartRoute } from '../../api/http/v1/upload-routes.js';
-import type { ClientHandlers } from '../../api/listener/dispatcher.js';
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
 import { permissionOfMethod } from '../../api/rpc/call/method-rules.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
@@ -60,7 +59,13 @@ import type { WorkerChannel } from '../threads/worker-services.js';
 import { callDeps } from './call-deps.js';
 import { gatewayBlobs, openUploads } from './gateways.js';
 import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
-import { type AddressListeners, addressListeners, clientHandlers, nodeHandlers } from './thread-handlers.js';
+import {
+  type AddressListeners,
+  addressListeners,
+  clientHandlers,
+  nodeHandlers,
+  type ThreadHandlers,
+} from './thread-handlers.js';
 
 /** The configuration without the settings that hold objects, which cannot be passed to a thread. */
 export type WorkerConfig = Omit<ServerConfig, 'bucket'> & { readonly hasBucket: boolean };
@@ -172,7 +177,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const links = { open: cachedLookup(credentials, openLink, ({ validUntil }) => validUntil) };
   // A restore may withdraw its hit through another worker.
   const { countLookup, countUnusable } = channel.notifier('entryCounts');
-  const handlersOver = (store: BlobStore, keyRecords: KeyRecordStore): ClientHandlers => {
+  const handlersOver = (store: BlobStore, keyRecords: KeyRecordStore): ThreadHandlers => {
     const keys = gatewayDeps(deps, { store, keyRecords, keyCommitter, uploads, budget, metrics });
     const over = { ...thread, store, uploads };
     const { upload, beginVersion } = fileUploads;
@@ -188,6 +193,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       files,
       sessions: fileUploads,
       treeNames,
+      tokensWithClaims: auth.tokensWithClaims,
       links,
       readHolds: channel.proxy('readHolds'),
       keys,
@@ -230,7 +236,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     return current;
   });
   const unreplicated = handlersOver(store, keyRecords);
-  let replicated: ClientHandlers | undefined;
+  let replicated: ThreadHandlers | undefined;
   const { ownKeyRecords } = deps;
   const replica = admittingReplica(deps.own, config, deps.reclaimer);
   const nodes = nodeHandlers(
@@ -246,7 +252,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     proxies: calls.proxies,
     shutdown,
     async settled() {
-      await Promise.all([unreplicated.http.settled(), replicated?.http.settled()]);
+      await Promise.all([unreplicated.settled(), replicated?.settled()]);
     },
     useReplication(opened) {
       replication = opened;
@@ -259,7 +265,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
           return replication?.hasPlacement() ? replicated : undefined;
         },
         nodes,
-        refuse: unreplicated.http.refuse,
+        refusing: unreplicated,
         worker: { forward: (request, response) => forwarder.request(request, response), isTracing },
         hasAccounts,
         lmof: (socket) => forwarder.connection(socket),

@@ -13,8 +13,8 @@ import type { Durability } from '../../base/store/blob-store.js';
 import { type Chunking, defaultChunking } from '../../format/chunk/chunking.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
 
-/** The protocols that a listener serves. `all`, the default, serves every protocol on one port. */
-export type Protocol = 'all' | 'grpc' | 'http';
+/** The protocols that a listener serves. `all`, the default, serves every protocol but S3 on one port. */
+export type Protocol = 'all' | 'grpc' | 'http' | 's3';
 
 export interface ListenAddress {
   readonly protocol: Protocol;
@@ -221,7 +221,6 @@ export const defaultKeepSeconds = 4 * 3600;
 /** Fills in the defaults for missing settings. */
 export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig {
   return {
-    listen: [{ protocol: 'all', host: '127.0.0.1', port: 9000 }],
     data: './cairn-data',
     nodeId: 'node-1',
     role: 'both',
@@ -284,7 +283,15 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     bucket: undefined,
     upstream: undefined,
     ...settings,
+    listen: withMainListener(settings.listen ?? []),
   };
+}
+
+/** S3 adds to the other listeners, so it replaces no default, and comes last. */
+function withMainListener(listen: readonly ListenAddress[]): ListenAddress[] {
+  const others = listen.filter(({ protocol }) => protocol !== 's3');
+  const main = others.length > 0 ? others : [{ protocol: 'all', host: '127.0.0.1', port: 9000 } as const];
+  return [...main, ...listen.filter(({ protocol }) => protocol === 's3')];
 }
 
 /** The properties of a metadata engine that are known before it is opened. */
@@ -315,6 +322,7 @@ export function isStateless(config: Pick<ServerConfig, 'meta' | 'bucket'>): bool
 
 /** The default name of a stateless server. It differs between the servers of a machine, and survives a restart. */
 export function statelessNodeId({ data, listen, advertise }: ServerConfig): string {
-  const place = createHash('sha256').update(JSON.stringify([resolve(data), listen, advertise]));
+  const main = listen.filter(({ protocol }) => protocol !== 's3');
+  const place = createHash('sha256').update(JSON.stringify([resolve(data), main, advertise]));
   return `${hostname().replace(/[^\w.-]/g, '-')}-${place.digest('hex').slice(0, 6)}`;
 }

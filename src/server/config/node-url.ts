@@ -19,7 +19,9 @@ export function nodeUrl(
   { advertise, raft }: Pick<ServerConfig, 'advertise' | 'raft'>,
   listeners: readonly Listening[],
 ) {
-  const url = new URL((listeners.find(({ protocol }) => protocol !== 'http') ?? listeners[0]!).url);
+  const url = new URL(
+    (listeners.find(({ protocol }) => protocol === 'all' || protocol === 'grpc') ?? listeners[0]!).url,
+  );
   if (advertise !== undefined) {
     url.hostname = advertise.ip.includes(':') ? `[${advertise.ip}]` : advertise.ip;
     url.port = `${advertise.port}`;

@@ -4,18 +4,22 @@ import { type GatewayName, gatewayNames } from '../../api/gateway/gateway-deps.j
 import { CairnError } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import { type Chunking, createCutter, defaultChunking } from '../../format/chunk/chunking.js';
-import type { ListenAddress, PeerAddress, RaftConfig } from './config.js';
+import type { ListenAddress, PeerAddress, Protocol, RaftConfig } from './config.js';
 
-const addressPattern = /^(?:(?<protocol>[a-z]+)=)?(?:\[(?<ipv6>[0-9a-fA-F:.]+)\]|(?<host>[^:[\]=]+)):(?<port>\d{1,5})$/;
+const addressPattern =
+  /^(?:(?<protocol>all|grpc|http|s3)=)?(?:\[(?<ipv6>[0-9a-fA-F:.]+)\]|(?<host>[^:[\]=]+)):(?<port>\d{1,5})$/;
 
 /** Parses `[protocol=]HOST:PORT`, with IPv6 as `[::1]:9000`. */
 export function parseListenAddress(text: string): ListenAddress {
   const found = addressPattern.exec(text)?.groups;
-  const protocol = found?.protocol ?? 'all';
+  const protocol = (found?.protocol ?? 'all') as Protocol;
   const host = found?.ipv6 ?? found?.host;
   const port = Number(found?.port);
-  if (host === undefined || port > 65_535 || (protocol !== 'all' && protocol !== 'grpc' && protocol !== 'http')) {
-    throw invalidSetting(text, 'listen address: expected HOST:PORT, [IPV6]:PORT, grpc=HOST:PORT or http=HOST:PORT');
+  if (host === undefined || port > 65_535) {
+    throw invalidSetting(
+      text,
+      'listen address: expected HOST:PORT, [IPV6]:PORT, grpc=HOST:PORT, http=HOST:PORT or s3=HOST:PORT',
+    );
   }
   return { protocol, host, port };
 }

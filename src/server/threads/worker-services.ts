@@ -98,7 +98,7 @@ export interface WorkerServices {
   };
 }
 
-interface AuthService extends Pick<Authorizer, 'admit' | 'readmit'>, Pick<Sharing, 'verifyNode'> {
+interface AuthService extends Pick<Authorizer, 'admit' | 'readmit'>, Pick<Sharing, 'verifyNode' | 'tokensWithClaims'> {
   /** `headers` are those that can hold tokens. `session` is the worker's number for the call's HTTP/2 session. */
   admitCall(method: string, headers: Record<string, string>, caller: Caller, session?: number): ReturnType<Admission>;
   sessionEnded(session: number): void;
@@ -132,6 +132,8 @@ export interface Sharing {
   readonly audit?: RecordAudit | undefined;
   /** See `NodeAuthorizerDeps.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
+  /** See `SignedTokens.withClaims`. */
+  tokensWithClaims(claims: string): Promise<string[]>;
   readonly gateways: SharedGateways;
   /** See `HttpDeps.allPaths`. */
   readonly allPaths: readonly RoutePath[];
@@ -218,7 +220,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
   return { deps, shares, serve, release };
 }
 
-function authService({ authorizer, admit, verifyNode }: Sharing): AuthService {
+function authService({ authorizer, admit, verifyNode, tokensWithClaims }: Sharing): AuthService {
   /** Stand-ins for the worker's HTTP/2 sessions, to which transport tokens are bound. */
   const sessions = new Map<number, object>();
   const sessionOf = (id: number) => {
@@ -228,6 +230,7 @@ function authService({ authorizer, admit, verifyNode }: Sharing): AuthService {
   };
   return {
     verifyNode,
+    tokensWithClaims,
     admit: (...args) => authorizer.admit(...args),
     readmit: (...args) => authorizer.readmit(...args),
     admitCall: (method, headers, caller, session) =>

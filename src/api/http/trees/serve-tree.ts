@@ -32,7 +32,7 @@ import { respondToCondition } from '../content-response.js';
 import { contentTypeOf } from '../content-type.js';
 import type { Exchange } from '../exchange.js';
 import { generatedResponse } from '../generated-response.js';
-import { type HeldResponseDeps, heldResponse, holdContent } from '../held-response.js';
+import { type HeldResponseDeps, heldBlobResponse, heldResponse, holdContent } from '../held-response.js';
 import { htmlIndex } from '../html-index.js';
 import { type ContentRequest, isWholeGet, type OpenContent } from '../open-content.js';
 import { passivePage } from '../passive-page.js';
@@ -113,11 +113,11 @@ const resolvedFiles = boundedMap<string, Digest>(resolvedPathsCountMax);
 /** What a path leads to: a file, or the directory with these names. */
 type FoundEntry = { readonly file: Digest } | { readonly reader: TreeReader; readonly directory: readonly string[] };
 
-/** `path` is the text of the parsed path. */
-async function findEntry(
-  { store }: ServeTreeDeps,
+/** `path` is the text of the parsed path. Throws `not_found`. */
+export async function findEntry(
+  { store }: Pick<ServeTreeDeps, 'store'>,
   request: ContentRequest,
-  tree: ServedTree,
+  tree: Pick<ServedTree, 'root' | 'name'>,
   { names, endsInSlash }: TreePath,
   path: string,
 ): Promise<FoundEntry> {
@@ -211,22 +211,17 @@ async function serveListing(
 const indexVersion = 2;
 const listingVersion = 1;
 
-function serveFile(
+async function serveFile(
   deps: ServeTreeDeps,
   exchange: Exchange,
   tree: ServedTree,
   file: Digest,
   name: string,
 ): Promise<HttpResponse> {
-  const serving = serveBlob(deps, exchange, file.hash, viewOf(tree, file, name)).catch((error) =>
+  const response = await serveBlob(deps, exchange, file.hash, viewOf(tree, file, name)).catch((error) =>
     rethrowAsLost(error, JSON.stringify(name)),
   );
-  if (file.size < heldReadBytesMin || exchange.method === 'HEAD') return serving;
-  // An open blob does not survive its deletion if it consists of chunks, or is on another node.
-  return serving.then(async (response) => {
-    if (response.body === undefined || Number(response.headers['content-length']) < heldReadBytesMin) return response;
-    return heldResponse(await holdContent(deps, exchange, { kind: 'blob', hash: file.hash }), () => serving);
-  });
+  return file.size < heldReadBytesMin ? response : heldBlobResponse(deps, exchange, file.hash, response);
 }
 
 function viewOf({ headers }: ServedTree, { size }: Digest, name: string): BlobView {

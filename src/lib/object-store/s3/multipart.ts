@@ -2,12 +2,13 @@
 // leaves.
 
 import { bucketLimits } from '../../../base/limits/bucket.js';
+import { escapeXml } from '../../../base/text/escape-xml.js';
 import type { ReadableBody, S3Response } from './exchange.js';
 import { isRefusal } from './refusal.js';
 import { readXml, requireEtag, requireText } from './responses.js';
 import type { S3Calls } from './s3-calls.js';
 import type { UploadOptions } from './upload-options.js';
-import { childrenNamed, encodeXml, textOf } from './xml.js';
+import { childrenNamed, textOf } from './xml.js';
 
 /** S3's limit. */
 const objectPartsCountMax = 10_000;
@@ -80,7 +81,7 @@ async function sendParts(
 
 function partElement(number: number, etag: string, crc32: string | undefined): string {
   const checksum = crc32 === undefined ? '' : `<ChecksumCRC32>${crc32}</ChecksumCRC32>`;
-  return `<Part><PartNumber>${number}</PartNumber><ETag>${encodeXml(etag)}</ETag>${checksum}</Part>`;
+  return `<Part><PartNumber>${number}</PartNumber><ETag>${escapeXml(etag)}</ETag>${checksum}</Part>`;
 }
 
 /** A whole number of MiB, large enough to stay within the limit on the number of parts. */

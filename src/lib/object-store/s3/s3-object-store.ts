@@ -5,6 +5,7 @@ import { concurrently } from '../../../base/async/concurrently.js';
 import { assert } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
 import type { ByteRange } from '../../../base/range.js';
+import { escapeXml } from '../../../base/text/escape-xml.js';
 import type {
   GetOptions,
   ObjectCallOptions,
@@ -20,7 +21,7 @@ import { isRefusal, RefusedCall } from './refusal.js';
 import { bytesOfRange, readXml, requireAllDeleted, requireEtag, requireText } from './responses.js';
 import { S3Calls, type S3Deps } from './s3-calls.js';
 import type { UploadOptions } from './upload-options.js';
-import { childrenNamed, encodeXml, textOf } from './xml.js';
+import { childrenNamed, textOf } from './xml.js';
 
 /** Single deletes in flight, on a server without batch deletes. */
 const objectDeletesConcurrencyMax = 16;
@@ -105,7 +106,7 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async #deleteTogether(names: readonly string[]): Promise<void> {
-    const keys = names.map((name) => `<Object><Key>${encodeXml(this.#folder + name)}</Key></Object>`);
+    const keys = names.map((name) => `<Object><Key>${escapeXml(this.#folder + name)}</Key></Object>`);
     const body = Buffer.from(`<Delete><Quiet>true</Quiet>${keys.join('')}</Delete>`);
     const headers = { 'content-type': 'application/xml' };
     // S3 requires a checksum on this request.

@@ -38,7 +38,3 @@ export function childrenNamed(element: XmlElement, name: string): readonly XmlEl
 export function textOf(element: XmlElement, name: string): string | undefined {
   return element.children.find((child) => child.name === name)?.text;
 }
-
-export function encodeXml(text: string): string {
-  return text.replace(/[&<>"\r]/g, (character) => `&#${character.charCodeAt(0)};`);
-}

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { childrenNamed, encodeXml, parseXml, textOf } from '../../../../src/lib/object-store/s3/xml.js';
+import { escapeXml } from '../../../../src/base/text/escape-xml.js';
+import { childrenNamed, parseXml, textOf } from '../../../../src/lib/object-store/s3/xml.js';
 
 describe('parseXml', () => {
   it('reads elements and their text, and skips other markup', () => {
@@ -14,7 +15,7 @@ describe('parseXml', () => {
 
   it('decodes entities exactly once', () => {
     const text = 'a<b>&"c" \'d\' &amp; \u{1f600}';
-    expect(parseXml(`<a>${encodeXml(text)}</a>`).text).toBe(text);
+    expect(parseXml(`<a>${escapeXml(text)}</a>`).text).toBe(text);
     expect(parseXml('<a>&lt;&gt;&amp;lt;&quot;&apos;&#65;&#x1F600;<![CDATA[<b>&lt;]]></a>').text).toBe(
       '<>&lt;"\'A\u{1f600}<b>&lt;',
     );

@@ -1,0 +1,91 @@
+// What the calls of S3 need of a bucket, and how an object appears in them. Listings and reads take an object's ETag and time from
+// the same functions.
+
+import type { Eventual } from '../../base/async/eventual.js';
+import { formatHttpDate } from '../../base/clock.js';
+import { type BlobHash, hashHex } from '../../base/digest.js';
+import { type DelimitedPage, type DelimitedRequest, folderOf } from '../../base/names/delimited-listing.js';
+import { comparePaths } from '../../format/tree/tree-item.js';
+import { namespacesOf } from '../auth/grants.js';
+import { authorizeName, type Principal } from '../auth/principal.js';
+import type { Content } from '../http/content-response.js';
+import type { ContentRequest, OpenContent } from '../http/open-content.js';
+import { passivePage } from '../http/passive-page.js';
+import type { ResponseHeaders } from '../http/response.js';
+import { S3Error } from './s3-error.js';
+
+export interface S3Object {
+  readonly key: string;
+  readonly size: number;
+  /** Changes with the content. */
+  readonly hash: BlobHash;
+  /** When the version was stored, in Unix milliseconds. */
+  readonly storedAt: number;
+}
+
+export interface OpenObject extends OpenContent {
+  /** The blob that a long response must hold. A file holds itself. */
+  readonly blob?: BlobHash;
+}
+
+export interface ObjectPage extends DelimitedPage<S3Object> {
+  /** Follows the last key in the marker of the next page. */
+  readonly markerSuffix?: string | undefined;
+}
+
+export interface Bucket {
+  /** Authorizes and opens. Throws `NoSuchKey` only if the key is known to be missing. */
+  open(request: ContentRequest, key: string): Eventual<OpenObject>;
+  /** `after` is any text, or a marker that this bucket has returned. Shows only what the caller may read. */
+  list(request: ContentRequest, page: DelimitedRequest): Promise<ObjectPage>;
+}
+
+/** Tools take an ETag for the content's MD5 unless it has a dash, as that of an upload in parts does. */
+export function objectTag({ hash }: Pick<S3Object, 'hash'>): string {
+  return `"${hashHex(hash)}-1"`;
+}
+
+/** In whole seconds, because `Last-Modified` has no more. */
+export function objectTime({ storedAt }: Pick<S3Object, 'storedAt'>): number {
+  return Math.floor(storedAt / 1000) * 1000;
+}
+
+export function objectContent(object: S3Object, contentType: string, more?: ResponseHeaders): Content {
+  const [tag, modifiedAt] = [objectTag(object), objectTime(object)];
+  const headers = {
+    etag: tag,
+    'last-modified': formatHttpDate(modifiedAt),
+    // rclone compares this time, and so notices two versions within one second.
+    'x-amz-meta-mtime': (object.storedAt / 1000).toFixed(3),
+    'accept-ranges': 'bytes',
+    'cache-control': 'private, no-cache',
+    'x-content-type-options': 'nosniff',
+    ...passivePage,
+    ...more,
+  };
+  return { size: object.size, tag, modifiedAt, contentType, headers };
+}
+
+export function noSuchKey(key: string, hint = ''): S3Error {
+  return new S3Error('NoSuchKey', `there is no key ${JSON.stringify(key)}${hint}`);
+}
+
+/**
+ * The namespaces that a listing may show, or undefined for all. Throws like `authorizeName` if it could show no name with this
+ * prefix, since an empty listing would say that there is none.
+ */
+export function readableNamespaces(principal: Principal, prefix: string): string[] | undefined {
+  const within = namespacesOf(principal, 'read', prefix);
+  if (within?.some((namespace) => namespace.startsWith(prefix)) === false) authorizeName(principal, 'read', prefix);
+  return within;
+}
+
+/**
+ * Turns any marker into the `after` of a `DelimitedRequest`. Undefined if no key with the prefix follows it. S3 omits a folder
+ * that the marker lies in.
+ */
+export function afterWithin(request: DelimitedRequest): string | undefined {
+  const { prefix, after } = request;
+  if (after.startsWith(prefix)) return folderOf(after, request) ?? after;
+  return comparePaths(after, prefix) < 0 ? '' : undefined;
+}

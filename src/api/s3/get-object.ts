@@ -1,0 +1,92 @@
+// GetObject and HeadObject. The functions of Cairn's own routes evaluate conditions and ranges. This file adds where S3 differs.
+
+import type { Eventual } from '../../base/async/eventual.js';
+import { andThen } from '../../base/async/eventual.js';
+import { CairnError } from '../../base/errors.js';
+import { isAnonymous } from '../auth/principal.js';
+import type { RequestHead } from '../http/conditions.js';
+import { type ContentResponse, contentResponse, respondToCondition } from '../http/content-response.js';
+import type { Exchange } from '../http/exchange.js';
+import { type HeldResponseDeps, heldBlobResponse } from '../http/held-response.js';
+import { type ContentRequest, closeSource, contentBody } from '../http/open-content.js';
+import type { HttpResponse, ResponseHeaders } from '../http/response.js';
+import type { Bucket, OpenObject } from './bucket.js';
+
+/** The headers that a parameter `response-NAME` replaces. */
+const overridable = [
+  'cache-control',
+  'content-disposition',
+  'content-encoding',
+  'content-language',
+  'content-type',
+  'expires',
+];
+
+export const objectParameters = ['versionId', ...overridable.map((name) => `response-${name}`)];
+
+export async function getObject(
+  deps: HeldResponseDeps,
+  exchange: Exchange,
+  bucket: Bucket,
+  key: string,
+): Promise<HttpResponse> {
+  const overrides = overridesOf(exchange);
+  const opened = await bucket.open(exchange, key);
+  const { source, blob } = opened;
+  let planned: ContentResponse;
+  try {
+    planned = planResponse(deps, exchange, opened);
+  } catch (error) {
+    await closeSource(source);
+    throw error;
+  }
+  const body = source && (await contentBody(exchange, source, exchange.method === 'HEAD' ? [] : planned.parts));
+  const response = { status: planned.status, headers: { ...planned.headers, ...overrides }, body };
+  return blob === undefined ? response : heldBlobResponse(deps, exchange, blob, response);
+}
+
+/** For the GET fast path, which knows only HTTP's own rules. Undefined for a request in which S3's might differ. */
+export function openObject(request: ContentRequest, bucket: Bucket, key: string): Eventual<OpenObject | undefined> {
+  const range = request.header('range');
+  const isPlain =
+    (range === undefined || (request.method === 'GET' && !range.includes(','))) &&
+    request.header('if-none-match') === undefined &&
+    overridable.every((name) => !request.query.has(`response-${name}`));
+  if (!isPlain) return undefined;
+  return andThen(bucket.open(request, key), (opened) =>
+    range === undefined || opened.content.size > 0 ? opened : andThen(closeSource(opened.source), () => undefined),
+  );
+}
+
+function planResponse({ random }: HeldResponseDeps, exchange: Exchange, { content }: OpenObject): ContentResponse {
+  const request = asHttpRequest(exchange);
+  const unmodified = respondToCondition(request, content.tag, content.headers, content.modifiedAt);
+  if (unmodified !== undefined) return { ...unmodified, parts: [] };
+  if (content.size === 0 && /^bytes=\d/.test(request.header('range') ?? ''))
+    throw new CairnError('out_of_range', 'the object is empty');
+  return contentResponse(request, random, content);
+}
+
+/** S3 applies a range to HEAD too, ignores a list of ranges, and accepts an ETag without its quotes. */
+function asHttpRequest(exchange: Exchange): RequestHead {
+  return {
+    method: 'GET',
+    header(name) {
+      const value = exchange.header(name);
+      if (name === 'range') return value?.includes(',') ? undefined : value;
+      return name.endsWith('-match') ? value?.replace(/^[\w-]+$/, '"$&"') : value;
+    },
+  };
+}
+
+function overridesOf({ query, principal }: Exchange): ResponseHeaders {
+  const headers: Record<string, string> = {};
+  for (const name of overridable) {
+    const value = query.get(`response-${name}`);
+    if (value === null) continue;
+    if (isAnonymous(principal)) throw new CairnError('invalid_argument', `response-${name} needs a signed request`);
+    if (/\p{Cc}/u.test(value)) throw new CairnError('invalid_argument', `response-${name} has a control character`);
+    headers[name] = Buffer.from(value).toString('latin1');
+  }
+  return headers;
+}

@@ -1,0 +1,168 @@
+// Verifies AWS Signature Version 4, in the Authorization header or in a presigned URL, and returns the token whose secret has
+// signed the request. Whether that token is valid, and what it may read, is left to the authorizer.
+
+import { createHmac, hash, timingSafeEqual } from 'node:crypto';
+import type { Eventual } from '../../base/async/eventual.js';
+import { type Clock, formatTime, parseTime } from '../../base/clock.js';
+import { accessLimits } from '../../base/limits/access.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
+import { s3KeysOf } from '../auth/s3-keys.js';
+import type { SignedRequest } from '../http/dialect.js';
+import { decodePart } from '../http/v1/api-route.js';
+import { S3Error } from './s3-error.js';
+
+/** Amazon's limits: for the difference between the clocks, and for the lifetime of a presigned URL. */
+const skewMillisecondsMax = 15 * 60_000;
+const presignedSecondsMax = 7 * 24 * 3600;
+
+const algorithm = 'AWS4-HMAC-SHA256';
+const emptyPayloadHash = hash('sha256', '');
+const headerPattern = /^AWS4-HMAC-SHA256 +Credential=([^\s,]*), *SignedHeaders=([^\s,]*), *Signature=(\S*)$/;
+const credentialPattern = /^([^/]+)\/((\d{8})\/[^/]*\/s3\/aws4_request)$/;
+const createKeys = 'create keys with `cairn token create --s3`';
+
+export interface SignatureDeps {
+  readonly clock: Pick<Clock, 'now'>;
+  /** See `SignedTokens.withClaims`. */
+  tokensWithClaims(claims: string): Promise<readonly string[]>;
+}
+
+/** What a request states about its signature. */
+interface Statement {
+  /** `KEY_ID/DATE/REGION/s3/aws4_request` */
+  readonly credential: string;
+  readonly signedHeaders: string;
+  readonly signature: string;
+  /** As in `20260105T100000Z`. */
+  readonly time: string;
+  readonly payloadHash: string;
+  /** Only a presigned URL has it. */
+  readonly expires?: string;
+}
+
+interface Signer {
+  readonly authorization: string;
+  readonly signingKey: Buffer;
+}
+
+export class SignatureCheck {
+  /** By credential. Only a valid signature adds an entry. */
+  readonly #signers = boundedMap<string, Signer>(accessLimits.credentialCacheCountMax);
+
+  constructor(private readonly deps: SignatureDeps) {}
+
+  /** Returns `Bearer TOKEN`, or undefined for a request without a signature. Throws `unauthenticated`. */
+  authorizationOf(request: SignedRequest): Eventual<string | undefined> {
+    const statement = statementOf(request);
+    if (statement === undefined) return undefined;
+    const { credential, signature, time } = statement;
+    const [, keyId, scope, day] = credentialPattern.exec(credential) ?? [];
+    if (keyId === undefined || scope === undefined) throw malformed('its credential is not for the service s3');
+    if (!time.startsWith(`${day}T`)) throw malformed('its credential is for another day than X-Amz-Date');
+    checkTime(statement, this.deps.clock.now());
+    const texts = canonicalRequests(request, statement).map(
+      (canonical) => `${algorithm}\n${time}\n${scope}\n${hash('sha256', Buffer.from(canonical, 'latin1'))}`,
+    );
+    const given = Buffer.from(signature, 'hex');
+    const hasSigned = ({ signingKey }: Signer) =>
+      given.length === 32 && texts.some((text) => timingSafeEqual(hmac(signingKey, text), given));
+    const known = this.#signers.get(credential);
+    if (known !== undefined && hasSigned(known)) return known.authorization;
+    return this.#signersOf(keyId, scope).then((signers) => {
+      const signer = signers.find(hasSigned);
+      if (signer === undefined) {
+        const causes = 'the secret is wrong, its signing key was rotated, or a proxy has changed the host or the path';
+        throw new S3Error('SignatureDoesNotMatch', `the signature is wrong: ${causes}`);
+      }
+      this.#signers.set(credential, signer);
+      return signer.authorization;
+    });
+  }
+
+  async #signersOf(keyId: string, scope: string): Promise<Signer[]> {
+    const tokens = await this.deps.tokensWithClaims(keyId);
+    if (tokens.length === 0) throw new S3Error('InvalidAccessKeyId', `the key id is not one of Cairn's: ${createKeys}`);
+    return tokens.map((token) => ({
+      authorization: `Bearer ${token}`,
+      signingKey: scope.split('/').reduce(hmac, Buffer.from(`AWS4${s3KeysOf(token).secretAccessKey}`)),
+    }));
+  }
+}
+
+function hmac(key: Buffer, text: string): Buffer {
+  return createHmac('sha256', key).update(text).digest();
+}
+
+function statementOf(request: SignedRequest): Statement | undefined {
+  const { query } = request;
+  const header = request.header('authorization');
+  if (header !== undefined) {
+    const [, credential, signedHeaders = '', signature = ''] = headerPattern.exec(header) ?? [];
+    if (credential === undefined) throw otherAlgorithm();
+    const time = request.header('x-amz-date') ?? formatTime(parseTime(request.header('date') ?? '') || 0);
+    const payloadHash = request.header('x-amz-content-sha256') ?? emptyPayloadHash;
+    return { credential, signedHeaders, signature, time: time.replace(/[-:]/g, ''), payloadHash };
+  }
+  if (!query.has('X-Amz-Algorithm') && !query.has('X-Amz-Signature') && !query.has('Signature')) return undefined;
+  if (query.get('X-Amz-Algorithm') !== algorithm) throw otherAlgorithm();
+  const field = (name: string) => query.get(`X-Amz-${name}`) ?? '';
+  return {
+    credential: field('Credential'),
+    signedHeaders: field('SignedHeaders'),
+    signature: field('Signature'),
+    time: field('Date'),
+    payloadHash: field('Content-Sha256') || 'UNSIGNED-PAYLOAD',
+    expires: field('Expires'),
+  };
+}
+
+function checkTime({ time, expires }: Statement, now: number): void {
+  const signedAt = parseTime(time.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z'));
+  if (Number.isNaN(signedAt)) throw malformed('X-Amz-Date is invalid');
+  if (signedAt - now > skewMillisecondsMax || (expires === undefined && now - signedAt > skewMillisecondsMax)) {
+    const message = `the request was signed at ${formatTime(signedAt)}, but the server's time is ${formatTime(now)}`;
+    throw new S3Error('RequestTimeTooSkewed', message);
+  }
+  if (expires === undefined) return;
+  if (!/^\d+$/.test(expires) || Number(expires) > presignedSecondsMax)
+    throw malformed(`X-Amz-Expires must be at most ${presignedSecondsMax} seconds`);
+  const end = signedAt + 1000 * Number(expires);
+  if (now > end) throw new S3Error('AccessDenied', `the URL has expired at ${formatTime(end)}`);
+}
+
+/** The path has one canonical form, but some clients sign it as they send it. Both forms name the same key. */
+function canonicalRequests(request: SignedRequest, { signedHeaders, payloadHash }: Statement): string[] {
+  const { method, path, query } = request;
+  const names = signedHeaders.split(';');
+  if (!names.includes('host')) throw malformed('it must cover the Host header');
+  const headerLine = (name: string) => {
+    const value = (name === 'host' && request.header(':authority')) || request.header(name);
+    return `${name}:${(typeof value === 'string' ? value : '').trim().replace(/[ \t]+/g, ' ')}\n`;
+  };
+  const parameters = [...query]
+    .filter(([name]) => name !== 'X-Amz-Signature')
+    // NUL sorts before every character of a name.
+    .map(([name, value]) => `${uriEncode(name)}\0${uriEncode(value)}`)
+    .sort()
+    .join('&')
+    .replaceAll('\0', '=');
+  const rest = `${parameters}\n${names.map(headerLine).join('')}\n${signedHeaders}\n${payloadHash}`;
+  return [...new Set([encodeKey(decodePart(path)), path])].map((form) => `${method}\n${form}\n${rest}`);
+}
+
+function uriEncode(text: string): string {
+  return encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
+}
+
+/** Percent-encodes all but the unreserved characters of RFC 3986 and the slash. */
+export function encodeKey(key: string): string {
+  return /^[\w./~-]*$/.test(key) ? key : uriEncode(key).replaceAll('%2F', '/');
+}
+
+function otherAlgorithm(): S3Error {
+  return malformed(`it must be of version 4 (${algorithm}, or "s3v4"); ${createKeys}`);
+}
+
+function malformed(why: string): S3Error {
+  return new S3Error('AuthorizationHeaderMalformed', `the signature is not accepted: ${why}`);
+}
