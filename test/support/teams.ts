@@ -163,6 +163,8 @@ export class TeamCaller {
 }
 
 export interface Teams {
+  /** The address of the S3 listener. */
+  readonly s3Url: string;
   readonly url: string;
   readonly root: TeamCaller;
   as(token: string | undefined, url?: string): TeamCaller;
@@ -180,7 +182,18 @@ export async function startTeams(data: string, settings: Partial<ServerConfig> =
     await admin.addAccount({ name: 'root', roles: ['admin'] });
     return admin.createToken({ account: 'root' });
   });
-  const { server, url } = await serve(undefined, { data, durability: 'memory', gateways: gatewayNames, ...settings });
+  const anywhere = { host: '127.0.0.1', port: 0 };
+  const listen = [
+    ...(settings.listen ?? [{ protocol: 'all', ...anywhere } as const]),
+    { protocol: 's3', ...anywhere } as const,
+  ];
+  const { server, url } = await serve(undefined, {
+    data,
+    durability: 'memory',
+    gateways: gatewayNames,
+    ...settings,
+    listen,
+  });
   const callers: TeamCaller[] = [];
   const as: Teams['as'] = (presented, at = url) => {
     callers.push(new TeamCaller(at, presented));
@@ -190,6 +203,7 @@ export async function startTeams(data: string, settings: Partial<ServerConfig> =
   const accounts = await root.client.accounts();
   return {
     url,
+    s3Url: server.listeners.at(-1)!.url,
     root,
     as,
     overWebSocket(caller) {

@@ -1,0 +1,313 @@
+// Reads of objects, signatures and refusals, through the GET fast path and the general handler, with and without workers.
+
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import aws4 from 'aws4';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { s3KeysOf } from '../../../src/api/auth/s3-keys.js';
+import { connect } from '../../../src/client/connect.js';
+import { serverConfig, statelessNodeId } from '../../../src/server/config/config.js';
+import { startServer } from '../../../src/server/embedded-server.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { flipInLog } from '../../support/damage-blobs.js';
+import { ask } from '../../support/http-client.js';
+import { seededRandom } from '../../support/random.js';
+import { S3Client, type S3Request } from '../../support/s3-client.js';
+import { suiteDirectory } from '../../support/suite-directory.js';
+import { startTeams, type TeamCaller, type Teams } from '../../support/teams.js';
+import { clientOf, storeTree } from './odd-names.js';
+
+const directory = suiteDirectory('s3');
+const content = '0123456789';
+const amzDate = (milliseconds: number) => new Date(milliseconds).toISOString().replace(/[-:]|\.\d+/g, '');
+
+describe.each([0, 2])('with %i workers', (workers) => {
+  const [data, auditLog] = [join(directory, `data-${workers}`), join(directory, `audit-${workers}`)];
+  let teams: Teams;
+  const putFile = (name: string, text: string) => teams.root.http(`PUT /files/${name}`, text);
+  /** A new connection begins on the fast path. */
+  const as = (caller: Pick<TeamCaller, 'token'> = teams.root) => {
+    const client = clientOf(teams, caller);
+    onTestFinished(() => client.close());
+    return client;
+  };
+
+  beforeAll(async () => {
+    teams = await startTeams(data, { workers, auditLog });
+    await putFile('ml/a.txt', content);
+    await putFile('ml/empty', '');
+    await storeTree(teams.root, 'ml/set', { 'a.txt': content, empty: '', 'folder/b': 'b' });
+  });
+  afterAll(() => teams.close());
+
+  describe.each(['files/ml/', 'trees/ml/set@1/', 'trees/ml/set@latest/'])('an object in %s', (folder) => {
+    const [key, bucket, prefix] = [`${folder}a.txt`, folder.slice(0, 5), `${folder.slice(6)}a.txt`];
+
+    it('has the same size, ETag and time in a listing and in both reads', async () => {
+      const [listed] = (await as().list(bucket, { prefix })).objects;
+      for (const method of ['GET', 'HEAD']) {
+        const { headers, text } = await as().send(key, { method, headers: { 'accept-encoding': 'gzip, zstd' } });
+        const [size, time] = [Number(headers['content-length']), Date.parse(headers['last-modified']!)];
+        expect({ key: prefix, size, etag: headers.etag, time }).toEqual(listed);
+        expect([text, headers['content-type']]).toEqual([method === 'GET' ? content : '', 'text/plain; charset=utf-8']);
+        expect(headers['content-security-policy']).toContain('sandbox');
+      }
+      expect(listed!.etag).toMatch(/^"[0-9a-f]{64}-1"$/);
+    });
+
+    it.each([
+      { range: 'bytes=2-4', want: '206 234' },
+      { range: 'bytes=7-99', want: '206 789' },
+      { range: 'bytes=-2', want: '206 89' },
+      { range: 'bytes=0-1,4-5', want: `200 ${content}` },
+      { range: 'bytes=10-', want: '416 InvalidRange' },
+    ])('gives $want for $range', async ({ range, want }) => {
+      const { status, text, code } = await as().send(key, { headers: { range } });
+      expect(`${status} ${code ?? text}`).toBe(want);
+      const head = await as().send(key, { method: 'HEAD', headers: { range } });
+      expect([head.status, head.text]).toEqual([status, '']);
+      if (code === undefined) expect(head.headers['content-length']).toBe(`${text.length}`);
+    });
+
+    it('has no range if it is empty', async () => {
+      expect(await as().outcome(`${folder}empty`, { headers: { range: 'bytes=0-5' } })).toBe('416 InvalidRange');
+      expect(await as().outcome(`${folder}empty`)).toBe('200');
+    });
+
+    it('obeys conditions', async () => {
+      const { etag = '', 'last-modified': time = '' } = (await as().send(key)).headers;
+      const earlier = new Date(Date.parse(time) - 1000).toUTCString();
+      const cases: [Record<string, string>, string][] = [
+        [{ 'if-match': etag, 'if-unmodified-since': earlier }, '200'],
+        [{ 'if-match': etag.slice(1, -1) }, '200'],
+        [{ 'if-match': '"other"' }, '412 PreconditionFailed'],
+        [{ 'if-none-match': etag.slice(1, -1) }, '304'],
+        [{ 'if-modified-since': time }, '304'],
+        [{ 'if-modified-since': earlier }, '200'],
+        [{ 'if-unmodified-since': time }, '200'],
+        [{ 'if-unmodified-since': earlier }, '412 PreconditionFailed'],
+      ];
+      for (const [headers, want] of cases)
+        expect(await as().outcome(key, { headers }), JSON.stringify(headers)).toBe(want);
+    });
+
+    it('is NoSuchKey only if it is missing', async () => {
+      for (const path of ['b.txt', '', 'a.txt/', 'folder', 'x/../a.txt', '/a.txt'])
+        expect(await as().outcome(folder + path), path).toBe('404 NoSuchKey');
+    });
+
+    it('is served to a presigned URL, over both versions of HTTP, until that expires', async () => {
+      const query = { 'X-Amz-Expires': '60', 'response-content-disposition': 'attachment; filename="ä.txt"' };
+      const url = as().presign(key, { query });
+      for (const version of ['h1', 'h2'] as const) {
+        const { body, headers } = await ask(version, url);
+        expect([`${body}`, `${Buffer.from(headers['content-disposition']!, 'latin1')}`]).toEqual([
+          content,
+          query['response-content-disposition'],
+        ]);
+      }
+      const old = as().presign(key, { query: { ...query, 'X-Amz-Date': amzDate(Date.now() - 120_000) } });
+      const forever = as().presign(key, { query: { 'X-Amz-Expires': '604801' } });
+      const others = [old, forever, url.replace('a.txt?', 'empty?'), url.replace('Expires=60', 'Expires=61')];
+      const codes = others.map(async (each) => /<Code>(\w+)/.exec(`${(await ask('h1', each)).body}`)?.[1]);
+      expect(await Promise.all(codes)).toEqual([
+        'AccessDenied',
+        'AuthorizationHeaderMalformed',
+        'SignatureDoesNotMatch',
+        'SignatureDoesNotMatch',
+      ]);
+    });
+  });
+
+  it('serves the versions of a file, each with its own ETag', async () => {
+    await putFile('ml/versions', 'one');
+    await putFile('ml/versions', 'two');
+    const read = (versionId?: string) => as().send('files/ml/versions', { query: { versionId } });
+    const all = [await read('1'), await read('2'), await read(), await read('null')];
+    expect(all.map(({ text, headers }) => `${text} ${headers['x-amz-version-id']}`)).toEqual([
+      'one 1',
+      'two 2',
+      'two 2',
+      'two 2',
+    ]);
+    for (const name of ['etag', 'x-amz-meta-mtime']) expect(all[0]!.headers[name]).not.toBe(all[1]!.headers[name]);
+    expect([(await read('3')).code, (await read('x')).code]).toEqual(['NoSuchVersion', 'InvalidArgument']);
+  });
+
+  it('streams large objects', async () => {
+    const large = Buffer.from(seededRandom(1).bytes(3 << 20)).toString('hex');
+    await putFile('ml/large', large);
+    await storeTree(teams.root, 'ml/large', { large });
+    for (const key of ['files/ml/large', 'trees/ml/large@1/large'])
+      expect((await as().send(key)).text === large, key).toBe(true);
+  });
+
+  it('gives no 404 and no empty listing for a removed version, or for damage', async () => {
+    const secret = 'content that is about to be damaged';
+    await storeTree(teams.root, 'ml/gone', { a: '1' });
+    await storeTree(teams.root, 'ml/gone', { a: secret });
+    await putFile('ml/damaged', secret);
+    await (await teams.root.client.namedTrees()).delete('ml/gone@1');
+    for (const version of ['ml/gone@1/', 'ml/gone@2000-01-01/', 'ml/never@latest/']) {
+      expect(await as().outcome(`trees/${version}a`)).toBe('410 VersionGone');
+      expect(await as().outcome(`trees/${version}a`, { method: 'HEAD' })).toBe('410');
+      expect(await as().outcome('trees', { query: { prefix: version } })).toBe('410 VersionGone');
+    }
+    await flipInLog(data, Buffer.from(secret));
+    // The second read finds the blob marked as missing.
+    for (const key of ['trees/ml/gone@2/a', 'trees/ml/gone@2/a', 'files/ml/damaged'])
+      expect(await as().outcome(key), key).toBe('500 InternalError');
+    expect(await as().outcome('trees/ml/gone@2/a', { method: 'HEAD' })).not.toBe('404');
+  });
+
+  it('has two buckets', async () => {
+    expect([...(await as().send('')).text.matchAll(/<Name>(\w+)/g)].map(([, name]) => name)).toEqual([
+      'files',
+      'trees',
+    ]);
+    expect(await as().outcome('trees/', { method: 'HEAD' })).toBe('200');
+    expect((await as().send('files', { query: { location: '' } })).text).toMatch(/<LocationConstraint.*>auto</);
+    for (const target of ['blobs', 'blobs/a', 'api/v1/files'])
+      expect(await as().outcome(target)).toBe('404 NoSuchBucket');
+  });
+
+  it('refuses every write, with the commands that write, and every other call', async () => {
+    const writes: [string, S3Request][] = [
+      ['files/ml/a.txt', { method: 'PUT', body: 'new', headers: { 'if-none-match': '*' } }],
+      ['files/ml/a.txt', { method: 'DELETE' }],
+      ['files/ml/a.txt', { method: 'POST', query: { uploads: '' } }],
+      ['files', { method: 'POST', query: { delete: '' }, body: '<Delete/>' }],
+      ['new', { method: 'PUT' }],
+    ];
+    for (const [target, request] of writes) {
+      const { status, code, text } = await as().send(target, request);
+      expect([status, code]).toEqual([405, 'MethodNotAllowed']);
+      expect(text).toMatch(/cairn sync.*cairn file put/);
+    }
+    for (const target of ['', 'files', 'files/ml/a.txt']) {
+      for (const call of [
+        'acl',
+        'tagging',
+        'versions',
+        'versioning',
+        'uploads',
+        'uploadId',
+        'attributes',
+        'partNumber',
+      ])
+        expect(await as().outcome(target, { query: { [call]: '' } }), call).toBe('501 NotImplemented');
+    }
+    expect((await as().send('files/ml/a.txt', { query: { 'x-id': 'GetObject' } })).text).toBe(content);
+  });
+
+  describe('credentials', () => {
+    const key = 'files/ml/a.txt';
+    const withKeys = (keys: ReturnType<typeof s3KeysOf>, request?: S3Request) => {
+      const client = new S3Client(teams.s3Url, keys);
+      return client.outcome(key, request).finally(() => client.close());
+    };
+
+    it('need the secret, even after the key id has been used', async () => {
+      const keys = s3KeysOf(teams.root.token!);
+      expect(await withKeys(keys)).toBe('200');
+      expect(await withKeys({ ...keys, secretAccessKey: 'guess' })).toBe('403 SignatureDoesNotMatch');
+      expect(await withKeys({ ...keys, accessKeyId: 'AKIAEXAMPLE' })).toBe('403 InvalidAccessKeyId');
+      const { secretAccessKey } = s3KeysOf((await teams.scoped({ other: ['read'] })).token!);
+      expect(await withKeys({ ...keys, secretAccessKey })).toBe('403 SignatureDoesNotMatch');
+      const headers = { 'X-Amz-Date': amzDate(Date.now() - 3_600_000) };
+      expect(await withKeys(keys, { headers })).toBe('403 RequestTimeTooSkewed');
+    });
+
+    it('cover the path and the host', async () => {
+      const { host } = new URL(teams.s3Url);
+      const { headers } = aws4.sign({ service: 's3', host, path: `/${key}` }, s3KeysOf(teams.root.token!));
+      const { Host: _, ...signed } = headers as Record<string, string>;
+      const statusOf = async (version: 'h1' | 'h2', path: string, more = {}) =>
+        (await ask(version, `${teams.s3Url}/${path}`, { headers: { ...signed, ...more } })).status;
+      for (const version of ['h1', 'h2'] as const) {
+        const statuses = [key, 'files/ml/empty', `${key}?versionId=1`].map((path) => statusOf(version, path));
+        expect(await Promise.all([...statuses, statusOf(version, key, { host: 'localhost' })])).toEqual([
+          200, 403, 403, 403,
+        ]);
+      }
+    });
+
+    it('of another kind are refused', async () => {
+      const anonymous = as({ token: undefined });
+      for (const authorization of ['AWS key:signature', `Bearer ${teams.root.token}`])
+        expect(await anonymous.outcome(key, { headers: { authorization } })).toBe('400 AuthorizationHeaderMalformed');
+    });
+
+    it('are not needed in a public namespace', async () => {
+      const anonymous = as({ token: undefined });
+      expect(await anonymous.outcome(key)).toBe('403 AccessDenied');
+      await putFile('open/a', content);
+      await (await teams.root.client.access()).setNamespace({ namespace: 'open', isPublic: true });
+      expect([await anonymous.outcome('files/open/a'), await anonymous.outcome(key)]).toEqual([
+        '200',
+        '403 AccessDenied',
+      ]);
+      expect((await anonymous.list('files')).keys).toEqual(['open/a']);
+    });
+
+    it('from the command only read, appear in the audit log, and end with their token', async () => {
+      const args = ['token', 'create', '--s3', '--namespace', 'ml/a.txt', '--token', teams.root.token!];
+      const { stdout, stderr } = await runCairn(args, { server: teams.url });
+      const [, accessKeyId = '', secretAccessKey = ''] =
+        /^export AWS_ACCESS_KEY_ID=([\w-]+)\nexport AWS_SECRET_ACCESS_KEY=([\w-]+)\n/.exec(stdout) ?? [];
+      const [keys, id] = [{ accessKeyId, secretAccessKey }, /token (\w+)/.exec(stderr)![1]!];
+      const client = new S3Client(teams.s3Url, keys);
+      onTestFinished(() => client.close());
+      const outcomes = [key, 'files/ml', 'files/ml/empty', 'trees/ml/set@1/a.txt'].map((each) => client.outcome(each));
+      expect(await Promise.all(outcomes)).toEqual(['200', '404 NoSuchKey', '403 AccessDenied', '403 AccessDenied']);
+      const accounts = await teams.root.client.accounts();
+      for await (const token of accounts.tokens(undefined))
+        if (token.id === id) expect(token.grants).toEqual([{ namespace: 'ml/a.txt', operations: ['read'] }]);
+      await accounts.revokeToken(undefined, id);
+      expect(await withKeys(keys)).toBe('403 InvalidAccessKeyId');
+      const events = async () => (await readFile(auditLog, 'utf8')).split('\n').filter((line) => line.includes(id));
+      await expect
+        .poll(events)
+        .toEqual(expect.arrayContaining([expect.stringMatching(/"use"/), expect.stringMatching(/"refused"/)]));
+      expect(await readFile(auditLog, 'utf8')).not.toContain(secretAccessKey);
+    });
+
+    it('outlast a rotation of the signing key only by its overlap', async () => {
+      const keys = s3KeysOf((await teams.scoped({ ml: ['read'] })).token!);
+      const accounts = await teams.root.client.accounts();
+      await accounts.rotateKey(3600);
+      expect(await withKeys(keys)).toBe('200');
+      await accounts.rotateKey(0);
+      expect(await withKeys(keys)).toMatch(/^403/);
+    });
+  });
+});
+
+it('accepts any key without accounts, on the embedded server, and keeps its host check', async () => {
+  const server = await startServer({ s3Port: 0, logLevel: 'silent' });
+  const [client, s3] = [connect(server.url), new S3Client(server.s3Url!, { accessKeyId: 'a', secretAccessKey: 'b' })];
+  onTestFinished(async () => {
+    client.close();
+    s3.close();
+    await server.close();
+  });
+  await (await client.files()).uploadBatch([{ name: 'a', content: Buffer.from(content) }]);
+  expect((await s3.send('files/a')).text).toBe(content);
+  const { status, body } = await ask('h1', `${server.s3Url}/files/a`, { headers: { host: 'attacker.example' } });
+  expect([status, `${body}`]).toEqual([403, expect.stringContaining('<Code>AccessDenied')]);
+});
+
+it('adds to the default listener, and leaves the name of a stateless server as it is', () => {
+  const withS3 = serverConfig({ listen: [{ protocol: 's3', host: '127.0.0.1', port: 9001 }] });
+  expect(withS3.listen.map(({ protocol, port }) => `${protocol} ${port}`)).toEqual(['all 9000', 's3 9001']);
+  expect(statelessNodeId(withS3)).toBe(statelessNodeId(serverConfig()));
+});
+
+it.each([
+  { flags: ['--listen', 's3=0.0.0.0:0'], cause: 'there are no accounts' },
+  { flags: ['--listen', 's3=127.0.0.1:0', '--cache', '1GiB', '--upstream', 'http://127.0.0.1:1'], cause: 'a tier' },
+])('does not start with $flags', async ({ flags, cause }) => {
+  const args = ['serve', '--data', join(directory, 'refused'), '--workers', '0', '--listen', '127.0.0.1:0', ...flags];
+  const { code, stderr } = await runCairn(args, { ownProcess: true });
+  expect([code === 0, stderr]).toEqual([false, expect.stringContaining(cause)]);
+});
