@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
 export interface Http1Client {
-  /** Sends a request and returns the response body. Fails unless the status is 200. Allows one call per connection. */
+  /** Sends a request and returns the response body. Fails unless the status is 200 or 206. Allows one call per connection. */
   send(request: Uint8Array): Promise<Buffer>;
   close(): void;
 }
@@ -67,7 +67,7 @@ function readResponse(socket: Socket): Promise<Buffer> {
         const end = so.indexOf(headEnd);
         if (end < 0) return;
         const head = so.toString('latin1', 0, end);
-        if (!head.startsWith('HTTP/1.1 200 ')) reject(new Error(`request failed: ${so}`));
+        if (!/^HTTP\/1\.1 20[06] /.test(head)) reject(new Error(`request failed: ${so}`));
         bodyStart = end + headEnd.length;
         whole = bodyStart + Number(/content-length: (\d+)/i.exec(head)?.[1]);
       }

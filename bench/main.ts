@@ -51,6 +51,7 @@ import { rangesByName } from './scenarios/ranges-by-name.js';
 import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
 import { rpcProtocols } from './scenarios/rpc-protocols.js';
+import { s3Reads } from './scenarios/s3-reads.js';
 import { slowSenders } from './scenarios/slow-senders.js';
 import { smallDownloads } from './scenarios/small-reads.js';
 import { smallWrites } from './scenarios/small-writes.js';
@@ -134,6 +135,14 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
     rangesByName(
       directory,
       quick ? { ...briefly, namesCount: 8 } : { mebibytes: 256, namesCount: 1000, seconds: 2 },
+      effort,
+    ),
+  's3-reads': (directory) =>
+    s3Reads(
+      directory,
+      quick
+        ? { rangesCount: 100, keysCount: 200, partsCount: 4 }
+        : { rangesCount: 20_000, keysCount: 100_000, partsCount: 200 },
       effort,
     ),
   'proven-reads': (directory) => provenReads(directory, quick ? 4 : 512, quick ? 64 : 4096, effort),

@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { Router } from '../../src/api/http/router.js';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
@@ -286,6 +287,38 @@ describe.each([0, 3])('with %i workers', (workers) => {
     }
   });
 
+  it('has a case for every route of S3', async () => {
+    const find = vi.spyOn(Router.prototype, 'find');
+    await teams.root.s3('');
+    const { routes } = find.mock.contexts[0] as Router;
+    find.mockRestore();
+    // The rows of `namedOperations` have the objects and the listings, and the next test has the other calls.
+    expect(routes.map(({ route }) => route.path)).toEqual(['/', '/{bucket}', '/{bucket}/', '/{bucket}/{key...}']);
+    for (const { route } of routes) {
+      const { GET: get, ...others } = route.methods;
+      expect(get?.need).toBe('read:name');
+      for (const method of Object.keys(others))
+        expect((await teams.root.s3(route.path.slice(1).replace(/\{.*?\}/g, 'files'), { method })).status).toBe(405);
+    }
+  });
+
+  it.each([
+    { call: 'ListBuckets', target: '', request: {} },
+    { call: 'HeadBucket', target: 'files', request: { method: 'HEAD' } },
+    { call: 'GetBucketLocation', target: 'trees/', request: { query: { location: '' } } },
+  ])('serves $call to the callers that may read anywhere', async ({ target, request }) => {
+    const access = await teams.root.client.access();
+    await access.setNamespace({ namespace: 'open', isPublic: false });
+    try {
+      for (const [name, caller] of Object.entries(callers)) {
+        const mayRead = Object.values(rights[name]!).some((operations) => operations.includes('read'));
+        expect((await caller.s3(target, request)).status, name).toBe(mayRead ? 200 : 403);
+      }
+    } finally {
+      await access.setNamespace({ namespace: 'open', isPublic: true });
+    }
+  });
+
   it('lets a grant for cache keys write no other name', async () => {
     const caller = await teams.scoped({ 'team-a': ['read', 'cache'] });
     const passed: string[] = [];
@@ -396,6 +429,8 @@ describe.each([0, 3])('with secret content and %i workers', (workers) => {
     'GET /cache',
     'GET /nx',
     'LMOF DOWNLOAD',
+    'S3 HeadObject in files',
+    'S3 ListObjects in trees',
   ])('finds the secret in what %s gives to a caller that may read', async (part) => {
     const operation = namedOperations.find(({ rule }) => rule.includes(part))!;
     expect(await secretsFor({ reader: await teams.scoped({ inbox: everything }) }, operation)).not.toEqual([]);

@@ -7,6 +7,7 @@ import { type ClientHttp2Session, connect } from 'node:http2';
 import { createConnection } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { create, type DescMethod, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
+import { s3KeysOf } from '../../src/api/auth/s3-keys.js';
 import { encodeHeader } from '../../src/api/lmof/header.js';
 import { messageTypes } from '../../src/api/lmof/message-types.js';
 import { hashHex } from '../../src/base/digest.js';
@@ -27,6 +28,7 @@ import { LmofClient } from './lmof-client.js';
 import { formHeaders } from './multipart.js';
 import { created } from './named-operations.js';
 import { ruleOf } from './permission-table.js';
+import { S3Client } from './s3-client.js';
 import type { TeamCaller } from './teams.js';
 import { openCall } from './web-socket-call.js';
 
@@ -111,6 +113,7 @@ export class LongCalls {
       messageOf(readFile, { name: 'web/big' }),
     );
     await this.downloadNames();
+    for (const key of ['files/web/big', 'trees/web/tree@latest/big']) await this.#downloadS3(key);
     await this.#follow(StreamService.method.subscribe, { streamKey: 'web/live' });
     const [live] = await once(this.#request('GET /streams/web/live').end(), 'response');
     this.#addOpen('GET /streams', live.resume());
@@ -218,6 +221,19 @@ export class LongCalls {
     const [response] = await once(this.#request(line, headers).end(body), 'response');
     if (response.statusCode >= 300) throw new Error(`${line}: ${response.statusCode}`);
     this.#addPaused(`${line} ${Object.values(headers)}`, response.socket, response);
+  }
+
+  async #downloadS3(key: string): Promise<void> {
+    const { s3Url, token } = this.caller;
+    if (s3Url === undefined) return;
+    const call = request(new S3Client(s3Url, token ? s3KeysOf(token) : undefined).presign(key), {
+      headers: { connection: 'keep-alive' },
+      agent: false,
+    });
+    this.#sockets.push(call.on('error', () => {}));
+    const [response] = await once(call.end(), 'response');
+    if (response.statusCode >= 300) throw new Error(`${key}: ${response.statusCode}`);
+    this.#addPaused(`S3 ${key}`, response.socket, response);
   }
 
   async #downloadRpc<M extends DescMethod>(method: M, message: MessageInitShape<M['input']>): Promise<void> {

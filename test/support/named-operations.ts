@@ -253,6 +253,25 @@ const tusPart = { ...tus, 'upload-offset': '0', 'content-type': 'application/off
 const subscription = (afterEventId: string) =>
   ({ payload: { case: 'subscribe', value: { afterEventId, kinds: Array.of(EventKind.FILE) } } }) as const;
 
+function s3Rows(bucket: string, create: Create, keyOf: (name: string) => string): Row[] {
+  const read =
+    (method: string): Attempt =>
+    async (caller, name) =>
+      passed(await caller.s3(`${bucket}/${keyOf(name)}`, { method }));
+  const list =
+    (query: Record<string, string>): Attempt =>
+    async (caller, name) => {
+      const response = await caller.s3(bucket, { query: { prefix: name, ...query } });
+      return passed(response) && response.text.includes(`<Key>${keyOf(name)}</Key>`);
+    };
+  return [
+    [`S3 GetObject in ${bucket}`, 'read', create, read('GET')],
+    [`S3 HeadObject in ${bucket}`, 'read', create, read('HEAD')],
+    [`S3 ListObjects in ${bucket}`, 'read', create, list({})],
+    [`S3 ListObjectsV2 in ${bucket}`, 'read', create, list({ 'list-type': '2' })],
+  ];
+}
+
 const rows: readonly Row[] = [
   // Files and uploads.
   [
@@ -660,6 +679,9 @@ const rows: readonly Row[] = [
   route('POST /lfs/{repository...}/locks', 'write', nothing, { path: 'a' }, lfs),
   route('POST /lfs/{repository...}/locks/verify', 'write', aLock, {}, lfs),
   route('POST /lfs/{repository...}/locks/{id}/unlock', 'delete', aLock, { force: true }, lfs),
+  // S3.
+  ...s3Rows('files', aFile, (name) => name),
+  ...s3Rows('trees', aTree, (name) => `${name}@latest/a.txt`),
 ];
 
 export const namedOperations: readonly NamedOperation[] = rows.map(([rule, operation, create, attempt]) => ({

@@ -5,11 +5,13 @@ import { request } from 'node:http';
 import { type DescService, type Message, toBinary } from '@bufbuild/protobuf';
 import { ConnectError, createClient, type Interceptor } from '@connectrpc/connect';
 import { createGrpcTransport, type GrpcTransportOptions, Http2SessionManager } from '@connectrpc/connect-node';
+import { s3KeysOf } from '../../src/api/auth/s3-keys.js';
 import { gatewayNames } from '../../src/api/gateway/gateway-deps.js';
 import { connect } from '../../src/client/connect.js';
 import type { GrantInfo, RoleName } from '../../src/client/services/account-client.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
+import { S3Client, type S3Request, type S3Response } from './s3-client.js';
 import { serve } from './served.js';
 import { withWebSocket } from './web-socket-call.js';
 
@@ -89,6 +91,8 @@ function holding(sessions: Http2SessionManager, before: () => Promise<void>): Se
 export class TeamCaller {
   readonly client: ReturnType<typeof connect>;
   probe: Probe | undefined;
+  /** Set for the callers of `Teams`. */
+  s3Url: string | undefined;
   /** Runs when the server has admitted a request, whose body waits for it. */
   beforeBody: (() => Promise<void>) | undefined;
   readonly #sessions: Http2SessionManager;
@@ -138,6 +142,15 @@ export class TeamCaller {
   async get(path: string): Promise<string | number> {
     const { status, text } = await this.http(`GET ${path}`);
     return status < 300 ? text : status;
+  }
+
+  /** Sends a signed request to the S3 listener. */
+  async s3(target: string, { headers, ...request }: S3Request = {}): Promise<S3Response> {
+    const client = new S3Client(this.s3Url!, this.token === undefined ? undefined : s3KeysOf(this.token));
+    const sent = { headers: { ...headers, ...this.probe?.headers }, ...request };
+    const response = await client.send(target, sent).finally(() => client.close());
+    this.probe?.onResponse(Buffer.from(JSON.stringify(response.headers) + response.text));
+    return response;
   }
 
   rpc<Service extends DescService>(service: Service) {
@@ -194,16 +207,17 @@ export async function startTeams(data: string, settings: Partial<ServerConfig> =
     ...settings,
     listen,
   });
+  const s3Url = server.listeners.at(-1)!.url;
   const callers: TeamCaller[] = [];
   const as: Teams['as'] = (presented, at = url) => {
-    callers.push(new TeamCaller(at, presented));
+    callers.push(Object.assign(new TeamCaller(at, presented), { s3Url }));
     return callers.at(-1)!;
   };
   const root = as(token);
   const accounts = await root.client.accounts();
   return {
     url,
-    s3Url: server.listeners.at(-1)!.url,
+    s3Url,
     root,
     as,
     overWebSocket(caller) {

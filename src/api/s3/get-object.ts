@@ -85,8 +85,11 @@ function overridesOf({ query, principal }: Exchange): ResponseHeaders {
     const value = query.get(`response-${name}`);
     if (value === null) continue;
     if (isAnonymous(principal)) throw new CairnError('invalid_argument', `response-${name} needs a signed request`);
-    if (/\p{Cc}/u.test(value)) throw new CairnError('invalid_argument', `response-${name} has a control character`);
-    headers[name] = Buffer.from(value).toString('latin1');
+    if (!/^[\x20-\x7e]*$/.test(value)) {
+      const advice = "encode a file's name as filename*=UTF-8''NAME";
+      throw new CairnError('invalid_argument', `response-${name} must be printable ASCII: ${advice}`);
+    }
+    headers[name] = value;
   }
   return headers;
 }

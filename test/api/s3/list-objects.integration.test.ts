@@ -75,7 +75,7 @@ describe('a listing of files', () => {
 
   it('keeps names text in the XML', async () => {
     const name = 'xml/</Key>&amp;]]>\r\n"';
-    await putFiles(name, 'xml-control/\x01');
+    for (const each of [name, 'xml-control/\x01']) await teams.root.http(`PUT /files/${encodeURIComponent(each)}`, 'x');
     expect(await entries('files', { prefix: 'xml/' })).toEqual([name]);
     expect(await entries('files', { prefix: 'xml-control/', 'encoding-type': 'url' })).toEqual(['xml-control/\x01']);
     expect((await s3.send('files', { query: { prefix: 'xml-control/' } })).text).toContain('/&#1;</Key>');

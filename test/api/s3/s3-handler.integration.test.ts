@@ -97,15 +97,14 @@ describe.each([0, 2])('with %i workers', (workers) => {
     });
 
     it('is served to a presigned URL, over both versions of HTTP, until that expires', async () => {
-      const query = { 'X-Amz-Expires': '60', 'response-content-disposition': 'attachment; filename="ä.txt"' };
+      const query = { 'X-Amz-Expires': '60', 'response-content-disposition': 'attachment; filename="a b.txt"' };
       const url = as().presign(key, { query });
       for (const version of ['h1', 'h2'] as const) {
         const { body, headers } = await ask(version, url);
-        expect([`${body}`, `${Buffer.from(headers['content-disposition']!, 'latin1')}`]).toEqual([
-          content,
-          query['response-content-disposition'],
-        ]);
+        expect([`${body}`, headers['content-disposition']]).toEqual([content, query['response-content-disposition']]);
       }
+      const split = { 'response-content-type': 'a\r\nb: c' };
+      expect(await as().outcome(key, { query: split })).toBe('400 InvalidArgument');
       const old = as().presign(key, { query: { ...query, 'X-Amz-Date': amzDate(Date.now() - 120_000) } });
       const forever = as().presign(key, { query: { 'X-Amz-Expires': '604801' } });
       const others = [old, forever, url.replace('a.txt?', 'empty?'), url.replace('Expires=60', 'Expires=61')];
