@@ -88,7 +88,7 @@ describe('a listing of files', () => {
     const fields = ['Name', 'Prefix', 'Delimiter', 'StartAfter', 'MaxKeys', 'KeyCount', 'ContinuationToken'];
     expect(fields.map(page.field)).toEqual(['files', 'echo/a', '/', 'echo/ ', '2', '2', '']);
     expect([page.isTruncated, page.field('NextContinuationToken')]).toEqual([false, undefined]);
-    const bare = await s3.list('files', { delimiter: '' });
+    const bare = await s3.list('trees', { delimiter: '' });
     expect(['Prefix', 'Marker', 'Delimiter', 'MaxKeys'].map(bare.field)).toEqual(['', '', undefined, '1000']);
   });
 
