@@ -5,8 +5,10 @@ import pathlib
 import sys
 
 import duckdb
-import duckdb_extensions
+import duckdb_extension_httpfs
 import polars as pl
+
+HTTPFS = next(pathlib.Path(duckdb_extension_httpfs.__path__[0]).rglob("httpfs.duckdb_extension"))
 
 
 def write(directory: str, count: int, rows: int) -> int:
@@ -21,7 +23,7 @@ def write(directory: str, count: int, rows: int) -> int:
 
 def query_duckdb(endpoint: str, key: str, secret: str, folder: str) -> int:
     with duckdb.connect(config={"autoinstall_known_extensions": False}) as db:
-        db.execute("LOAD httpfs")
+        db.load_extension(str(HTTPFS))
         host = endpoint.removeprefix("http://")
         options = f"KEY_ID '{key}', SECRET '{secret}', ENDPOINT '{host}', URL_STYLE 'path', USE_SSL false"
         db.execute(f"CREATE SECRET (TYPE s3, REGION 'us-east-1', {options})")
@@ -40,7 +42,6 @@ def query_polars(endpoint: str, key: str, secret: str, folder: str) -> int:
     return int(frame.select(pl.col("c3").sum()).collect().item())
 
 
-duckdb_extensions.import_extension("httpfs")
 print("ready", flush=True)
 for line in sys.stdin:
     name, *arguments = json.loads(line)

@@ -99,7 +99,7 @@ export async function s3Reads(directory: string, sizes: S3Sizes, effort: Effort)
 ${rows.join('\n')}
 
 The same range from \`/files\` with a bearer token takes ${formatNumber(range[3]!)} µs. The bucket \`files\` takes ${formatNumber(beside)} times that (budget: ${formatLimit(beside, 1.3)}).
-${tools ? '' : '\nOmitted: the queries need a `python3` with `duckdb`, `duckdb-extensions`, `duckdb-extension-httpfs` and `polars`.\n'}`;
+${tools ? '' : '\nOmitted: the queries need a `python3` with `duckdb`, `duckdb-extension-httpfs` and `polars`.\n'}`;
   } finally {
     tools?.close();
     await closeAll([cairn, minio]);

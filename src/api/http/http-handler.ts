@@ -60,7 +60,10 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
   const find = (path: string) => handler.router.find('GET', path);
   const own = [...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])];
   const all = deps.allPaths ? routesAt(deps.allPaths, own) : own;
-  const handler: ReturnType<typeof routedHandler> = routedHandler(deps, deps.guardRoute ? all.map(deps.guardRoute) : all);
+  const handler: ReturnType<typeof routedHandler> = routedHandler(
+    deps,
+    deps.guardRoute ? all.map(deps.guardRoute) : all,
+  );
   return handler;
 }
 

@@ -23,7 +23,7 @@ export function filesBucket(deps: Pick<NamedFileDeps, 'files'>): Bucket {
           return { content: contentOf(source.info), source, bodyBytesMax };
         }
         // Tools ask whether a folder is a file, also one above the caller's namespaces.
-        if (!allows(request.principal, 'read', key)) readableNamespaces(request.principal, `${key}/`);
+        if (!allows(request.principal, 'read', key)) readableNamespaces(request.principal, key.replace(/\/?$/, '/'));
         throw noSuchKey(key);
       }),
     async list({ principal }, request) {

@@ -18,7 +18,7 @@ const presignedSecondsMax = 7 * 24 * 3600;
 const algorithm = 'AWS4-HMAC-SHA256';
 const emptyPayloadHash = hash('sha256', '');
 const headerPattern = /^AWS4-HMAC-SHA256 +Credential=([^\s,]*), *SignedHeaders=([^\s,]*), *Signature=(\S*)$/;
-const credentialPattern = /^([^/]+)\/((\d{8})\/[^/]*\/s3\/aws4_request)$/;
+const credentialPattern = /^([^/]+)\/((\d{8})\/[^/]{0,64}\/s3\/aws4_request)$/;
 const createKeys = 'create keys with `cairn token create --s3`';
 
 export interface SignatureDeps {
@@ -57,7 +57,8 @@ export class SignatureCheck {
     if (statement === undefined) return undefined;
     const { credential, signature, time } = statement;
     const [, keyId, scope, day] = credentialPattern.exec(credential) ?? [];
-    if (keyId === undefined || scope === undefined) throw malformed('its credential is not for the service s3');
+    if (keyId === undefined || scope === undefined)
+      throw malformed('its credential must have the form KEY_ID/DATE/REGION/s3/aws4_request');
     if (!time.startsWith(`${day}T`)) throw malformed('its credential is for another day than X-Amz-Date');
     checkTime(statement, this.deps.clock.now());
     const texts = canonicalRequests(request, statement).map(
@@ -135,6 +136,8 @@ function canonicalRequests(request: SignedRequest, { signedHeaders, payloadHash 
   const { method, path, query } = request;
   const names = signedHeaders.split(';');
   if (!names.includes('host')) throw malformed('it must cover the Host header');
+  // Repeating a long header would let a caller without credentials multiply the work.
+  if (new Set(names).size < names.length) throw malformed('it names a header twice');
   const headerLine = (name: string) => {
     const value = (name === 'host' && request.header(':authority')) || request.header(name);
     return `${name}:${(typeof value === 'string' ? value : '').trim().replace(/[ \t]+/g, ' ')}\n`;

@@ -1,6 +1,7 @@
 // Compares listings with a brute-force reading of Amazon's documentation, and checks what only Cairn's buckets have.
 
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { NodeLoader } from '../../../src/format/tree/node-loader.js';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { itRandom } from '../../support/it-random.js';
 import type { S3Client, S3Request } from '../../support/s3-client.js';
@@ -141,6 +142,22 @@ describe('a listing of trees', () => {
     expect(await entries('trees', { prefix: 'ml/sales@2999-01-01/', delimiter: '/' })).toEqual([
       'ml/sales@2999-01-01/2026/',
     ]);
+  });
+
+  it('reads few nodes for a page in the middle of a large tree, and for its folders', async () => {
+    const paths = Array.from({ length: 30_000 }, (_, at) => `${at % 3}/${at}`);
+    await storeTree(teams.root, 'large', Object.fromEntries(paths.map((path) => [path, ''])));
+    const enter = vi.spyOn(NodeLoader.prototype, 'child');
+    onTestFinished(() => enter.mockRestore());
+    const nodesOf = async (query: S3Request['query']) => {
+      enter.mockClear();
+      await wholeListing(s3.pages('trees', { prefix: 'large@1/', ...query }));
+      return new Set(enter.mock.calls.map(([part]) => part.firstPath)).size;
+    };
+    const all = await nodesOf({});
+    expect(await nodesOf({ prefix: 'large@1/1/2000' })).toBeLessThan(all / 4);
+    expect(await nodesOf({ marker: 'large@1/2/999' })).toBeLessThan(all / 4);
+    expect(await nodesOf({ delimiter: '/' })).toBeLessThan(all / 2);
   });
 
   it('shows links to files, and follows a link to a directory only in the prefix', async () => {

@@ -62,7 +62,7 @@ export async function storeOddNames(
   return stored;
 }
 
-export async function storeTree({ client }: TeamCaller, name: string, tree: TestTree): Promise<void> {
+export async function storeTree({ client }: Pick<TeamCaller, 'client'>, name: string, tree: TestTree): Promise<void> {
   await (await client.namedTrees()).set(name, await uploadTree(client, tree));
 }
 

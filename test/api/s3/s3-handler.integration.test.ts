@@ -1,9 +1,11 @@
 // Reads of objects, signatures and refusals, through the GET fast path and the general handler, with and without workers.
 
+import { CairnError } from '../../../src/base/errors.js';
+import { LevelKv } from '../../../src/meta/level-kv.js';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import aws4 from 'aws4';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { s3KeysOf } from '../../../src/api/auth/s3-keys.js';
 import { connect } from '../../../src/client/connect.js';
 import { serverConfig, statelessNodeId } from '../../../src/server/config/config.js';
@@ -159,6 +161,23 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(await as().outcome('trees/ml/gone@2/a', { method: 'HEAD' })).not.toBe('404');
   });
 
+  it('gives no 404 and no empty listing while the metadata is unavailable', async () => {
+    const client = as();
+    expect(await client.outcome('files/ml/a.txt')).toBe('200');
+    const down = () => Promise.reject(new CairnError('unavailable', 'the metadata is down'));
+    const spies = [vi.spyOn(LevelKv.prototype, 'get'), vi.spyOn(LevelKv.prototype, 'range')];
+    for (const spy of spies) spy.mockImplementation(down);
+    const outcomes = await Promise.all([
+      ...['files/ml/other', 'trees/other@1/a', 'trees/other@latest/a'].map((key) => client.outcome(key)),
+      client.outcome('files/ml/a.txt', { query: { versionId: '7' } }),
+      client.outcome('files', { query: { prefix: 'ml/' } }),
+      ...['', 'ml/', 'ml/set@', 'ml/set@1/'].map((prefix) => client.outcome('trees', { query: { prefix } })),
+    ]).finally(() => {
+      for (const spy of spies) spy.mockRestore();
+    });
+    expect(new Set(outcomes)).toEqual(new Set(['503 ServiceUnavailable']));
+  });
+
   it('has two buckets', async () => {
     expect([...(await as().send('')).text.matchAll(/<Name>(\w+)/g)].map(([, name]) => name)).toEqual([
       'files',
@@ -237,6 +256,27 @@ describe.each([0, 2])('with %i workers', (workers) => {
         expect(await anonymous.outcome(key, { headers: { authorization } })).toBe('400 AuthorizationHeaderMalformed');
     });
 
+    it('that name a header twice, or a long region, are refused before they are hashed', async () => {
+      const time = amzDate(Date.now());
+      const outcome = (region: string, names: string) => {
+        const credential = `id/${time.slice(0, 8)}/${region}/s3/aws4_request`;
+        const authorization = `AWS4-HMAC-SHA256 Credential=${credential}, SignedHeaders=${names}, Signature=0`;
+        return as({ token: undefined }).outcome(key, { headers: { authorization, 'x-amz-date': time } });
+      };
+      expect(await outcome('auto', 'a;host')).toBe('403 InvalidAccessKeyId');
+      expect(await outcome('auto', 'a;a;host')).toBe('400 AuthorizationHeaderMalformed');
+      expect(await outcome('r'.repeat(65), 'host')).toBe('400 AuthorizationHeaderMalformed');
+    });
+
+    it.each([
+      { flags: [], operations: ['read'] },
+      { flags: ['--allow', 'read,write'], operations: ['read', 'write'] },
+    ])('of an admin allow $operations with $flags', async ({ flags, operations }) => {
+      const args = ['token', 'create', '--s3', '--json', '--token', teams.root.token!, ...flags];
+      const made = JSON.parse((await runCairn(args, { server: teams.url })).stdout);
+      expect([made.operations, made.s3.AWS_ACCESS_KEY_ID]).toEqual([operations, s3KeysOf(made.token).accessKeyId]);
+    });
+
     it('are not needed in a public namespace', async () => {
       const anonymous = as({ token: undefined });
       expect(await anonymous.outcome(key)).toBe('403 AccessDenied');
@@ -257,11 +297,20 @@ describe.each([0, 2])('with %i workers', (workers) => {
       const [keys, id] = [{ accessKeyId, secretAccessKey }, /token (\w+)/.exec(stderr)![1]!];
       const client = new S3Client(teams.s3Url, keys);
       onTestFinished(() => client.close());
-      const outcomes = [key, 'files/ml', 'files/ml/empty', 'trees/ml/set@1/a.txt'].map((each) => client.outcome(each));
-      expect(await Promise.all(outcomes)).toEqual(['200', '404 NoSuchKey', '403 AccessDenied', '403 AccessDenied']);
+      const outcomes = [key, 'files/ml', 'files/ml/', 'files/ml/empty', 'trees/ml/set@1/a.txt'].map((each) =>
+        client.outcome(each),
+      );
+      expect(await Promise.all(outcomes)).toEqual([
+        '200',
+        '404 NoSuchKey',
+        '404 NoSuchKey',
+        '403 AccessDenied',
+        '403 AccessDenied',
+      ]);
       const accounts = await teams.root.client.accounts();
-      for await (const token of accounts.tokens(undefined))
-        if (token.id === id) expect(token.grants).toEqual([{ namespace: 'ml/a.txt', operations: ['read'] }]);
+      const grants = [];
+      for await (const token of accounts.tokens(undefined)) if (token.id === id) grants.push(token.grants);
+      expect(grants).toEqual([[{ namespace: 'ml/a.txt', operations: ['read'] }]]);
       await accounts.revokeToken(undefined, id);
       expect(await withKeys(keys)).toBe('403 InvalidAccessKeyId');
       const events = async () => (await readFile(auditLog, 'utf8')).split('\n').filter((line) => line.includes(id));
