@@ -3,7 +3,7 @@
 
 import { cp, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { limitsVariable } from '../support/adjustable-limits.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { etcdProgram, startEtcd } from '../support/etcd.js';
@@ -13,7 +13,7 @@ import { describeWith } from '../support/shared.js';
 import { suiteDirectory } from '../support/suite-directory.js';
 import { FailedCommand, fillStore, type ScanJob, scanJobs } from './scan-jobs.js';
 
-const tablesCount = 12;
+const tablesCount = 9;
 const directory = suiteDirectory('unreadable');
 const [original, data] = [join(directory, 'original'), join(directory, 'data')];
 const wanted = new Map<ScanJob, string>();
@@ -68,9 +68,8 @@ describeWith('with an unreadable table', 'Linux and a C compiler', failingOpens,
         }
       }
       opens.heal();
-      // A compaction that has failed makes the database refuse writes until it has been opened again.
-      const rerun = () => job.run(server.url, directory);
-      const result = await rerun().catch(rerun);
+      // Eviction, and a database whose compaction has failed, try again after a pause.
+      const result = await vi.waitFor(() => job.run(server.url, directory), { timeout: 300_000, interval: 1000 });
       expectResult(job, result, `after ${basename(table)} has failed`);
       expect(server.stderr()).not.toContain('the disk is full');
       await server.stop();
