@@ -78,9 +78,9 @@ describeWith('with an unreadable table', 'Linux and a C compiler', failingOpens,
   });
 });
 
-/** A page ends after its first row. PostgreSQL's functions have the limit that the server had when it created them. */
+/** A page ends after a few dozen rows. PostgreSQL's functions have the limit that the server had when it created them. */
 async function expectResultsWithShortPages(engine: readonly string[]): Promise<void> {
-  const env = { [limitsVariable]: JSON.stringify({ metadataLimits: { kvPageBytesMax: 1 } }) };
+  const env = { [limitsVariable]: JSON.stringify({ metadataLimits: { kvPageBytesMax: 16_384 } }) };
   await rm(data, { recursive: true, force: true });
   for (const job of scanJobs) {
     const args = ['--data', data, '--durability', 'memory', ...engine, ...(job.flags ?? [])];

@@ -69,7 +69,7 @@ describeWith('on a bucket', 'MinIO', minioProgram, (program) => {
     const server = await startCairnServer(flags, { env: minio.variables, ownProcess: true });
     onTestFinished(() => server.stop().then(() => {}));
     const ca = readFileSync(authority.ca, 'utf8');
-    const client = connect(server.url, { token, tls: { ca } });
+    const client = connect(server.url, { token, ca });
     await store(client, 'one').finally(() => client.close());
     await expect.poll(server.stdout).toMatch(/^listening for S3 on https:/m);
     const s3 = new S3Client(/for S3 on (\S+)/.exec(server.stdout())![1]!, s3KeysOf(token));
