@@ -50,7 +50,7 @@ export function objectTime({ storedAt }: Pick<S3Object, 'storedAt'>): number {
   return Math.floor(storedAt / 1000) * 1000;
 }
 
-export function objectContent(object: S3Object, contentType: string, more?: ResponseHeaders): Content {
+export function objectContent(object: Omit<S3Object, 'key'>, contentType: string, more?: ResponseHeaders): Content {
   const [tag, modifiedAt] = [objectTag(object), objectTime(object)];
   const headers = {
     etag: tag,

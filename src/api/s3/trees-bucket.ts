@@ -1,9 +1,13 @@
 // The bucket `trees`. An object is a file of a named tree, and has the time at which that version was stored. The time that a tree
 // records for a file need not change with its content.
 
+import { type BlobHash, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode, rethrowAsLost } from '../../base/errors.js';
 import { heldReadBytesMin } from '../../base/held-content.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
+import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import { authorizeName } from '../auth/principal.js';
+import type { Content } from '../http/content-response.js';
 import { contentTypeOf } from '../http/content-type.js';
 import type { ContentRequest } from '../http/open-content.js';
 import { openBlobRange } from '../http/read-blob.js';
@@ -13,6 +17,17 @@ import { type Bucket, noSuchKey, type OpenObject, objectContent } from './bucket
 import { listTrees, type TreesBucketDeps } from './list-trees.js';
 import { encodeKey } from './signature.js';
 import { findVersion, splitKey } from './tree-keys.js';
+
+/** Files per thread whose headers are remembered. */
+const describedFilesCountMax = 4096;
+
+interface DescribedFile {
+  readonly hash: BlobHash;
+  readonly content: Content;
+}
+
+/** By root, time and path, which determine the headers. So no entry becomes stale. */
+const describedFiles = boundedMap<string, DescribedFile>(describedFilesCountMax);
 
 export function treesBucket(deps: TreesBucketDeps): Bucket {
   return {
@@ -28,20 +43,34 @@ async function openTreeFile(deps: TreesBucketDeps, request: ContentRequest, key:
   if ((request.query.get('versionId') ?? 'null') !== 'null')
     throw new CairnError('invalid_argument', 'the version of a tree belongs in the key, as in docs@3/a.txt');
   authorizeName(request.principal, 'read', parts.name);
-  const { tree: root, version, storedAt } = await findVersion(deps.treeNames, parts);
-  const path = `/${encodeKey(parts.path)}`;
-  const lookUp = async () =>
-    findEntry(deps, request, { root, name: `${parts.name}@${version}` }, parseTreePath(path), path);
-  // A named tree that lacks a node fails with `corrupt`.
-  const found = await lookUp().catch((error: unknown) => {
-    if (errorCode(error) !== 'not_found') throw error;
-  });
-  if (found === undefined || !('file' in found)) throw noSuchKey(key);
-  const { hash, size } = found.file;
-  const content = objectContent({ key, hash, size, storedAt }, contentTypeOf(key));
-  const { source } = await openBlobRange(deps.store, request, hash, { ...content, headers: {} }).catch(
-    (error: unknown) => rethrowAsLost(error, JSON.stringify(key)),
+  const tree = await findVersion(deps.treeNames, parts);
+  const id = `${hashKey(tree.tree)}${tree.storedAt}/${parts.path}`;
+  const file = describedFiles.get(id) ?? (await describeFile(deps, request, tree, parts.path));
+  if (file === undefined) throw noSuchKey(key);
+  describedFiles.set(id, file);
+  const { hash, content } = file;
+  const view = { size: content.size, contentType: content.contentType, headers: {} };
+  const { source } = await openBlobRange(deps.store, request, hash, view).catch((error: unknown) =>
+    rethrowAsLost(error, JSON.stringify(key)),
   );
   // Only the general handler takes a hold.
   return { content, source, blob: hash, bodyBytesMax: heldReadBytesMin - 1 };
+}
+
+/** Undefined if the tree has no such file. A tree that lacks a node fails with `corrupt`. */
+async function describeFile(
+  deps: TreesBucketDeps,
+  request: ContentRequest,
+  { tree: root, name, version, storedAt }: NamedTree,
+  path: string,
+): Promise<DescribedFile | undefined> {
+  try {
+    const encoded = `/${encodeKey(path)}`;
+    const found = await findEntry(deps, request, { root, name: `${name}@${version}` }, parseTreePath(encoded), encoded);
+    if (!('file' in found)) return undefined;
+    return { hash: found.file.hash, content: objectContent({ storedAt, ...found.file }, contentTypeOf(path)) };
+  } catch (error) {
+    if (errorCode(error) !== 'not_found') throw error;
+    return undefined;
+  }
 }

@@ -1,7 +1,7 @@
 // Compares listings with a brute-force reading of Amazon's documentation, and checks what only Cairn's buckets have.
 
-import { NodeLoader } from '../../../src/format/tree/node-loader.js';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { NodeLoader } from '../../../src/format/tree/node-loader.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { itRandom } from '../../support/it-random.js';
 import type { S3Client, S3Request } from '../../support/s3-client.js';

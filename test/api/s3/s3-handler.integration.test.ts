@@ -1,13 +1,13 @@
 // Reads of objects, signatures and refusals, through the GET fast path and the general handler, with and without workers.
 
-import { CairnError } from '../../../src/base/errors.js';
-import { LevelKv } from '../../../src/meta/level-kv.js';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import aws4 from 'aws4';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { s3KeysOf } from '../../../src/api/auth/s3-keys.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { connect } from '../../../src/client/connect.js';
+import { LevelKv } from '../../../src/meta/level-kv.js';
 import { serverConfig, statelessNodeId } from '../../../src/server/config/config.js';
 import { startServer } from '../../../src/server/embedded-server.js';
 import { runCairn } from '../../support/cairn-process.js';
