@@ -63,7 +63,7 @@ export async function rustProgram(): Promise<string> {
   return join(target, 'debug/grpc-call');
 }
 
-/** Returns a Python that has the packages of requirements.txt and the project's SDK. */
-export async function pythonProgram(): Promise<string> {
-  return (await run(join(clientsDirectory, 'make-python'), [])).stdout.trim();
+/** Returns a Python that has the packages of the folder's requirements.txt. That of `python` also has the project's SDK. */
+export async function pythonProgram(folder: 'python' | 'data-tools' = 'python'): Promise<string> {
+  return (await run(join(clientsDirectory, 'make-python'), [folder])).stdout.trim();
 }
