@@ -119,6 +119,15 @@ const handlers: Readonly<Record<string, () => Handler>> = {
     const headers = { 'content-type': 'application/octet-stream' };
     void fetch(url, { method: 'PUT', headers, body: 'xyz' }).then(() => passOn(incoming, response, target));
   },
+  'lets a rival write before each completion': () => async (incoming, response, target) => {
+    const session = /^(\/api\/v1\/uploads\/\w+)\/complete/.exec(incoming.url!)?.[1];
+    if (session !== undefined) {
+      const headers = { authorization: incoming.headers.authorization! };
+      const { data } = (await (await fetch(target + session, { headers })).json()) as { data: { file_name: string } };
+      await (await fetch(`${target}/files/${data.file_name}`, { method: 'PUT', headers, body: 'rival' })).text();
+    }
+    passOn(incoming, response, target);
+  },
   'is full': () => (incoming, response, target) => {
     if (incoming.method !== 'PUT') return passOn(incoming, response, target);
     const error = '{"code":4003,"error":"STORAGE_ERROR","message":"the disk of the server is full"}';

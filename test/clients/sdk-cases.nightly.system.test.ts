@@ -29,6 +29,8 @@ interface SharedCase extends Omit<Case, 'addresses'> {
   readonly servers?: readonly string[];
   /** The operations of the client's token, by namespace. Such a case gets a server of its own, with accounts. */
   readonly grants?: Readonly<Record<string, readonly string[]>>;
+  /** The settings of that server's namespaces. */
+  readonly namespaces?: Readonly<Record<string, { readonly quotaBytes?: number; readonly isWriteOnce?: boolean }>>;
   readonly steps: readonly SharedStep[];
   /** What an admin then reads, by path. */
   readonly leaves?: Readonly<Record<string, Content>>;
@@ -57,9 +59,11 @@ async function seenBy(client: (cases: readonly Case[]) => Promise<readonly unkno
   const faulty: FaultyServer[] = [];
   const given: Case[] = [];
   const withAccounts = new Map<string, Teams>();
-  for (const { name, servers = ['right'], grants, options, steps } of cases) {
+  for (const { name, servers = ['right'], grants, namespaces = {}, options, steps } of cases) {
     const teams = grants && (await startTeams(await mkdtemp(join(directory, 'data-')), { workers: 3 }));
     if (teams) withAccounts.set(name, teams);
+    for (const [namespace, settings] of Object.entries(namespaces))
+      await (await teams!.root.client.access()).setNamespace({ namespace, ...settings });
     const own = await Promise.all(servers.map((kind) => startFaultyServer(kind, teams?.url ?? url, authority.server)));
     faulty.push(...own);
     const asked = steps.map(({ gives, sees, fails, ...step }) => step);

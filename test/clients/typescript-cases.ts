@@ -23,6 +23,8 @@ export interface Step {
   readonly name?: string;
   readonly content?: Content;
   readonly ifExists?: 'version' | 'fail';
+  /** The file whose present content an upload requires. */
+  readonly ifMatch?: string;
   /** The path of a local file. */
   readonly path?: string;
   readonly file?: string;
@@ -109,8 +111,10 @@ class Run {
     const { name = '', content = '', ifExists, prefix, page, pageSize, version } = step;
     const fileId = this.#idOf(step.file ?? '');
     switch (step.do) {
-      case 'upload':
-        return this.#remember(step, await client.upload(name, contentOf(content), { ifExists }));
+      case 'upload': {
+        const ifMatch = step.ifMatch === undefined ? undefined : await client.info(this.#idOf(step.ifMatch));
+        return this.#remember(step, await client.upload(name, contentOf(content), { ifExists, ifMatch }));
+      }
       case 'resume': {
         const bytes = contentOf(content);
         return this.#remember(

@@ -53,8 +53,9 @@ class Steps:
         self.client = client
         self.named = {}
 
-    def upload(self, name, content, ifExists="version"):
-        return self.client.upload(name, content_of(content), if_exists=ifExists)
+    def upload(self, name, content, ifExists="version", ifMatch=None):
+        manifest = ifMatch and self.client.get_file_info(self.named[ifMatch])["manifest"]
+        return self.client.upload(name, content_of(content), if_exists=ifExists, if_match=manifest)
 
     def resume(self, name, content):
         return self.client.upload(name, content_of(content), resume=True)

@@ -47,6 +47,7 @@ type step struct {
 	Name, Prefix    string
 	File, Session   string
 	IfExists        string
+	IfMatch         string
 	Content         content
 	Files           json.RawMessage
 	Version         int
@@ -90,6 +91,11 @@ func (r *run) do(ctx context.Context, s step) (any, error) {
 	switch s.Do {
 	case "upload", "resume":
 		options := client.UploadOptions{IfExists: s.IfExists, Resume: s.Do == "resume"}
+		if s.IfMatch != "" {
+			info, err := r.client.GetFileInfo(ctx, r.idOf(s.IfMatch))
+			must(err)
+			options.IfMatch = info.ETag()
+		}
 		id, err := r.uploadFrom(ctx, s.Name, bytes.NewReader(s.Content), options)
 		r.files[as] = id
 		return nil, err

@@ -185,13 +185,14 @@ func (s *UploadSession) uploadMissing(whole section, mayHaveChanged func() bool,
 	return s.finish(ifMatch)
 }
 
-// finish completes the session. It aborts one whose condition fails, which would count against a quota until it expires.
-func (s *UploadSession) finish(ifMatch string) (string, error) {
+// finish completes the session. It aborts one that has lost a race, which would count against a quota until it expires.
+func (s *UploadSession) finish(ifMatch string) (fileID string, err error) {
 	if ifMatch == "" {
-		return s.Complete()
+		fileID, err = s.Complete()
+	} else {
+		fileID, err = s.CompleteIfMatch(ifMatch)
 	}
-	fileID, err := s.CompleteIfMatch(ifMatch)
-	if errors.Is(err, ErrInvalidParameter) {
+	if errors.Is(err, ErrFileAlreadyExists) || ifMatch != "" && errors.Is(err, ErrInvalidParameter) {
 		_ = s.Abort()
 	}
 	return fileID, err

@@ -136,11 +136,12 @@ class Uploads:
 
 
 async def _finish(session: AsyncUploadSession, if_match: str | None) -> str:
-    """Completes the session. Aborts one whose condition fails, which would count against a quota until it expires."""
+    """Completes the session. Aborts one that has lost a race, which would count against a quota until it expires."""
     try:
         return await session.complete(if_match=if_match)
     except CairnError as error:
-        if if_match is not None and error.error_code in ("failed_precondition", "unimplemented"):
+        is_unmatched = if_match is not None and error.error_code in ("failed_precondition", "unimplemented")
+        if is_unmatched or error.error_code == "already_exists":
             with suppress(CairnError):
                 await session.abort()
         raise
