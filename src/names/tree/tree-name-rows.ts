@@ -34,6 +34,8 @@ export interface TreeNameRow {
   readonly latest: NamedTree;
   /** The highest version number ever assigned. It exceeds `latest.version` if later versions were removed. */
   readonly last: number;
+  /** When the removal of a later version made `latest` the newest again, in milliseconds since the Unix epoch. */
+  readonly revertedAt?: number | undefined;
 }
 
 export const treeNameKeys = {
@@ -68,6 +70,7 @@ interface VersionJson {
 interface NameJson {
   readonly latest: VersionJson;
   readonly last: number;
+  readonly reverted?: number | undefined;
 }
 
 function versionJson({
@@ -134,11 +137,11 @@ export function decodeVersion(value: Uint8Array): NamedTree {
   return versionOf(decodeJsonRow(value) as VersionJson);
 }
 
-export function encodeTreeName({ latest, last }: TreeNameRow): Uint8Array {
-  return encodeJsonRow({ latest: versionJson(latest), last } satisfies NameJson);
+export function encodeTreeName({ latest, last, revertedAt }: TreeNameRow): Uint8Array {
+  return encodeJsonRow({ latest: versionJson(latest), last, reverted: revertedAt } satisfies NameJson);
 }
 
 export function decodeTreeName(value: Uint8Array): TreeNameRow {
-  const { latest, last } = decodeJsonRow(value) as NameJson;
-  return { latest: versionOf(latest), last };
+  const { latest, last, reverted } = decodeJsonRow(value) as NameJson;
+  return { latest: versionOf(latest), last, revertedAt: reverted };
 }

@@ -116,11 +116,11 @@ export class TreeNames {
       const newest = row?.latest.version ?? 0;
       if (expectedVersion !== undefined && expectedVersion !== newest)
         throw otherVersion(name, expectedVersion, newest);
-      const commit = (latest: NamedTree, last: number) =>
+      const commit = (latest: NamedTree, last: number, revertedAt?: number) =>
         writer.txn({
           compares: [unchanged(treeNameKeys.name(name), found)],
           success: [
-            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last }) },
+            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last, revertedAt }) },
             { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
           ],
         });
@@ -129,7 +129,7 @@ export class TreeNames {
         if (omissions === undefined || coversOmissions(stored, omissions) || rules.isWriteOnce(name)) return row.latest;
         const wasComplete = (omissions.incomplete && isComplete(row.latest)) || undefined;
         const amended = { ...row.latest, omissions: mergeOmissions(stored, omissions), wasComplete };
-        return (await commit(amended, row.last)).succeeded ? amended : undefined;
+        return (await commit(amended, row.last, row.revertedAt)).succeeded ? amended : undefined;
       }
       if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
       const version = (row?.last ?? 0) + 1;
@@ -140,7 +140,7 @@ export class TreeNames {
   }
 
   /** Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`. */
-  async find(text: string): Promise<NamedTree> {
+  async find(text: string): Promise<NamedTree & Pick<TreeNameRow, 'revertedAt'>> {
     const { name, version, before } = parseTreeReference(text);
     const { row } = await this.#read(name);
     if (version !== undefined) {
@@ -148,7 +148,7 @@ export class TreeNames {
       if (item === undefined) throw noVersion(name, `version ${version}`);
       return decodeVersion(item.value);
     }
-    if (before === undefined) return row.latest;
+    if (before === undefined) return { ...row.latest, revertedAt: row.revertedAt };
     // Scan all versions: stopping at the first match would let one backdated version hide all earlier ones.
     let found: NamedTree | undefined;
     for await (const each of this.#versions(name)) {
@@ -255,20 +255,21 @@ export class TreeNames {
     };
   }
 
-  async #oneOf({ latest, last }: TreeNameRow, version: number): Promise<Removal> {
+  async #oneOf({ latest, last, revertedAt: earlier }: TreeNameRow, version: number): Promise<Removal> {
     const { name } = latest;
     const [newest, second] = await this.versions(name, { limit: 2 });
     const key = treeNameKeys.version(name, version);
     const item = await this.deps.kv.get(key);
     if (item === undefined) throw noVersion(name, `version ${version}`);
     const left = newest?.version === version ? second : newest;
+    const revertedAt = left === newest ? earlier : nextVersionTime(this.deps.clock.now(), earlier ?? latest.storedAt);
     const nameKey = treeNameKeys.name(name);
     return {
       success: [
         { kind: 'delete', range: { start: key } },
         left === undefined
           ? { kind: 'delete', range: { start: nameKey } }
-          : { kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last }) },
+          : { kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last, revertedAt }) },
       ],
       trees: [decodeVersion(item.value).tree],
     };

@@ -28,6 +28,7 @@ import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorizeName } from '../../auth/principal.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { selectedPaths } from '../archive-selection.js';
+import { lastModified } from '../conditions.js';
 import { respondToCondition } from '../content-response.js';
 import { contentTypeOf } from '../content-type.js';
 import type { Exchange } from '../exchange.js';
@@ -84,7 +85,7 @@ const privateByName = { ...passivePage, 'cache-control': 'private, no-cache' };
 /** `segment` is a digest, or `@` and a name, still percent-encoded, also its slashes. */
 async function findTree(
   { treeNames }: ServeTreeDeps,
-  { principal, account }: ContentRequest,
+  { principal, account, clock }: ContentRequest,
   segment: string,
   link: TreeLink | undefined,
 ): Promise<ServedTree> {
@@ -102,8 +103,10 @@ async function findTree(
   }
   const text = decodePart(segment).slice(1);
   authorizeName(principal, 'read', parseTreeReference(text).name);
-  const { tree } = await treeNames.find(text);
-  const headers = account === '' ? publicByName : privateByName;
+  const { tree, storedAt, revertedAt } = await treeNames.find(text);
+  // The date is for mirroring programs. Conditions ignore it, since a restore or a wrong clock can move it back.
+  const date = lastModified(revertedAt ?? storedAt, clock.now());
+  const headers = { 'last-modified': date, ...(account === '' ? publicByName : privateByName) };
   return { root: tree, segment: `@${encodeURIComponent(text)}`, name: text, title: text, headers };
 }
 

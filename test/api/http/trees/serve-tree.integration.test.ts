@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
 import { extract } from 'tar-stream';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { archiveFilesAheadCountMax } from '../../../../src/api/http/tar-archive.js';
 import { type BlobHash, formatHash, hashHex, parseHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -215,6 +215,29 @@ describe('a tree by its name', () => {
     expect(headers).toMatchObject({ ...askAgain, etag: tagOf(content) });
     const again = await named(path, { headers: { 'if-none-match': headers.etag! } });
     expect([again.status, again.headers['cache-control']]).toEqual([304, 'no-cache']);
+  });
+
+  it('has a later date after each change of its version, and ignores date conditions', async () => {
+    const names = await client.namedTrees();
+    const dates: number[] = [];
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => void vi.useRealTimers());
+    for (const [content, change] of [
+      ['one', async () => names.set('weights', parseHash(await planted([await kept('w', 'one')])))],
+      ['two', async () => names.set('weights', parseHash(await planted([await kept('w', 'two')])))],
+      ['one', () => names.delete('weights@2')],
+    ] as const) {
+      await change();
+      const since = { 'if-modified-since': new Date(Date.now() + 60_000).toUTCString() };
+      const { status, body } = await named('@weights/w', { headers: since });
+      expect([status, `${body}`]).toEqual([200, content]);
+      vi.setSystemTime(Date.now() + 2000);
+      const date = (await named('@weights/w')).headers['last-modified'];
+      for (const asked of [{ method: 'HEAD' }, { headers: { range: 'bytes=1-1' } }])
+        expect((await named('@weights/w', asked)).headers['last-modified']).toBe(date);
+      dates.push(Date.parse(`${date}`));
+    }
+    expect(dates.map((date) => date - dates[0]!)).toEqual([0, 2000, 4000]);
   });
 
   it('keeps its name in redirects, listings and archives', async () => {
