@@ -58,7 +58,7 @@ export function addFileCommand(program: Command): void {
         summary: 'upload files, or new versions of them',
         details: [
           'Above 1 MiB, sends only the chunks that the latest version lacks, if they are similar. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
-          'With -r, stores each directory as a folder of its name. Unchanged files get no new version. Symbolic links, special files and empty directories are reported and skipped; "cairn sync" stores links, empty directories and modes too.',
+          'With -r, stores each directory as a folder of its name. Unchanged files get no new version. Special files, empty directories and, without --follow-links, symbolic links are reported and skipped; "cairn sync" stores links, empty directories and modes too.',
         ],
         examples: [
           'cairn file put report.pdf',
@@ -72,6 +72,7 @@ export function addFileCommand(program: Command): void {
     .addOption(new Option('-r, --recursive', 'upload directories with all their files').conflicts('like'))
     .option('--name <name>', 'store a single file or directory under this name (default: its base name)')
     .option('--keep-paths', 'name each file by its path instead of its base name (./a/b becomes a/b)')
+    .option('--follow-links', 'with -r: store the files and directories that symbolic links lead to')
     .option('--like <file>', 'send only the chunks that this stored file lacks')
     .option('--fail-if-exists', 'fail if the name exists, instead of adding a version; -r still skips unchanged files')
     .action((paths: string[], flags: FileFlags, command: Command) =>

@@ -1,14 +1,15 @@
-// cairn file put -r: stores each regular file below a directory, unless its latest version has the same content. It
-// follows no symbolic link inside the directory, and deletes nothing.
+// cairn file put -r: stores each regular file below a directory, unless its latest version has the same content. By
+// default it follows no symbolic link inside the directory. It deletes nothing.
 
 import { isUtf8 } from 'node:buffer';
-import { lstatSync, readdirSync, type Stats } from 'node:fs';
+import { lstatSync, readdirSync, type Stats, statSync } from 'node:fs';
 import { inBatches } from '../../base/async/in-batches.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import type { UploadFileOptions } from '../../client/files/basic-file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import { unreadable } from '../../client/local/file-chunks.js';
+import { followLink } from '../../client/local/follow-link.js';
 import { readSmallFile } from '../../client/local/small-file.js';
 import { isUnfinished } from '../../client/local/temporary-name.js';
 import { warnChanged } from '../files/changed-file.js';
@@ -21,7 +22,9 @@ type PutOptions = Pick<UploadFileOptions, 'ifExists' | 'copiesMin'>;
 interface LocalFile {
   readonly path: string;
   readonly name: string;
+  /** For a link, those of the file that it leads to. */
   readonly stats: Stats;
+  readonly isLink: boolean;
 }
 
 export async function putFolder(
@@ -29,9 +32,11 @@ export async function putFolder(
   directory: string,
   prefix: string,
   options: PutOptions,
+  followsLinks = false,
 ): Promise<void> {
   const stored = await storedFiles(transfer, prefix);
-  for await (const found of inBatches(walk(transfer, directory, prefix), callLimits.batchFilesCountMax)) {
+  const follow = followsLinks ? (name: string) => followLink(directory, name.slice(prefix.length)).stats : undefined;
+  for await (const found of inBatches(walk(transfer, directory, prefix, follow), callLimits.batchFilesCountMax)) {
     const pairs = found.map((file): LocalFile & FilePair => ({
       ...file,
       localSize: file.stats.size,
@@ -62,7 +67,13 @@ async function storedFiles({ client, context }: FolderTransfer, prefix: string):
   return stored;
 }
 
-function* walk(transfer: FolderTransfer, directory: string, prefix: string): Generator<LocalFile> {
+/** `follow` takes the name that a link would be stored under. */
+function* walk(
+  transfer: FolderTransfer,
+  directory: string,
+  prefix: string,
+  follow: ((name: string) => Stats) | undefined,
+): Generator<LocalFile> {
   const entries = tryReading(transfer, directory, () => readdirSync(directory, 'buffer'));
   if (entries?.length === 0) transfer.skip(directory, 'an empty directory');
   for (const entry of entries ?? []) {
@@ -73,10 +84,13 @@ function* walk(transfer: FolderTransfer, directory: string, prefix: string): Gen
       transfer.fail(path, new CairnError('invalid_argument', 'its name is not UTF-8'));
       continue;
     }
-    const stats = tryReading(transfer, path, () => lstatSync(path));
-    if (stats?.isFile()) yield { path, name, stats };
-    else if (stats?.isDirectory()) yield* walk(transfer, path, `${name}/`);
-    else if (stats) transfer.skip(path, stats.isSymbolicLink() ? 'a symbolic link' : 'not a regular file');
+    const own = tryReading(transfer, path, () => lstatSync(path));
+    const isLink = own?.isSymbolicLink() === true;
+    const stats = isLink && follow ? tryReading(transfer, path, () => follow(name)) : own;
+    if (stats?.isFile()) yield { path, name, stats, isLink };
+    else if (stats?.isDirectory()) yield* walk(transfer, path, `${name}/`, follow);
+    else if (stats?.isSymbolicLink()) transfer.skip(path, 'a symbolic link; --follow-links stores what it leads to');
+    else if (stats) transfer.skip(path, 'not a regular file');
   }
 }
 
@@ -84,7 +98,7 @@ function tryReading<T>(transfer: FolderTransfer, path: string, read: () => T): T
   try {
     return read();
   } catch (error) {
-    transfer.fail(path, unreadable(path, error));
+    transfer.fail(path, error instanceof CairnError ? error : unreadable(path, error));
     return undefined;
   }
 }
@@ -134,7 +148,7 @@ function report(transfer: FolderTransfer, stored: FileEntry): void {
 }
 
 /** Undefined if the file is unchanged or gone. */
-function changedStats({ path, stats }: LocalFile): Stats | undefined {
-  const now = lstatSync(path, { throwIfNoEntry: false }) ?? stats;
+function changedStats({ path, stats, isLink }: LocalFile): Stats | undefined {
+  const now = (isLink ? statSync : lstatSync)(path, { throwIfNoEntry: false }) ?? stats;
   return now.size !== stats.size || now.mtimeMs !== stats.mtimeMs ? now : undefined;
 }

@@ -15,6 +15,7 @@ import { putFolder } from './put-folder.js';
 export interface RecursiveFlags extends ReplicasFlags {
   readonly name?: string;
   readonly keepPaths?: boolean;
+  readonly followLinks?: boolean;
   readonly failIfExists?: boolean;
   readonly output?: string;
   readonly overwrite?: boolean;
@@ -39,7 +40,7 @@ export async function putRecursively(
   }
   const options = { ifExists: flags.failIfExists ? 'fail' : 'version', copiesMin: minReplicasOf(flags) } as const;
   await FolderTransfer.run(client, context, 'put', async (transfer) => {
-    for (const [prefix, path] of directories) await putFolder(transfer, path, prefix, options);
+    for (const [prefix, path] of directories) await putFolder(transfer, path, prefix, options, flags.followLinks);
   });
 }
 

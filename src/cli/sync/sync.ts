@@ -3,7 +3,7 @@
 
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
@@ -40,6 +40,7 @@ interface SyncFlags extends ExcludeFlags, ReplicasFlags {
   readonly watch?: boolean;
   readonly dryRun?: boolean;
   readonly times?: boolean;
+  readonly followLinks?: boolean;
   readonly cache: boolean;
 }
 
@@ -61,6 +62,13 @@ export function addSyncCommand(program: Command): void {
     )
     .option('--like <tree>', 'send changed files as differences from this tree')
     .option('--times', 'record modification times, which checkout restores; this changes the digest')
+    .addOption(
+      // A watch would not see a change behind a link.
+      new Option(
+        '--follow-links',
+        'store the files and directories that symbolic links lead to, instead of the links',
+      ).conflicts('watch'),
+    )
     .option('--watch', 'keep running, and sync again whenever the directory changes')
     .option('--dry-run', 'print "upload path" for each file that would be uploaded, and store nothing')
     .option('--no-cache', 'hash every file, even if it appears unchanged since the last sync');
@@ -98,6 +106,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
       directory,
       memory,
       times,
+      followsLinks: flags.followLinks,
       copiesMin,
       expectedVersion,
       excludes,

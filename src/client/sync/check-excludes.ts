@@ -1,12 +1,13 @@
 // Refuses the exclude patterns that would not do what their caller meant. The usual mistake is a path that the shell has
 // completed: in `sync work --exclude work/results/`, the pattern means `work/work/results/`. This file only reads.
 
-import { existsSync, lstatSync } from 'node:fs';
+import { existsSync, lstatSync, statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { TreeReader } from '../../format/tree/tree-reader.js';
 import { wrongArgument } from '../arguments.js';
+import { followLink } from '../local/follow-link.js';
 import { expandHome, withRealParents } from '../local/real-parents.js';
 import { describeUnmatched, Excludes } from './sync-excludes.js';
 
@@ -18,6 +19,8 @@ export interface ExcludesCheck {
   readonly cwd?: string | undefined;
   /** Whether an upload has more than this directory. */
   readonly hasOtherPaths?: boolean;
+  /** Whether an upload sends what links lead to. */
+  readonly followsLinks?: boolean | undefined;
   /** Undefined for an upload. A destructive checkout may delete or overwrite local data. */
   readonly checkout?: { readonly reader: Pick<TreeReader, 'items'>; readonly isDestructive: boolean };
   readonly signal: AbortSignal;
@@ -70,7 +73,7 @@ export async function warnOfUnmatched(check: ExcludesCheck, onWarning: (message:
 
 /** The patterns that would match what this one names if it is read as a path, or as a list of paths. */
 function meantBy(
-  { excludes, directory, cwd = '.', hasOtherPaths, checkout }: ExcludesCheck,
+  { excludes, directory, cwd = '.', hasOtherPaths, followsLinks, checkout }: ExcludesCheck,
   pattern: string,
 ): string[] {
   const slash = pattern.endsWith('/') ? '/' : '';
@@ -84,8 +87,8 @@ function meantBy(
   // An existing name may look like a pattern.
   const literals = inside.filter((path) => {
     if (!existsSync(join(directory, path) + slash)) return false;
-    const isDirectory = lstatSync(join(directory, path)).isDirectory();
-    // A shell completes a link to a directory with a slash. An upload sends nothing from behind a link.
+    const isDirectory = (followsLinks ? statSync : lstatSync)(join(directory, path)).isDirectory();
+    // A shell completes a link to a directory with a slash. By default an upload sends nothing from behind a link.
     return (isDirectory || slash === '' || checkout !== undefined) && !excludes.isExcluded(path, isDirectory);
   });
   // A pattern with `../` never matches, also if it leads back into the directory.
@@ -108,13 +111,16 @@ function leavesNothing(pattern: string, fromShell: string, patterns: readonly st
   return ['*', '**', '**/*'].includes(fromShell) && pattern.endsWith('*') && !patterns.some(isException);
 }
 
-/** The entries of the directory and the tree that are not excluded. Skips unreadable directories, and follows no links. */
-async function* includedEntries({ excludes, directory, checkout, signal }: ExcludesCheck): AsyncGenerator<Entry> {
+/** The entries of the directory and the tree that are not excluded. Skips unreadable directories. */
+async function* includedEntries(check: ExcludesCheck): AsyncGenerator<Entry> {
+  const { excludes, directory, followsLinks, checkout, signal } = check;
   const parents = [''];
   for (let parent = parents.pop(); parent !== undefined; parent = parents.pop()) {
     throwIfCanceled(signal);
     for (const entry of await readdir(join(directory, parent), { withFileTypes: true }).catch(() => [])) {
-      const [path, isDirectory] = [parent + entry.name, entry.isDirectory()];
+      const path = parent + entry.name;
+      const isDirectory =
+        followsLinks && entry.isSymbolicLink() ? leadsToDirectory(directory, path) : entry.isDirectory();
       if (excludes.isExcluded(path, isDirectory)) continue;
       if (isDirectory) parents.push(`${path}/`);
       yield { path, isDirectory, isAtRisk: checkout?.isDestructive ?? true };
@@ -123,5 +129,14 @@ async function* includedEntries({ excludes, directory, checkout, signal }: Exclu
   for await (const { path, kind } of checkout?.reader.items() ?? []) {
     const isDirectory = kind === 'directory';
     if (!excludes.isExcluded(path, isDirectory)) yield { path, isDirectory, isAtRisk: true };
+  }
+}
+
+function leadsToDirectory(directory: string, link: string): boolean {
+  try {
+    return followLink(directory, link).stats.isDirectory();
+  } catch {
+    // The sync reports why, and sends nothing from behind this link.
+    return false;
   }
 }

@@ -8,11 +8,15 @@ const entriesPerTurn = 512;
 
 export async function directoryBytes(
   directory: string,
-  { isExcluded, signal }: Pick<WalkOptions, 'isExcluded'> & { readonly signal: AbortSignal },
+  {
+    isExcluded,
+    followsLinks,
+    signal,
+  }: Pick<WalkOptions, 'isExcluded' | 'followsLinks'> & { readonly signal: AbortSignal },
 ): Promise<number> {
   let [bytes, count] = [0, 0];
-  for (const { kind, path } of walk(directory, { isExcluded, onProblem() {}, onWarning() {} })) {
-    if (kind === 'file') bytes += readableBytes(`${directory}/${path}`);
+  for (const entry of walk(directory, { isExcluded, followsLinks, onProblem() {}, onWarning() {} })) {
+    if (entry.kind === 'file') bytes += readableBytes(entry.realPath ?? `${directory}/${entry.path}`);
     if (++count % entriesPerTurn === 0) await yieldTurn(signal);
   }
   return bytes;

@@ -34,11 +34,10 @@ const unrecordedWarning =
 
 /** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
 export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
-  const { client, signal, expectedVersion, excludes } = deps;
+  const { client, signal, expectedVersion, excludes, followsLinks } = deps;
   const names = await client.namedTrees();
-  await names.checkQuota(name, () => directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, signal }), {
-    signal,
-  });
+  const measure = () => directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, followsLinks, signal });
+  await names.checkQuota(name, measure, { signal });
   for (let round = 1; ; round++) {
     const latest = await latestVersion(deps, name);
     const release = await holdParts(client, signal);

@@ -32,7 +32,8 @@ export class SyncEntries implements Iterable<StatCacheEntry> {
   readonly #slots: (Slot | number)[] = [];
 
   constructor(
-    private readonly directory: string,
+    /** The path that an entry's bytes are read from. */
+    private readonly absoluteOf: (path: string) => string,
     private readonly memory: StatCache | undefined,
     /** Whether the tree will have the times of files. */
     private readonly hasTimes: boolean,
@@ -78,7 +79,7 @@ export class SyncEntries implements Iterable<StatCacheEntry> {
   #dated(item: FileItem, stats: FileStats | undefined): FileItem {
     if (this.hasTimes === (item.modifiedAt !== undefined)) return item;
     const hasTime = this.hasTimes && stats !== undefined;
-    return { ...item, modifiedAt: hasTime ? treeTimeOf(`${this.directory}/${item.path}`, stats.mtime) : undefined };
+    return { ...item, modifiedAt: hasTime ? treeTimeOf(this.absoluteOf(item.path), stats.mtime) : undefined };
   }
 
   /** Whether the tree will equal the cached one. */
@@ -113,7 +114,7 @@ export class SyncEntries implements Iterable<StatCacheEntry> {
 
   #slotOf<Item extends TreeItem>(item: Item, before: number | undefined): Slot & { readonly item: Item } {
     const { path } = item;
-    return { path, absolute: `${this.directory}/${path}`, item, stats: undefined, isReliable: false, before };
+    return { path, absolute: this.absoluteOf(path), item, stats: undefined, isReliable: false, before };
   }
 }
 

@@ -58,6 +58,7 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOpt
   /** How long mmap writes may leave timestamps unchanged; by default derived from the kernel's settings. */
   readonly writeDelay?: ((path: string) => number) | undefined;
   readonly excludes: Excludes | undefined;
+  readonly followsLinks?: WalkOptions['followsLinks'];
   readonly onDirectory?: WalkOptions['onDirectory'];
   /** For a watch: unreadable entries keep their state from the previous tree. */
   readonly keepsUnread?: boolean | undefined;
@@ -106,6 +107,7 @@ interface SlotPack extends PutPack {
 /** How long the walk may block the event loop. */
 const turnMilliseconds = 10;
 const entriesPerClockCheck = 64;
+const linkAdvice = '; "cairn sync --follow-links" stores what it leads to, and "cairn cache save" keeps any link';
 
 class SyncRun {
   readonly #memory: StatCache | undefined;
@@ -121,6 +123,8 @@ class SyncRun {
   readonly #changing = new Set<Slot>();
   /** Files that changed between hashing and upload, and were rejected by the server. */
   #refused: Slot[] = [];
+  /** The files that followed links lead to, by the path of the link. */
+  readonly #realPaths = new Map<string, string>();
   readonly #unread = new Set<string>();
   readonly #missing = new Set<string>();
   readonly #skippedPaths: string[] = [];
@@ -133,7 +137,7 @@ class SyncRun {
   constructor(private readonly deps: SyncDeps) {
     this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
     this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
-    this.#entries = new SyncEntries(deps.directory, this.#memory, deps.times ?? false);
+    this.#entries = new SyncEntries((path) => this.#absolute(path), this.#memory, deps.times ?? false);
     this.#bases = new SyncBases({ ...deps, last: deps.last ?? this.#memory?.tree });
   }
 
@@ -198,13 +202,14 @@ class SyncRun {
 
   /** Records the directory's entries, and yields batches of the files that must be read. */
   async *#walk(): AsyncGenerator<readonly Slot[]> {
-    const { directory, clock, signal, excludes, onDirectory, onWarning } = this.deps;
-    if (excludes !== undefined) await refuseMisreadExcludes({ excludes, directory, signal });
+    const { directory, clock, signal, excludes, followsLinks, onDirectory, onWarning } = this.deps;
+    if (excludes !== undefined) await refuseMisreadExcludes({ excludes, directory, followsLinks, signal });
     const onProblem = (path: string, error: CairnError) => this.#problem(path, error);
     let turnEnds = clock.monotonic() + turnMilliseconds;
     let visited = 0;
     let found: Slot[] = [];
-    for (const entry of walk(directory, { isExcluded: excludes?.isExcluded, onDirectory, onProblem, onWarning })) {
+    const options = { isExcluded: excludes?.isExcluded, followsLinks, onDirectory, onProblem, onWarning };
+    for (const entry of walk(directory, options)) {
       const slot = this.#takeIn(entry);
       if (slot !== undefined) found.push(slot);
       if (++visited % entriesPerClockCheck !== 0) continue;
@@ -223,8 +228,9 @@ class SyncRun {
   #takeIn(entry: WalkedEntry): Slot | undefined {
     const { path } = entry;
     const before = this.#memory?.find(path);
-    const absolute = `${this.deps.directory}/${path}`;
     const isFile = entry.kind === 'file';
+    if (isFile && entry.realPath !== undefined) this.#realPaths.set(path, entry.realPath);
+    const absolute = this.#absolute(path);
     const looksUnchanged = before !== undefined && this.#looksUnchanged(before, entry, absolute);
     if (looksUnchanged && (!isFile || this.#memory!.isReliable(before))) {
       this.#entries.add(before);
@@ -248,6 +254,10 @@ class SyncRun {
     return undefined;
   }
 
+  #absolute(path: string): string {
+    return this.#realPaths.get(path) ?? `${this.deps.directory}/${path}`;
+  }
+
   #looksUnchanged(before: number, entry: WalkedEntry, absolute: string): boolean {
     if (!this.#memory!.isUnchanged(before, entry)) return false;
     if (entry.kind !== 'file') return true;
@@ -265,7 +275,7 @@ class SyncRun {
       return true;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      const advice = item.kind === 'symlink' ? '; "cairn cache save" keeps any link' : '';
+      const advice = item.kind === 'symlink' ? linkAdvice : '';
       this.#problem(item.path, new CairnError(error.code, error.message + advice));
       return false;
     }

@@ -1,12 +1,13 @@
-// Walks a directory in tree order, that is, by the bytes of the paths. Links are recorded but not followed, and files
-// are not opened. Entries that a tree cannot contain are reported and skipped. Uses synchronous calls, because a round
-// trip through the thread pool takes several times as long as reading a directory.
+// Walks a directory in tree order, that is, by the bytes of the paths. By default links are recorded but not followed.
+// Files are not opened. Entries that a tree cannot contain are reported and skipped. Uses synchronous calls, because a
+// round trip through the thread pool takes several times as long as reading a directory.
 
 import { isUtf8 } from 'node:buffer';
 import { type Dirent, readdirSync, readlinkSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { unreadable } from '../local/file-chunks.js';
+import { followLink } from '../local/follow-link.js';
 import { isUnfinished } from '../local/temporary-name.js';
 
 /** Longer paths are reported, since macOS rejects them. */
@@ -14,12 +15,15 @@ export const portablePathBytesMax = 1024;
 
 /** Paths are relative to the directory walked, without a slash at either end. */
 export type WalkedEntry =
-  | { readonly kind: 'file'; readonly path: string }
+  /** `realPath` is set for a link that was followed. */
+  | { readonly kind: 'file'; readonly path: string; readonly realPath?: string }
   | { readonly kind: 'symlink'; readonly path: string; readonly target: string }
   /** A directory that is empty, apart from skipped entries. */
   | { readonly kind: 'directory'; readonly path: string };
 
 export interface WalkOptions {
+  /** A link then stands for the file or directory that it leads to. */
+  readonly followsLinks?: boolean | undefined;
   /** Excluded directories are not descended into. */
   readonly isExcluded?: ((path: string, isDirectory: boolean) => boolean) | undefined;
   /** Called with the absolute path of each directory before it is read. */
@@ -30,13 +34,17 @@ export interface WalkOptions {
   onWarning(path: string, message: string): void;
 }
 
+/** A directory's entry, or the target of a followed link under the link's name. */
+type Listed = Omit<Dirent, 'path' | 'parentPath'> & { readonly realPath?: string };
+
 interface Child {
   readonly path: string;
   /** Sort key: the name, plus a slash for a non-empty directory. */
   readonly key: string;
   readonly kind: 'file' | 'symlink' | 'directory';
   /** For a directory, its entries that a tree can contain. */
-  readonly children: readonly Dirent[];
+  readonly children: readonly Listed[];
+  readonly realPath?: string | undefined;
 }
 
 /** Throws `failed_precondition` if the directory itself cannot be read. */
@@ -59,14 +67,14 @@ class Walk {
         stack.pop();
         continue;
       }
-      const { path, kind, children } = child.value;
+      const { path, kind, children, realPath } = child.value;
       if (kind === 'directory') {
         if (children.length > 0) stack.push(this.#children(path, children));
         else yield { kind, path };
         continue;
       }
       this.#warnOfLength(path);
-      const entry = kind === 'file' ? { kind, path } : this.#symlink(path);
+      const entry = kind === 'file' ? { kind, path, ...(realPath !== undefined && { realPath }) } : this.#symlink(path);
       if (entry !== undefined) yield entry;
     }
   }
@@ -75,12 +83,12 @@ class Walk {
    * Sorts a directory's entries. Subdirectories are listed first, because their sort key depends on whether they are
    * empty.
    */
-  #children(parent: string, listed: readonly Dirent[]): Iterator<Child> {
+  #children(parent: string, listed: readonly Listed[]): Iterator<Child> {
     const children: Child[] = [];
     for (const entry of listed) {
-      const { name } = entry;
+      const { name, realPath } = entry;
       const path = join(parent, name);
-      if (entry.isFile()) children.push({ path, key: name, kind: 'file', children: [] });
+      if (entry.isFile()) children.push({ path, key: name, kind: 'file', children: [], realPath });
       else if (entry.isSymbolicLink()) children.push({ path, key: name, kind: 'symlink', children: [] });
       else {
         const below = this.#list(path);
@@ -95,10 +103,10 @@ class Walk {
    * Lists the entries that a tree can contain. Undefined if the directory is unreadable, which is not the same as
    * empty.
    */
-  #list(path: string): Dirent[] | undefined {
+  #list(path: string): Listed[] | undefined {
     const absolute = this.#absolute(path);
     this.options.onDirectory?.(absolute);
-    let entries: Dirent[];
+    let entries: Listed[];
     try {
       entries = readdirSync(absolute, { withFileTypes: true });
     } catch (error) {
@@ -107,6 +115,7 @@ class Walk {
       this.options.onProblem(path, failure);
       return undefined;
     }
+    if (this.options.followsLinks) entries = entries.flatMap((entry) => this.#followed(path, entry));
     const listed = entries.filter((entry) => this.#belongs(path, entry));
     // Fast path: lower-case ASCII names cannot collide, and were decoded without loss.
     if (listed.every(({ name }) => isPlain.test(name))) return listed;
@@ -115,7 +124,22 @@ class Walk {
     return listed.some(({ name }) => name.includes('\ufffd')) ? this.#utf8Only(path, listed) : listed;
   }
 
-  #belongs(parent: string, entry: Dirent): boolean {
+  /** Empty for a link that cannot be followed. */
+  #followed(parent: string, entry: Listed): Listed[] {
+    if (!entry.isSymbolicLink()) return [entry];
+    const path = join(parent, entry.name);
+    try {
+      const { stats, realPath } = followLink(this.directory, path);
+      return [Object.assign(stats, { name: entry.name, realPath })];
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      // Only a loop has no cause, and it leads to a directory.
+      if (!this.options.isExcluded?.(path, error.cause === undefined)) this.options.onProblem(path, error);
+      return [];
+    }
+  }
+
+  #belongs(parent: string, entry: Listed): boolean {
     const { isExcluded } = this.options;
     if (isUnfinished(entry.name) || isExcluded?.(join(parent, entry.name), entry.isDirectory())) return false;
     if (entry.isFile() || entry.isDirectory() || entry.isSymbolicLink()) return true;
@@ -124,7 +148,7 @@ class Walk {
     return false;
   }
 
-  #utf8Only(path: string, listed: readonly Dirent[]): Dirent[] {
+  #utf8Only(path: string, listed: readonly Listed[]): Listed[] {
     const good = new Set<string>();
     for (const bytes of readdirSync(this.#absolute(path), 'buffer')) {
       // Bun returns plain arrays.
@@ -142,7 +166,7 @@ class Walk {
     return listed.filter(({ name }) => good.has(name) && !seen.has(name) && seen.add(name));
   }
 
-  #warnOfClashes(parent: string, listed: readonly Dirent[]): void {
+  #warnOfClashes(parent: string, listed: readonly Listed[]): void {
     const folded = new Map<string, string>();
     for (const { name } of listed) {
       const key = isAscii.test(name) ? name.toLowerCase() : name.normalize('NFC').toLowerCase();
@@ -191,7 +215,7 @@ function join(parent: string, name: string): string {
   return parent === '' || parent === '/' ? `${parent}${name}` : `${parent}/${name}`;
 }
 
-function kindOf(entry: Dirent): string {
+function kindOf(entry: Listed): string {
   if (entry.isFIFO()) return 'a pipe';
   if (entry.isSocket()) return 'a socket';
   if (entry.isBlockDevice() || entry.isCharacterDevice()) return 'a device';

@@ -116,6 +116,23 @@ it('gets all pages of a folder that is moved meanwhile', async () => {
   expect(await readdir(path('left'))).toHaveLength(1001);
 });
 
+it('puts what links lead to with --follow-links, and names a loop', async () => {
+  await write('hub/blobs/small');
+  await write('hub/blobs/large', seededRandom(3).bytes(1_100_000));
+  await mkdir(path('hub/model'));
+  const links = { config: '../blobs/small', weights: '../blobs/large', all: '../blobs', up: '..', broken: 'none' };
+  for (const [name, target] of Object.entries(links)) await symlink(target, path(`hub/model/${name}`));
+  const { code, stderr } = await cairn('file', 'put', '-r', path('hub/model'), '--follow-links');
+  expect(code).not.toBe(0);
+  expect(stderr).toMatch(/target of link broken.*\n.*link up forms a loop.*\n.*4 files.*2 failed\n$/);
+  expect((await files.list({ prefix: 'model/' })).files.map((file) => [file.file_name, file.file_size])).toEqual([
+    ['model/all/large', 1_100_000],
+    ['model/all/small', 15],
+    ['model/config', 15],
+    ['model/weights', 1_100_000],
+  ]);
+});
+
 it('reports what it does not put', async () => {
   await write('mixed/a');
   await mkdir(path('mixed/empty'));
@@ -123,7 +140,9 @@ it('reports what it does not put', async () => {
   await writeFile(Buffer.from(path('mixed/caf\xe9'), 'latin1'), '');
   const { code, stdout, stderr } = await cairn('file', 'put', '-r', path('mixed'), '--name', 'm');
   expect([code, stdout.split('\t')[1]]).toEqual([exitCodes.usage, 'm/a\n']);
-  expect(stderr).toMatch(/not UTF-8\n.*empty: an empty directory\n.*link: a symbolic link\n.*2 skipped, 1 failed\n$/);
+  expect(stderr).toMatch(
+    /not UTF-8\n.*empty: an empty directory\n.*link: a symbolic link; --follow-links .*\n.*2 skipped, 1 failed\n$/,
+  );
   expect((await cairn('file', 'put', '-r', path('mixed'), path('mixed/empty'), '--name', 'm')).code).toBe(
     exitCodes.usage,
   );

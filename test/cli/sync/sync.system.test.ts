@@ -403,3 +403,36 @@ it('prints the digest of the root node', async () => {
   for await (const piece of client.get(parseHash(tree))) pieces.push(piece);
   expect(formatHash(digestBlob(Buffer.concat(pieces)).hash)).toBe(tree);
 });
+
+describe('--follow-links', () => {
+  const model = (...args: string[]) => runCairn(['sync', join(work, 'model'), ...args], { server: server.url });
+  const digestsOf = async ({ stdout }: { readonly stdout: string }) =>
+    (await itemsOf(stdout.trim())).map((item) => [item.path, (item as FileItem).digest]);
+
+  beforeEach(() => mkdir(join(work, 'model')).then(() => {}));
+
+  it('stores the files that links lead to, also after a link or its target has changed', async () => {
+    const [first, second, third] = [1, 2, 3].map((seed) => seededRandom(seed).bytes(1_100_000));
+    await put('blobs/first', first!);
+    await put('blobs/second', second!);
+    const link = join(work, 'model/weights');
+    await symlink('../blobs/first', link);
+    expect(await model()).toMatchObject({ code: 1, stderr: expect.stringContaining('--follow-links') });
+    const stored = async () => digestsOf(await model('--follow-links', '--name', 'followed'));
+    expect(await stored()).toEqual([['weights', digestBlob(first!)]]);
+    await unlink(link);
+    await symlink('../blobs/second', link);
+    expect(await stored()).toEqual([['weights', digestBlob(second!)]]);
+    await put('blobs/second', third!);
+    expect(await stored()).toEqual([['weights', digestBlob(third!)]]);
+  });
+
+  it('refuses a watch, and an exclude that would miss what is behind a link', async () => {
+    await put('private/key', 'secret');
+    await symlink('../private', join(work, 'model/link'));
+    expect((await model('--follow-links', '--watch')).code).toBe(exitCodes.usage);
+    for (const pattern of ['./link/', './link/key'])
+      expect((await model('--follow-links', '--exclude', pattern)).stderr).toContain('would not exclude');
+    expect(await digestsOf(await model('--follow-links', '--exclude', 'link/'))).toEqual([]);
+  });
+});

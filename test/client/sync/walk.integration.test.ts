@@ -38,6 +38,24 @@ function file(path: string, content = ''): void {
 
 const names = (entries: readonly WalkedEntry[]) => entries.map(({ kind, path }) => `${kind} ${path}`);
 
+it('follows links on request, and names each one that is broken or forms a loop', () => {
+  file('a/file');
+  file('b/file');
+  file('c.txt');
+  const links = { 'a/to-b': '../b', 'b/to-a': '../a', c: 'c.txt', broken: 'none', self: 'self', up: '..', out: '.' };
+  for (const [path, target] of Object.entries(links)) symlinkSync(target, join(directory, path));
+  const entries = walked({ followsLinks: true, isExcluded: (path, isDirectory) => path === 'out' && isDirectory });
+  expect(entries.map(({ path }) => path)).toEqual(['a/file', 'a/to-b/file', 'b/file', 'b/to-a/file', 'c', 'c.txt']);
+  expect(entries.every(({ kind }) => kind === 'file')).toBe(true);
+  expect(problems.sort()).toEqual([
+    expect.stringContaining('link a/to-b/to-a forms a loop'),
+    expect.stringContaining('link b/to-a/to-b forms a loop'),
+    expect.stringContaining('link broken: ENOENT'),
+    expect.stringContaining('link self: ELOOP'),
+    expect.stringContaining('link up forms a loop'),
+  ]);
+});
+
 describe('walk', () => {
   it('orders by the bytes of whole paths: an empty directory, then a dot, then a slash', () => {
     for (const path of ['d/x', 'd.txt', 'd!', 'd0', 'e.txt', 'é', '\u{10000}', '\uffff', 'Z/y/x']) file(path);
