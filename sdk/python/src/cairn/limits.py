@@ -178,6 +178,12 @@ SYNC_ROUNDS_MAX = 3
 """Attempts to name a tree whose blobs are collected in the meantime."""
 
 FILE_IDS_CACHED_MAX = 256
+FILE_VERSIONS_CACHED_MAX = 1024
+
+BURST_WRITES_MIN = 8
+BURST_WRITES_MAX = 10_000
+BURST_SECONDS = 10.0
+"""After this many writes, a file system remembers the names in their folder, for at most so many writes and seconds."""
 
 EMPTY_DIRECTORIES_MAX = 10_000
 """A file system forgets the directories of `mkdir` once it has this many."""
@@ -187,6 +193,10 @@ OVERREAD_DIVISOR = 4
 """Each end of a read extends to its chunk's end if that adds at most this many bytes, or this fraction of the read."""
 
 READ_AHEAD_BYTES_MAX = 4 * MIB
+
+KEPT_READS_MAX = 64
+KEPT_READ_BYTES_MAX = 128 * KIB
+"""An open file keeps the blocks of this many requests, each of at most this size."""
 
 FILE_BLOCK_BYTES = 64 * KIB
 """The unit of fsspec's `readline`, and of its optional caches."""

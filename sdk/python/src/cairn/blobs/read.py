@@ -49,16 +49,23 @@ async def stream_blob(calls: Calls, digest: Digest | str) -> AsyncGenerator[byte
         yield held
 
 
-async def read_blob(calls: Calls, digest: Digest | str, start: int = 0, end: int | None = None) -> bytes:
+async def read_blob(
+    calls: Calls, digest: Digest | str, start: int = 0, end: int | None = None, *, verifies_range: bool = True
+) -> bytes:
     """The range is clipped to the blob. It takes one request, and resumes after an interruption."""
     if start == 0 and (end is None or (isinstance(digest, Digest) and end >= digest.size)):
         return b"".join([piece async for piece in stream_blob(calls, digest)])
     blob, pieces, standstills = hash_of(digest), [], 0
     while end is None or start < end:
-        headers = {"accept": "application/vnd.cairn.slice", "range": f"bytes={start}-{'' if end is None else end - 1}"}
+        headers = {"range": f"bytes={start}-{'' if end is None else end - 1}"}
+        if verifies_range:
+            headers["accept"] = "application/vnd.cairn.slice"
         response = await calls.call("GET", f"/blobs/{blob.hex()}", headers=headers)
+        decoder = SliceDecoder(blob, start, end)
         try:
-            async for piece in _proven(calls, response, SliceDecoder(blob, start, end)):
+            async for piece in (
+                _proven(calls, response, decoder) if verifies_range else wanted_range(response, start, end)
+            ):
                 pieces.append(piece)
                 start, standstills = start + len(piece), 0
             break

@@ -20,7 +20,7 @@ from .bulk_reader import BulkReader, Range
 from .bulk_writer import read_if_small, try_batches
 from .catalog import Catalog
 from .content_reader import ContentReader
-from .file_names import check_new_names
+from .file_names import NameChecker
 from .literal_paths import LiteralPaths
 from .local_files import LocalFiles, replacing
 from .options import VERSION_NAMES, are_plain, pop_version, refuse_restrictions, warn_of_unknown
@@ -30,6 +30,7 @@ from .os_errors import os_errors
 class BulkOperations(LiteralPaths):
     _calls: Calls
     _catalog: Catalog
+    _names: NameChecker
     _reader: ContentReader
     _version: int | None
 
@@ -151,7 +152,7 @@ class BulkOperations(LiteralPaths):
         if len(names) < len(paths):
             return
         with os_errors(paths[0]):
-            run(check_new_names(self._calls, list(names)))
+            run(self._names.check(list(names)))
         for name, size in iterate(try_batches(self._calls, zip(names, contents))):
             yield names[name], size
 

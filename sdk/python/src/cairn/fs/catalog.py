@@ -15,7 +15,7 @@ from ..calls import path_of
 from ..errors import CairnError, FileNotFound, InvalidParameter, PermissionDenied
 from ..formats.digest import hash_of, is_digest
 from ..formats.tree_entry import TreeEntry
-from ..limits import FILE_IDS_CACHED_MAX
+from ..limits import FILE_IDS_CACHED_MAX, FILE_VERSIONS_CACHED_MAX
 from ..named_files import first_file, iter_folder
 from ..trees.names import NamedTree, get_named_tree, iter_trees
 from ..trees.reader import TreeReader
@@ -53,6 +53,7 @@ class Catalog:
         self._calls = nodes.calls
         self._nodes = nodes
         self._file_ids: dict[str, str] = {}
+        self._contents: dict[tuple[object, ...], Info] = {}
         self._current_memo: ContextVar[_Memo] = ContextVar("memo")
 
     @contextmanager
@@ -150,7 +151,8 @@ class Catalog:
             raise IsADirectoryError(info["name"])
         if "digest" in info or "manifest" in info:
             return info
-        return await self._version(info["file_id"], None) | {"name": info["name"]}
+        content = self._contents.get(_version_key(info)) or await self._version(info["file_id"], None)
+        return content | {"name": info["name"]}
 
     async def content_at(self, path: str, version: int | None) -> Info:
         """Libraries check a path before they open it. The id from that check saves a lookup, if it still has the name."""
@@ -162,7 +164,11 @@ class Catalog:
 
     async def _version(self, file_id: str, version: int | None) -> Info:
         details = await self._calls.data("GET", path_of("files", file_id, "info", version=version))
-        return file_info(details) | {"manifest": details["manifest"], "content_type": details["content_type"]}
+        info = file_info(details) | {"manifest": details["manifest"], "content_type": details["content_type"]}
+        if len(self._contents) >= FILE_VERSIONS_CACHED_MAX:
+            self._contents.clear()
+        self._contents[_version_key(info)] = dict(info)
+        return info
 
     async def _resolve(self, path: str) -> tuple[TreeReader, TreeEntry, datetime]:
         tree, _, inner = path.removeprefix("trees/").partition("/")
@@ -195,3 +201,8 @@ class Catalog:
             elif (target := await reader.resolve(entry.path)) and target.kind == "file":
                 listed.append(tree_info(name, target, stored_at))
         return listed
+
+
+def _version_key(info: Info) -> tuple[object, ...]:
+    """A version never changes. Its time distinguishes it from one that got its number after a restore of the server."""
+    return info["file_id"], info["version"], info["mtime"], info["size"]

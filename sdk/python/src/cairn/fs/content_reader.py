@@ -2,13 +2,15 @@
 Reads the immutable content that an info from `Catalog.content` names: a blob, or the chunks of a manifest.
 
 Consecutive chunks arrive in one ranged request for the file, and each is verified by its BLAKE3 hash. A chunk of which
-a read needs only little is read as a slice with its proof, concurrently.
+a read needs only little is read as a slice with its proof, concurrently. Without `verifies_ranges`, such a part
+of a chunk or blob has no proof.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
@@ -17,6 +19,7 @@ from ..blobs.read import read_blob, stream_blob
 from ..download import Asked, download
 from ..errors import CairnError, StorageError, referenced_content
 from ..formats.digest import Digest, hash_of
+from ..formats.subtree_hashes import GROUP_BYTES
 from ..limits import HELD_BACK_BYTES_MAX, OVERREAD_BYTES_MIN, OVERREAD_DIVISOR, TRANSFERS_MAX
 from ..manifest import children_of
 from .infos import Info, digest_of
@@ -31,9 +34,10 @@ class _Chunk(NamedTuple):
 
 
 class ContentReader:
-    def __init__(self, nodes: NodeCache) -> None:
+    def __init__(self, nodes: NodeCache, verifies_ranges: bool) -> None:
         self._calls = nodes.calls
         self._nodes = nodes
+        self._read_blob = partial(read_blob, nodes.calls, verifies_range=verifies_ranges)
 
     async def read(self, info: Info, start: int | None, end: int | None) -> bytes:
         """The range is that of a Python slice."""
@@ -42,11 +46,26 @@ class ContentReader:
             return b""
         with referenced_content():
             if "digest" in info:
-                data = await read_blob(self._calls, digest_of(info), start, end)
+                data = await self._read_blob(digest_of(info), start, end)
             else:
                 data = await self._read_chunks(info, start, end)
         _check_size(len(data), end - start)
         return data
+
+    async def read_blocks(self, info: Info, start: int, end: int) -> tuple[int, bytes]:
+        """Extends a non-empty range to the blocks that its proofs need anyway. Returns their offset and their bytes."""
+        end = min(end, info["size"])
+        first, last = await self._blob_at(info, start), await self._blob_at(info, end - 1)
+        start -= (start - first.start) % GROUP_BYTES
+        return start, await self.read(info, start, min(end + (last.start - end) % GROUP_BYTES, last.end))
+
+    async def _blob_at(self, info: Info, at: int) -> _Chunk:
+        if "digest" in info:
+            return _Chunk(digest_of(info), 0, info["size"])
+        with referenced_content():
+            chunks = [chunk async for leaf in self._leaves(hash_of(info["manifest"]), at, at + 1) for chunk in leaf]
+        _check_size(len(chunks), 1)
+        return chunks[0]
 
     async def copy(self, info: Info, write: Sink) -> None:
         """Streams all of the content. It is verified only once this has returned."""
@@ -74,7 +93,7 @@ class ContentReader:
         async def read_run(run: list[_Chunk]) -> list[bytes]:
             digest, at, _ = run[0]
             if is_sliced(run[0]):
-                return [await read_blob(self._calls, digest, max(0, start - at), min(end - at, digest.size))]
+                return [await self._read_blob(digest, max(0, start - at), min(end - at, digest.size))]
             pieces = []
 
             def keep(piece: bytes) -> None:

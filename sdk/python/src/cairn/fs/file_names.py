@@ -6,15 +6,18 @@ A name is any text, but a listing shows only those that form a hierarchy of path
 
 from __future__ import annotations
 
-from bisect import bisect_left
+import time
+from bisect import bisect_left, insort
 from collections.abc import Sequence
 from contextlib import suppress
 from os.path import commonprefix
+from threading import Lock
 
 from ..calls import Calls
 from ..errors import PermissionDenied
-from ..limits import CURSOR_PAGE, LISTED_PER_WANTED_MAX
+from ..limits import BURST_SECONDS, BURST_WRITES_MAX, BURST_WRITES_MIN, CURSOR_PAGE, LISTED_PER_WANTED_MAX
 from ..named_files import find_file, first_file, iter_files
+from ..per_process import PerProcess
 
 
 async def canonical_path(calls: Calls, path: str) -> str:
@@ -29,8 +32,64 @@ async def canonical_path(calls: Calls, path: str) -> str:
     return normal
 
 
-async def check_new_names(calls: Calls, names: Sequence[str]) -> None:
-    """Raises an `OSError` if a new file would not fit into the hierarchy. Concurrent writers can still collide."""
+class NameChecker:
+    """
+    Checks that new files fit into the hierarchy. Concurrent writers can still collide.
+
+    A burst of single writes, such as the chunks of an array, shares one listing of their folder. That listing can only
+    accept a name: a refusal always rests on new requests.
+    """
+
+    def __init__(self, calls: Calls) -> None:
+        self._calls = calls
+        self._burst = PerProcess(lambda: _Burst(calls))
+
+    async def check(self, names: Sequence[str]) -> None:
+        """Raises an `OSError` for a name that does not fit."""
+        burst = self._burst.get()
+        if len(names) > 1:
+            burst.end()
+        elif known := await burst.known_names(names[0]):
+            try:
+                await _check(known, names[0])
+                insort(known.accepted, names[0])
+                return
+            except OSError:
+                burst.end()
+        await _check_anew(self._calls, names)
+
+
+class _Burst:
+    """Single writes in quick succession. Its threads wait for one listing, so it serves only the blocking client."""
+
+    def __init__(self, calls: Calls) -> None:
+        self._calls = calls
+        self._lock = Lock()
+        self._ends_at = float("-inf")
+        self._count = 0
+        self._folder = ""
+        self._known: _KnownNames | None = None
+
+    def end(self) -> None:
+        self._ends_at = float("-inf")
+
+    async def known_names(self, name: str) -> _KnownNames | None:
+        """Counts a write. None while the writes are too few to be worth a listing."""
+        with self._lock:
+            if time.monotonic() > self._ends_at or self._count == BURST_WRITES_MAX:
+                self._ends_at, self._count, self._folder, self._known = time.monotonic() + BURST_SECONDS, 0, name, None
+            self._count += 1
+            shared = commonprefix([self._folder, name])  # noqa: RUF071
+            folder = shared[: shared.rfind("/") + 1]
+            if self._count > BURST_WRITES_MIN and (self._known is None or folder != self._folder):
+                known = _KnownNames(self._calls)
+                await known.preload(folder, CURSOR_PAGE)
+                self._known = known
+            self._folder = folder
+            return self._known
+
+
+async def _check_anew(calls: Calls, names: Sequence[str]) -> None:
     known = _KnownNames(calls)
     if len(names) > 1:
         await known.preload(commonprefix(list(names)), max(CURSOR_PAGE, len(names) * LISTED_PER_WANTED_MAX))  # noqa: RUF071
@@ -86,10 +145,10 @@ class _KnownNames:
         if self._listed_prefix is not None and prefix.startswith(self._listed_prefix):
             return _first_of(self._listed, prefix)
         if prefix not in self._requested:
-            self._requested[prefix] = ""
+            file = None
             with suppress(PermissionDenied):
-                if file := await first_file(self._calls, prefix):
-                    self._requested[prefix] = file["file_name"]
+                file = await first_file(self._calls, prefix)
+            self._requested[prefix] = file["file_name"] if file else ""
         return self._requested[prefix]
 
 

@@ -13,30 +13,31 @@ from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.compression import compr
 from fsspec.core import get_compression
 
+from ..arguments import wrong_argument
 from ..blobs.node_cache import NodeCache
 from ..blocking import run
 from ..calls import path_of
 from ..config import ClientConfig
 from ..connection import connect
 from ..errors import CairnError, FileAlreadyExists, FileNotFound, InvalidParameter, referenced_content
-from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES
+from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES, SHORT_REQUESTS_MAX, SMALL_FILE_BYTES_MAX
 from .bulk_operations import BulkOperations, plan_of
 from .catalog import Catalog
 from .content_reader import ContentReader
-from .file_names import canonical_path, check_new_names
+from .file_names import NameChecker, canonical_path
 from .infos import Info
 from .literal_paths import path_list
 from .open_files import CompressedWriter, FileReader, FileWriter, TextWriter
-from .options import is_exclusive, pop_version, refuse_restrictions, warn_of_unknown
+from .options import are_plain, is_exclusive, pop_version, refuse_restrictions, warn_of_unknown
 from .os_errors import os_errors
 
 
 class CairnFileSystem(BulkOperations):
     """
-    `cairn://files/NAME` is a file, and `cairn://trees/TREE/PATH` is read-only. All reads are verified.
+    `cairn://files/NAME` is a file, and `cairn://trees/TREE/PATH` is read-only.
 
     `server`, or `master_addrs`, and the further options are those of `connect`. With `version`, it reads that version
-    of each file, and is read-only.
+    of each file, and is read-only. All reads are verified, unless `verify_ranges=False` exempts partial ones.
     """
 
     protocol = "cairn"
@@ -45,6 +46,9 @@ class CairnFileSystem(BulkOperations):
         settings = {name: options.pop(name) for name in ClientConfig.__dataclass_fields__ if name in options}
         server = master_addrs or options.pop("server", None) or os.environ.get("CAIRN_SERVER")
         self._version = pop_version(options)
+        verifies_ranges = options.pop("verify_ranges", True)
+        if not isinstance(verifies_ranges, bool):
+            raise wrong_argument("verify_ranges", f"must be True or False, not {verifies_ranges!r}")
         warn_of_unknown(options)
         super().__init__(**options)
         if not server:
@@ -53,7 +57,8 @@ class CairnFileSystem(BulkOperations):
         self._calls = self.client._client._calls
         nodes = NodeCache(self._calls)
         self._catalog = Catalog(nodes)
-        self._reader = ContentReader(nodes)
+        self._reader = ContentReader(nodes, verifies_ranges)
+        self._names = NameChecker(self._calls)
 
     @classmethod
     def _strip_protocol(cls, path: Any) -> Any:
@@ -116,8 +121,20 @@ class CairnFileSystem(BulkOperations):
         if "_plan" in kwargs:
             kwargs["_plan"].append((lpath, rpath))
             return
-        # The inherited method stops at the reported size, which is 0 for files in /proc.
         if os.path.isdir(lpath):
+            return
+        # A small file stays in memory, and one in /proc or /sys reports a wrong size. A transaction stores later.
+        if (
+            os.path.isfile(lpath)
+            and os.path.getsize(lpath) > SMALL_FILE_BYTES_MAX
+            and are_plain(kwargs)
+            and not self._intrans
+        ):
+            refuse_restrictions(kwargs)
+            with open(lpath, "rb") as source:
+                callback.set_size(os.path.getsize(lpath))
+                self._store(self._target_name(rpath), source, is_exclusive=is_exclusive(mode))
+                callback.relative_update(source.tell())
             return
         with open(lpath, "rb") as source, self.open(rpath, "xb" if is_exclusive(mode) else "wb", **kwargs) as target:
             callback.set_size(os.path.getsize(lpath))
@@ -219,12 +236,15 @@ class CairnFileSystem(BulkOperations):
 
     def _delete_below(self, path: str) -> int:
         """Returns the number of files and empty directories, which include those that listings omit."""
+
+        async def delete(file_id: str) -> None:
+            with suppress(FileNotFound):
+                await self.client._client.delete(file_id)
+
         name = self._writable_name(path)
         with os_errors(path):
             file_ids = [file["file_id"] for file in self.client.iter_files(name and f"{name}/")]
-            for file_id in file_ids:
-                with suppress(FileNotFound):
-                    self.client.delete(file_id)
+            run(self._calls.map(delete, file_ids, SHORT_REQUESTS_MAX))
         return len(file_ids) + self._catalog.empty_directories.remove(path)
 
     def open(
@@ -283,9 +303,9 @@ class CairnFileSystem(BulkOperations):
         with os_errors(path):
             return run(self._catalog.content_at(self._canonical(path), version or self._version))
 
-    def _read(self, info: Info, start: int, end: int) -> bytes:
+    def _read_blocks(self, info: Info, start: int, end: int) -> tuple[int, bytes]:
         with os_errors(info["name"]):
-            return run(self._reader.read(info, start, end))
+            return run(self._reader.read_blocks(info, start, end))
 
     def _store(self, name: str, content: bytes | BinaryIO, *, is_exclusive: bool) -> None:
         with os_errors(f"files/{name}"):
@@ -294,7 +314,7 @@ class CairnFileSystem(BulkOperations):
     def _target_name(self, path: str) -> str:
         name = self._writable_name(path)
         with os_errors(path):
-            run(check_new_names(self._calls, [name]))
+            run(self._names.check([name]))
         return name
 
     def _writable_name(self, path: str) -> str:

@@ -6,12 +6,14 @@ import io
 import os
 import tempfile
 import threading
+from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, BinaryIO, cast
 
 from fsspec.spec import AbstractBufferedFile
 
-from ..limits import PART_BYTES, READ_AHEAD_BYTES_MAX
+from ..limits import KEPT_READ_BYTES_MAX, KEPT_READS_MAX, PART_BYTES, READ_AHEAD_BYTES_MAX
 from .infos import Info
 
 
@@ -20,6 +22,7 @@ class FileReader(AbstractBufferedFile):
     Keeps reading the version that it opened.
 
     It reads ahead as much as it has read since the last jump, so a scan needs few requests and a seek wastes nothing.
+    It keeps the blocks of its last small reads, because readers of formats such as HDF5 return to them.
 
     DuckDB calls `seek` and then `read` from several threads without a lock. A read therefore starts at the offset that
     its own thread has just sought, if there is one.
@@ -30,6 +33,7 @@ class FileReader(AbstractBufferedFile):
         self._options = options
         self._window = b""
         self._window_start = self._run_start = 0
+        self._kept: deque[tuple[int, bytes]] = deque(maxlen=KEPT_READS_MAX)
         self._lock = threading.Lock()
         self._sought: dict[int, int] = {}
         super().__init__(fs, info["name"], "rb", size=info["size"], **options)
@@ -58,12 +62,24 @@ class FileReader(AbstractBufferedFile):
         if not 0 <= start - self._window_start <= len(self._window):
             self._window = b""
             self._window_start = self._run_start = start
-        window_end = self._window_start + len(self._window)
-        if end > window_end:
+        while end > (window_end := self._window_start + len(self._window)):
             ahead = min(READ_AHEAD_BYTES_MAX, start - self._run_start)
-            fetched = self.fs._read(self._details, window_end, end + ahead)
-            self._window, self._window_start = self._window[start - self._window_start :] + fetched, start
+            at, blocks = self._blocks_from(window_end, end + ahead)
+            self._window = self._window[start - self._window_start :] + blocks[window_end - at :]
+            self._window_start = start
         return self._window[start - self._window_start : end - self._window_start]
+
+    def _blocks_from(self, start: int, end: int) -> tuple[int, bytes]:
+        """Returns blocks that include `start`, and their offset. Kept blocks may end before `end`."""
+        for kept in self._kept:
+            if 0 <= start - kept[0] < len(kept[1]):
+                self._kept.remove(kept)
+                self._kept.appendleft(kept)
+                return kept
+        fetched: tuple[int, bytes] = self.fs._read_blocks(self._details, start, end)
+        if len(fetched[1]) <= KEPT_READ_BYTES_MAX:
+            self._kept.appendleft(fetched)
+        return fetched
 
     def __reduce__(self) -> tuple[object, ...]:
         return FileReader, (self.fs, self._details, self._options), {"loc": self.loc}
@@ -81,7 +97,7 @@ class FileWriter(AbstractBufferedFile):
     def _upload_chunk(self, final: bool = False) -> None:
         if not self._spool.closed:
             try:
-                self._spool.write(self.buffer.getvalue())
+                self._write_spool(self.buffer.getvalue())
             except BaseException as error:
                 # A wrapper closes the file without passing on the exception.
                 self.discard()
@@ -89,6 +105,14 @@ class FileWriter(AbstractBufferedFile):
                 raise
         if final and self.autocommit:
             self.commit()
+
+    def _write_spool(self, data: bytes) -> None:
+        try:
+            self._spool.write(data)
+            self._spool.flush()
+        except OSError as error:
+            advice = f"an open file is kept in {tempfile.gettempdir()} until it is closed: set TMPDIR, or use put"
+            raise OSError(error.errno, f"{self.path}: {error.strerror}; {advice}") from error
 
     def commit(self) -> None:
         if self._failure is not None:
@@ -100,7 +124,9 @@ class FileWriter(AbstractBufferedFile):
 
     def discard(self) -> None:
         self._failure = None
-        self._spool.close()
+        # Closing repeats a write that has failed.
+        with suppress(OSError):
+            self._spool.close()
 
     def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
         if kind is not None:
