@@ -431,7 +431,7 @@ describe('--follow-links', () => {
     await put('private/key', 'secret');
     await symlink('../private', join(work, 'model/link'));
     expect((await model('--follow-links', '--watch')).code).toBe(exitCodes.usage);
-    for (const pattern of ['./link/', './link/key'])
+    for (const pattern of [join(work, 'model/link/'), join(work, 'model/link/key')])
       expect((await model('--follow-links', '--exclude', pattern)).stderr).toContain('would not exclude');
     expect(await digestsOf(await model('--follow-links', '--exclude', 'link/'))).toEqual([]);
   });
