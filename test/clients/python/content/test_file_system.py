@@ -65,7 +65,7 @@ def test_trees(fs, tmp_path):
     assert "trees/fs%2Ftree" in fs.ls("cairn://trees", detail=False)
     with pytest.raises(FileNotFoundError, match="%2F"):
         fs.ls("cairn://trees/fs/tree")
-    for root in ("trees/fs%2Ftree", "trees/fs%2Ftree@1", f"trees/{tree}"):
+    for root in ("trees/fs%2Ftree", "trees/fs%2Ftree@1", "trees/@fs%2Ftree@1", f"trees/{tree}"):
         assert fs.find(root) == sorted(f"{root}/{path}" for path in [*paths, "link"])
     assert fs.glob(f"{root}/a/**/7.txt") == [f"{root}/a/7.txt", f"{root}/a/c/7.txt"]
     assert fs.ls(f"{root}/empty") == []

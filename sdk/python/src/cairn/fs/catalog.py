@@ -172,7 +172,8 @@ class Catalog:
 
     async def _resolve(self, path: str) -> tuple[TreeReader, TreeEntry, datetime]:
         tree, _, inner = path.removeprefix("trees/").partition("/")
-        tree, stored_at = unquote(tree), datetime.fromtimestamp(0, timezone.utc)
+        # Over HTTP, a name follows an @.
+        tree, stored_at = unquote(tree).removeprefix("@"), datetime.fromtimestamp(0, timezone.utc)
         root, is_named = tree, not is_digest(tree)
         try:
             if is_named:
