@@ -3,7 +3,7 @@
 
 import { existsSync, lstatSync, statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
-import { join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { TreeReader } from '../../format/tree/tree-reader.js';
 import { wrongArgument } from '../arguments.js';
@@ -79,7 +79,8 @@ function meantBy(
   const slash = pattern.endsWith('/') ? '/' : '';
   const inDirectory = (path: string) => relative(directory, join(directory, path));
   const fromTop = inDirectory(pattern);
-  const fromShell = relative(directory, withRealParents(resolve(cwd, expandHome(pattern))));
+  const absolute = resolve(cwd, expandHome(pattern));
+  const fromShell = relative(directory, followsLinks ? keepingLinks(directory, absolute) : withRealParents(absolute));
   if (!checkout && !hasOtherPaths && leavesNothing(pattern, fromShell, excludes.patterns)) return [];
   const inside = [...new Set([fromTop, fromShell, ...pattern.split(',').map(inDirectory)])].filter(
     (path) => !/^(\.\.(\/|$)|$)/.test(path),
@@ -99,6 +100,14 @@ function meantBy(
     ...literals.map((path) => `/${path.replace(/[\\*?[]| $/g, '\\$&')}`),
     ...shifted.map((path) => `/${path}${slash}`),
   ];
+}
+
+/** Like `withRealParents`, but resolves no link inside the directory, since the tree has the target under the link's name. */
+function keepingLinks(directory: string, path: string): string {
+  if (dirname(path) === path) return path;
+  const parent = keepingLinks(directory, dirname(path));
+  const joined = join(parent, basename(path));
+  return `${parent}/`.startsWith(`${directory}/`) ? joined : withRealParents(joined);
 }
 
 /**
