@@ -20,6 +20,16 @@ export interface Owner {
   readonly isTakenBack?: true | undefined;
 }
 
+/** Earlier owners that a repository remembers. */
+const formerOwnersCountMax = 64;
+
+/** The owner once `cluster` has the repository. */
+export function ownerAfter(owner: Owner, cluster: string): Owner {
+  if (owner.cluster === cluster) return owner;
+  const others = (owner.former ?? []).filter((id) => id !== cluster);
+  return { cluster, former: [...others, owner.cluster].slice(-formerOwnersCountMax) };
+}
+
 export function encodeOwner(owner: Owner): Uint8Array {
   return encodeJsonRow({ version: 1, ...owner });
 }

@@ -35,15 +35,13 @@ import {
   encodeOwner,
   newerKey,
   type Owner,
+  ownerAfter,
   ownerKey,
   unfinishedKey,
 } from './repository-rows.js';
 import { nextShare, shareBytes } from './scrub-share.js';
 import { addingTo, allBlobs, clusterOf } from './snapshot.js';
 import { verifyBlobs } from './verify-blobs.js';
-
-/** Earlier owners that a repository remembers. */
-const formerOwnersCountMax = 64;
 
 export interface RepositoryStore {
   readonly store: BlobStore;
@@ -137,8 +135,7 @@ export class BackupRepository {
           `it holds the backups of ${owner.cluster}, not of ${cluster}: ${remedy}`,
         );
     }
-    const others = [...former.filter((id) => id !== cluster), owner.cluster].slice(-formerOwnersCountMax);
-    await put({ cluster, former: others, isTakenBack: succeeds ? undefined : true });
+    await put({ ...ownerAfter(owner, cluster), isTakenBack: succeeds ? undefined : true });
   }
 
   /** Releases before 0.10.0 do not record the former owners. */
@@ -308,8 +305,10 @@ export class BackupRepository {
   }
 
   /** Records a snapshot. All its blobs must be stored already. */
-  add(added: Pick<NamedTree, 'tree' | 'host' | 'itemCount' | 'fileBytes'>): Promise<NamedTree> {
-    return this.#names.set({ ...added, name: backupName }, async () => {});
+  async add(added: Pick<NamedTree, 'tree' | 'host' | 'itemCount' | 'fileBytes'>): Promise<NamedTree> {
+    const snapshot = await this.#names.set({ ...added, name: backupName }, async () => {});
+    await this.deps.saveList?.();
+    return snapshot;
   }
 
   /** Finds the newest snapshot, or the one selected by a number or a date (`at`). Throws `not_found`. */

@@ -20,9 +20,18 @@ import {
   type NamedTree,
   treeNameKeys,
 } from '../names/tree/tree-name-rows.js';
+import type { DataKinds } from '../store/gc/data-kind.js';
 import { rootRows } from '../store/gc/root-rows.js';
 import { findUnlisted } from './find-unlisted.js';
-import { backupName, decodeOwner, newerKey, ownerKey, unfinishedKey } from './repository-rows.js';
+import {
+  backupName,
+  decodeOwner,
+  encodeOwner,
+  newerKey,
+  ownerAfter,
+  ownerKey,
+  unfinishedKey,
+} from './repository-rows.js';
 
 export const snapshotListFile = 'snapshots';
 
@@ -77,8 +86,13 @@ export async function isBehind(kv: KvStore, list: SnapshotList): Promise<boolean
   return current.revision === list.revision && JSON.stringify(current.rows) !== JSON.stringify(list.rows);
 }
 
-/** Fills empty metadata from the list, and allows for the backups and prunes that an earlier release has made since. */
-export async function rebuildFromList(kv: KvStore, store: BlobStore, { rows }: SnapshotList): Promise<void> {
+/** Fills empty metadata from the list, and allows for the backups and prunes that the list has missed. */
+export async function rebuildFromList(
+  kv: KvStore,
+  store: BlobStore,
+  kinds: DataKinds,
+  { rows }: SnapshotList,
+): Promise<void> {
   const rowAt = (key: Uint8Array) => (keyText(key) in rows ? textKey(rows[keyText(key)]!) : undefined);
   const listed = Object.entries(rows)
     .filter(([key]) => key.startsWith(versionsPrefix))
@@ -86,12 +100,12 @@ export async function rebuildFromList(kv: KvStore, store: BlobStore, { rows }: S
   const snapshots: NamedTree[] = [];
   // No two snapshots have the same root, so a prune deletes it.
   for (const each of listed.reverse()) if ((await store.stat([each.tree]))[0] !== undefined) snapshots.push(each);
-  const [name, owner] = [rowAt(nameKey), rowAt(ownerKey)!];
+  const name = rowAt(nameKey);
+  let owner = decodeOwner(rowAt(ownerKey)!);
   let last = name === undefined ? 0 : decodeTreeName(name).last;
-  // An interrupted backup may have left the first part of a tree, which looks like a snapshot.
-  if (rowAt(unfinishedKey) === undefined) {
-    for (const found of await findUnlisted(store, snapshots, decodeOwner(owner).cluster))
-      snapshots.push({ ...found, name: backupName, version: ++last, host: '' });
+  for (const { cluster, ...found } of await findUnlisted(store, kinds, snapshots)) {
+    snapshots.push({ ...found, name: backupName, version: ++last, host: '' });
+    owner = ownerAfter(owner, cluster);
   }
   const writer = new TxnWriter(kv);
   const put = (key: Uint8Array, value: Uint8Array | undefined) => value && writer.add({ kind: 'put', key, value });
@@ -100,6 +114,6 @@ export async function rebuildFromList(kv: KvStore, store: BlobStore, { rows }: S
   await put(nameKey, latest && encodeTreeName({ latest, last }));
   for (const key of [newerKey, unfinishedKey]) await put(key, rowAt(key));
   // The owner comes last, so that `isBehind` notices an interrupted rebuild.
-  await put(ownerKey, owner);
+  await put(ownerKey, encodeOwner(owner));
   await writer.end();
 }

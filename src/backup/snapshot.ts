@@ -74,7 +74,7 @@ export class BackupSnapshot {
    */
   static async open(
     store: SnapshotStore,
-    { name, version, tree }: NamedTree,
+    { name, version, tree }: Pick<NamedTree, 'name' | 'version' | 'tree'>,
     onLoss?: OnLoss,
   ): Promise<BackupSnapshot> {
     const read = onLoss === undefined ? nodesOf(store) : orMissing(nodesOf(store));

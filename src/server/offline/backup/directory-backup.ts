@@ -28,6 +28,7 @@ import { tablePath } from '../../../store/cas/load-known.js';
 import { lockStore, openStoreFile, readStoreId, replaceStoreFile } from '../../../store/cas/store-file.js';
 import { localForms } from '../../../store/copy/local-forms.js';
 import { isReadOnly } from '../../backend/data-directory.js';
+import { dataKinds } from '../../data-kinds.js';
 import { openStopped } from './open-stopped.js';
 
 export interface DirectoryBackupDeps {
@@ -160,7 +161,7 @@ async function openWithList(
   };
   const intact = isMetadataDamaged ? null : await open(false, refuseBehind).catch(unlessDamage);
   if (intact !== null) return intact;
-  const rebuilt = await open(true, ({ kv, store }) => rebuildFromList(kv, store, list));
+  const rebuilt = await open(true, ({ kv, store }) => rebuildFromList(kv, store, dataKinds, list));
   onRebuilt();
   return rebuilt;
 }
