@@ -4,6 +4,7 @@
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { BlobStore } from '../base/store/blob-store.js';
+import { allRows } from '../meta/all-rows.js';
 import type { KvStore } from '../meta/kv.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
@@ -52,6 +53,20 @@ export async function findReachable({ store, kv, kinds, present, onIncomplete }:
     for await (const items of rootRows(kv, kind.prefix)) await Promise.all(items.map((item) => mark(kind.root(item))));
   }
   return reachable;
+}
+
+/** The values of cache keys, and the blobs that may be git-lfs objects of 0.2.0. A missing value was evicted or overwritten. */
+export async function findKeyed(kinds: DataKinds, keyRecords: Pick<KvStore, 'range'>) {
+  const [keyed, unclassified] = [new HashSet(), new HashSet()];
+  for await (const { value } of allRows(keyRecords)) {
+    const blob = kinds.referenceIn(value);
+    if (blob !== undefined) keyed.add(blob);
+    for (const kind of kinds.all) {
+      const kept = kind.unclassifiedIn?.(value);
+      if (kept !== undefined) unclassified.add(kept);
+    }
+  }
+  return { keyed, unclassified };
 }
 
 /** Returns every incomplete root, also those that lack the same blob. Only after a loss does it walk the roots twice. */

@@ -16,7 +16,7 @@ import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { summarizeNames } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
-import { describeIncomplete, findIncomplete } from './reachable-set.js';
+import { describeIncomplete, findIncomplete, findKeyed, findReachable } from './reachable-set.js';
 import type { BackupSnapshot } from './snapshot.js';
 import { addingTo } from './snapshot.js';
 
@@ -61,7 +61,7 @@ export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
 }
 
 /** Copies the blobs and key records that the target lacks. A running server keeps its newer key records. */
-export async function restoreBlobs({ snapshot, from, to, signal, progress }: RestoreDeps) {
+export async function restoreBlobs({ snapshot, kinds, from, to, signal, progress }: RestoreDeps) {
   const [listed, lost] = [new HashSet(), new HashSet()];
   const lostNames: string[] = [];
   const onLost = ({ hash }: Digest) => {
@@ -71,6 +71,18 @@ export async function restoreBlobs({ snapshot, from, to, signal, progress }: Res
   const copy = { from, to: to.store, signal, progress, onLost, verified: new HashSet() };
   await copyBlobs({ ...copy, collectable: undefined }, addingTo(snapshot.blobs('standalone'), listed));
   await copyBlobs({ ...copy, collectable: true }, addingTo(snapshot.blobs('collectable'), listed));
+  const unlisted = snapshot.unlistedBlobs(async () => {
+    const needed = await findReachable({
+      store: from,
+      kv: snapshot.rows,
+      kinds,
+      present: listed,
+      onIncomplete: () => {},
+    });
+    const { keyed } = await findKeyed(kinds, snapshot.keyRecords);
+    return { has: (hash) => !listed.has(hash) && (needed.has(hash) || keyed.has(hash)) };
+  });
+  await copyBlobs({ ...copy, collectable: true }, addingTo(unlisted, listed));
   for await (const page of pagesOf(allRows(snapshot.keyRecords))) {
     await to.keyRecords.write(page.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
   }

@@ -90,7 +90,7 @@ async function blobsOf({ snapshot, kinds, from }: RestoreDeps, rows: readonly Ke
   return { wanted, isWhole };
 }
 
-/** Removes from `wanted` the blobs that are in this folder of the snapshot, and returns them. */
+/** Removes from `wanted` the blobs that are in this folder, and returns them. Those of a lost node count as collectable. */
 export async function take(
   { snapshot }: RestoreDeps,
   folder: 'standalone' | 'collectable',
@@ -100,6 +100,12 @@ export async function take(
   for await (const digest of snapshot.blobs(folder)) {
     if (wanted.size === 0) break;
     if (wanted.delete(hashKey(digest.hash))) found.push(digest);
+  }
+  if (folder === 'standalone' || wanted.size === 0) return found;
+  const isWanted = { has: (hash: BlobHash) => wanted.has(hashKey(hash)) };
+  for await (const digest of snapshot.unlistedBlobs(async () => isWanted)) {
+    wanted.delete(hashKey(digest.hash));
+    found.push(digest);
   }
   return found;
 }

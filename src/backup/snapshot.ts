@@ -2,7 +2,7 @@
 // Because it is an ordinary named tree, snapshots share unchanged data, each is a GC root, and any code that reads
 // trees can read them. Layout: docs/reference/formats.md, "Backups".
 
-import { type BlobHash, type Digest, formatHash, hashHex, toHash } from '../base/digest.js';
+import { type Digest, formatHash, hashHex, toHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import type { BlobStore, ListOptions } from '../base/store/blob-store.js';
@@ -62,6 +62,7 @@ export class BackupSnapshot {
   private constructor(
     private readonly store: SnapshotStore,
     private readonly itemsIn: (folder: keyof typeof folders) => AsyncGenerator<FileItem | typeof gap>,
+    private readonly hasLostNode: () => boolean,
     /** Undefined only with `onLoss`. */
     readonly about: About | undefined,
     readonly rows: SnapshotRows,
@@ -100,12 +101,15 @@ export class BackupSnapshot {
       const what = about?.version === undefined ? 'not a backup' : 'written by a newer release';
       throw new CairnError('failed_precondition', `${name}@${version} is ${what}`);
     }
+    let hasLostNode = false;
     async function* itemsIn(folder: keyof typeof folders) {
       let hasGap = false;
-      const onMissing = ({ node }: TreePart) => {
-        const outcome = 'in place of the blobs that it listed, a restore takes all that it may have listed';
-        lose(`the node ${formatHash(node.hash)} of backup ${version} is missing or damaged: ${outcome}`);
-        hasGap = true;
+      const onMissing = ({ node, itemCount, firstPath }: TreePart) => {
+        lose(
+          `the node ${formatHash(node.hash)} of backup ${version} is missing or damaged, and listed ${itemCount} entries from ${firstPath} on: ` +
+            'a restore leaves out those of its blobs that no name or cache key needs. Restore them by their digests, or select another backup with --at',
+        );
+        hasGap = hasLostNode = true;
       };
       const path = folders[folder];
       for await (const item of reader.items({ path, after: `${path}/`, onMissing })) {
@@ -133,7 +137,14 @@ export class BackupSnapshot {
       return new SnapshotRows(store, pages, onLoss && onLost);
     };
     const rows = await rowsIn('metadata', 'metadata rows');
-    return new BackupSnapshot(store, itemsIn, about ?? undefined, rows, await rowsIn('keyRecords', 'key records'));
+    return new BackupSnapshot(
+      store,
+      itemsIn,
+      () => hasLostNode,
+      about ?? undefined,
+      rows,
+      await rowsIn('keyRecords', 'key records'),
+    );
   }
 
   get view(): StoreView {
@@ -144,26 +155,19 @@ export class BackupSnapshot {
     };
   }
 
-  /** The items are sorted by hash, so the repository's blobs between those around a gap include all that it had. */
+  /** Omits those that a lost node has listed. */
   async *blobs(folder: 'standalone' | 'collectable'): AsyncGenerator<Digest> {
-    let after: BlobHash | undefined;
-    let isInGap = false;
-    for await (const item of this.itemsIn(folder)) {
-      if (item !== gap) {
-        if (isInGap) yield* this.#between(after, item.digest.hash);
-        after = item.digest.hash;
-        yield item.digest;
-      }
-      isInGap = item === gap;
-    }
-    if (isInGap) yield* this.#between(after, undefined);
+    for await (const item of this.itemsIn(folder)) if (item !== gap) yield item.digest;
   }
 
-  async *#between(after: BlobHash | undefined, before: BlobHash | undefined): AsyncGenerator<Digest> {
-    for await (const blob of allBlobs(this.store, { after, limit: protocolLimits.listPageCountMax })) {
-      if (before !== undefined && Buffer.compare(blob.hash, before) >= 0) return;
-      yield blob;
-    }
+  /**
+   * Call after `blobs`. If a node is lost, yields the repository's blobs that `needed` selects. Nothing tells the node's
+   * other blobs from deleted content, or from the pages of snapshots, which have password hashes.
+   */
+  async *unlistedBlobs(needed: () => Promise<Pick<HashSet, 'has'>>): AsyncGenerator<Digest> {
+    if (!this.hasLostNode()) return;
+    const hashes = await needed();
+    for await (const blob of allBlobs(this.store)) if (hashes.has(blob.hash)) yield blob;
   }
 }
 

@@ -7,7 +7,6 @@ import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashKey, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { buildTree } from '../format/tree/build-tree.js';
-import { allRows } from '../meta/all-rows.js';
 import { currentRevision } from '../meta/current-revision.js';
 import type { KvStore } from '../meta/kv.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
@@ -21,7 +20,7 @@ import { BlobBatcher } from './blob-batcher.js';
 import { Fingerprint } from './fingerprint.js';
 import { summarizeNames } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
-import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
+import { describeIncomplete, findKeyed, findReachable, type IncompleteRoot } from './reachable-set.js';
 import type { BackupRepository } from './repository.js';
 import { type FingerprintedSource, reuseSnapshot, type SnapshotTree } from './reuse-snapshot.js';
 import { allBlobs, BackupSnapshot, encodeAbout, itemOf } from './snapshot.js';
@@ -200,20 +199,6 @@ async function* recording(blobs: AsyncIterable<Digest>, hashes: HashSet, fingerp
     fingerprint.addBlob(blob);
     yield blob;
   }
-}
-
-/** The values of cache keys, and the blobs that may be git-lfs objects of 0.2.0. A missing value was evicted or overwritten. */
-async function findKeyed(kinds: DataKinds, keyRecords: SnapshotRows) {
-  const [keyed, unclassified] = [new HashSet(), new HashSet()];
-  for await (const { value } of allRows(keyRecords)) {
-    const blob = kinds.referenceIn(value);
-    if (blob !== undefined) keyed.add(blob);
-    for (const kind of kinds.all) {
-      const kept = kind.unclassifiedIn?.(value);
-      if (kept !== undefined) unclassified.add(kept);
-    }
-  }
-  return { keyed, unclassified };
 }
 
 type BlobSets = Readonly<Record<'listed' | 'present' | 'reachable' | 'needed', Pick<HashSet, 'has'>>>;

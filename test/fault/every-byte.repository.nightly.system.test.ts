@@ -1,5 +1,6 @@
 // Corrupts single bytes of each file of a backup repository in turn. Outside `log/` and `large/` that costs nothing.
-// Inside them it costs one blob, one page of rows, or the one snapshot whose root it hits, and the restore names that.
+// Inside them it costs one blob, one page of rows, the entries of one node, or the one snapshot whose root it hits, and the
+// restore names that.
 
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -33,7 +34,10 @@ async function expectSurvived(name: string): Promise<void> {
   if (/^(meta\/|snapshots|CAIRN)/.test(name)) expect(flaws).not.toEqual([]);
   if (!/^(log|large)\//.test(name)) return expect(outcomes).toEqual([noLoss, noLoss, noLoss]);
   expect(outcomes.filter((outcome) => outcome === undefined).length).toBeLessThanOrEqual(1);
-  for (const outcome of outcomes) expect(outcome?.blobs.length ?? 0).toBeLessThanOrEqual(1);
+  for (const outcome of outcomes) {
+    const [, listed = 1] = /listed (\d+) entries/.exec(outcome?.messages ?? '') ?? [];
+    expect(outcome?.blobs.length ?? 0).toBeLessThanOrEqual(Number(listed));
+  }
   if (outcomes.some((outcome) => outcome?.messages !== '')) expect(flaws).not.toEqual([]);
 }
 

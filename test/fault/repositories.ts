@@ -69,6 +69,7 @@ export async function restoreNamingLosses(
   const messages = errors.map(({ message }) => message).join('\n');
   if (errors.length === 0) expect(got).toEqual(want);
   expect(got.rows.filter((row) => !want.rows.includes(row))).toEqual([]);
+  expect(got.blobs.filter((blob) => !want.blobs.some((each) => each.startsWith(blob.slice(0, 64))))).toEqual([]);
   const hashes = new Set(got.blobs.map((blob) => blob.slice(0, 64)));
   const blobs = want.blobs.map((blob) => blob.slice(0, 64)).filter((hash) => !hashes.has(hash));
   // A message names ten blobs, and counts the others.
