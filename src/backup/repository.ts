@@ -56,6 +56,8 @@ export interface RepositoryStore {
   readonly isRemote?: true;
   /** The store was created as a repository, so all its blobs belong to backups, possibly interrupted ones. */
   readonly isForBackups?: true;
+  /** The metadata may lack snapshots, so no blob counts as unreferenced. */
+  readonly isDistrusted?: true;
   /** Updates the copy of the snapshots' rows outside the metadata, as `close` does too. */
   saveList?(): Promise<void>;
   /** Reclaims the space of deleted blobs. */
@@ -100,6 +102,11 @@ export class BackupRepository {
       await deps.close();
       throw error;
     }
+  }
+
+  /** See `RepositoryStore`. The caller must not prune such a repository. */
+  get isDistrusted(): boolean {
+    return this.deps.isDistrusted === true;
   }
 
   /** The id of the cluster whose backups it holds. */
@@ -357,7 +364,9 @@ export class BackupRepository {
   }
 
   async #collect(): Promise<number> {
-    const { store, kv, compact, savings } = this.deps;
+    const { store, kv, compact, savings, isDistrusted } = this.deps;
+    if (isDistrusted)
+      throw new CairnError('corrupt', 'the metadata is damaged, so unreferenced blobs cannot be identified');
     const kinds = this.#snapshotRoots;
     const present = new HashSet();
     for await (const { hash } of allBlobs(store)) present.add(hash);

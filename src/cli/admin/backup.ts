@@ -76,9 +76,14 @@ export function addBackupCommand(program: Command): void {
         const server = await context.client.metadata();
         const prunes = await withRepository(context, repository, true, async (opened) => {
           const wasOwner = await claim(context, server, opened, flags.takeBack === true);
-          return (
-            isTrusted && (await isServerCurrent(context, server, opened, flags.acceptRollback === true)) && wasOwner
-          );
+          const isCurrent =
+            isTrusted && (await isServerCurrent(context, server, opened, flags.acceptRollback === true));
+          if (opened.isDistrusted && rule !== undefined) {
+            const message =
+              "no backup is pruned, because the repository's metadata is damaged: back up to a new repository";
+            context.fail(new CairnError('failed_precondition', message));
+          }
+          return isCurrent && wasOwner && !opened.isDistrusted;
         });
         await backUpMakingSpace(context, repository, prunes ? rule : undefined);
       }

@@ -1,6 +1,7 @@
 // Backups and restores that meet damage, or are interrupted.
 
-import { mkdir, open, readdir, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { findTree } from '../../../src/backup/restore-name.js';
@@ -165,6 +166,29 @@ it('rebuilds damaged metadata, which a check reports once', () =>
     await rm(join(place, 'CAIRN'));
     await rm(join(place, 'meta'), { recursive: true });
     expect(await run('restore', place, '--data', join(work, 'restored'))).toMatchObject({ code: exitCodes.ok });
+  }));
+
+it('takes a backup into damaged metadata that has no list, but never deletes anything there', () =>
+  withBackup(async ({ place, run }) => {
+    const opened = await openRepository(place, true);
+    await opened.begin();
+    const { digest } = await opened.store.write(Buffer.from('of an unseen snapshot'), { collectable: true });
+    await opened.close();
+    await rm(join(place, 'snapshots'));
+    // The checksum of the last block precedes the footer of 48 bytes, and LevelDB does not verify it.
+    const table = join(place, 'meta', (await readdir(join(place, 'meta'))).findLast((name) => name.endsWith('.ldb'))!);
+    const bytes = await readFile(table);
+    bytes[bytes.length - 49]! ^= 1;
+    await writeFile(table, bytes);
+    const remedy = expect.stringContaining('back up to a new repository');
+    expect(await run('backup', place)).toMatchObject({ code: exitCodes.ok, stderr: remedy });
+    // As after a compaction, which gives damaged rows a valid checksum.
+    bytes[bytes.length - 49]! ^= 1;
+    if (existsSync(table)) await writeFile(table, bytes);
+    expect(await run('backup', place, '--keep-last', '1')).toMatchObject({ code: exitCodes.failed, stderr: remedy });
+    expect((await run('backup', place, '--list')).stdout.match(/^\d+/gm)).toEqual(['3', '2', '1']);
+    const store = await openStoreIn(place);
+    expect(await store.stat([digest.hash]).finally(() => store.close())).not.toContain(undefined);
   }));
 
 it('reports an emptied log as damage, in its own words', () =>

@@ -22,6 +22,7 @@ import { systemRandom } from '../../../base/random.js';
 import { checkLevelFiles, copyLevelFiles, damagedTable } from '../../../lib/leveldb/level-files.js';
 import { nodeFileSystem, ownFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
 import { makePrivateDirectory, warnIfOpen } from '../../../lib/log/private-directory.js';
+import { replaceFile } from '../../../lib/log/replace-file.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
 import { tablePath } from '../../../store/cas/load-known.js';
@@ -38,6 +39,9 @@ export interface DirectoryBackupDeps {
   /** Called for each damaged file of the repository itself, with a sentence that also says what has become of it. */
   onFlaw(message: string): void;
 }
+
+/** Marks metadata that was damaged while there was no list. It is empty, so that it fits on a full disk. */
+const distrustedFile = 'meta-distrusted';
 
 /** A repository's files, on a writable disk or not. */
 interface Medium {
@@ -65,14 +69,24 @@ export async function openDirectoryBackup({
   const medium = isFrozen ? readOnlyMedium(data) : writableMedium(data);
   const report = (name: string) => onFlaw(`${join(data, name)} was damaged: ${medium.outcome}`);
   const { list, isListDamaged, isMetadataDamaged } = await examine(data, isFrozen, report);
-  if (list === undefined && isMetadataDamaged)
-    onFlaw(`${join(data, 'meta')} is damaged, so snapshots may be missing: back up to a new repository`);
+  const isDistrusted = names.includes(distrustedFile) || (list === undefined && isMetadataDamaged);
+  if (isDistrusted) {
+    // Once LevelDB has compacted the damaged rows, no checksum reveals them.
+    if (!isFrozen && !names.includes(distrustedFile))
+      await replaceFile(privateFileSystem, join(data, distrustedFile), new Uint8Array(0)).catch(unlessFull);
+    const remedy = 'back up to a new repository, and keep this one for as long as you need its snapshots';
+    onFlaw(
+      `${join(data, 'meta')} is damaged, so snapshots may be missing, and no backup deletes anything here: ${remedy}`,
+    );
+  }
   const opened = await (list === undefined
     ? openWithoutList(medium)
     : openWithList(medium, list, isMetadataDamaged, () => report('meta')));
-  if (isListDamaged) report(snapshotListFile);
+  if (isListDamaged && !isDistrusted) report(snapshotListFile);
   if (isFrozen) return opened;
   await warnIfOpen({ warn: (_, message) => onWarning(message) }, data);
+  // A list would make the damaged rows count as complete.
+  if (isDistrusted) return { ...opened, isDistrusted };
   // A repository of an earlier release gets its list from a backup.
   if (!isWritable && list === undefined && !isListDamaged) return opened;
 
@@ -85,7 +99,7 @@ export async function openDirectoryBackup({
       saved = current;
     } catch (error) {
       // A full disk must not stop the prune that frees it. A rebuild allows for an older list.
-      if (errorCode(error) !== 'no_space') throw error;
+      unlessFull(error);
     }
   };
   return { ...opened, saveList, close: () => saveList().finally(() => opened.close()) };
@@ -112,6 +126,10 @@ async function examine(data: string, isFrozen: boolean, report: (name: string) =
   } finally {
     await lock?.release();
   }
+}
+
+function unlessFull(error: unknown): void {
+  if (errorCode(error) !== 'no_space') throw error;
 }
 
 /** Returns null for a wrong checksum or a bad sector, and rethrows any other error. */
