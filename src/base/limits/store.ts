@@ -3,7 +3,7 @@
 import { kib, mib } from '../units.js';
 
 export const storeLimits = {
-  /** A damaged blob that is not chunked is hashed before it is read, up to this size. */
+  /** A damaged blob is hashed before it is read up to this size, and a larger one while it is read. */
   recheckedBlobBytesMax: 256 * mib,
   reserveDiskDivisor: 8,
   /** Records that compaction scans per event loop turn. */

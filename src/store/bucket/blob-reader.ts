@@ -114,8 +114,14 @@ export async function openAtRow(
       return found === undefined || found.row.damaged === true;
     };
     // After a failure, the caller releases the record.
-    const borrowed = new LocalHandle(digest, uncaching, { release: async () => {}, ...owner });
-    await refuseWrongCopy(borrowed, { position: placed.row, manifest, chunks, mayBeLost });
+    let isReturned = false;
+    const handle = new LocalHandle(digest, uncaching, {
+      release: async () => (isReturned ? uncaching.close() : undefined),
+      ...owner,
+    });
+    const checked = await refuseWrongCopy(handle, { position: placed.row, manifest, chunks, mayBeLost });
+    isReturned = true;
+    return checked;
   }
   return new LocalHandle(digest, uncaching, owner);
 }

@@ -80,8 +80,7 @@ export async function openBlob(
     try {
       const marked = isDoubted ? await markedCopy(locator, row) : undefined;
       const handle = open ?? (await openAt(locator, hash, row, damaged, options?.range));
-      if (marked !== undefined) await refuseWrongCopy(handle, marked);
-      return handle;
+      return marked === undefined ? handle : await refuseWrongCopy(handle, marked);
     } catch (error) {
       if (!isSameRow(await locator.find(hash), row)) continue;
       if (errorCode(error) !== 'corrupt') throw error;

@@ -45,9 +45,36 @@ it.each([500, 100_000])('serves no part of %i bytes that were wrong before they 
   const memory = new Uint8Array(size);
   expect(store.readNow(digest.hash, memory)).toBeUndefined();
   expect(store.readRangeNow(digest, { start: 0, end: 9 }, memory)).toBeUndefined();
+});
 
-  lowerLimits(storeLimits, { recheckedBlobBytesMax: size - 1 });
-  await (await store.open(digest.hash))!.close();
+it('hashes a marked blob above the limit while it is read', async () => {
+  lowerLimits(storeLimits, { recheckedBlobBytesMax: 1000 });
+  const store = await openStoreIn(await testDirectory());
+  onTestFinished(() => store.close());
+  const [digest, bytes] = [digestBlob(new Uint8Array(100_000)), seededRandom(1).bytes(100_000)];
+  await store.writeMany([{ digest, bytes }], { areVerified: true, packs: true });
+  expect(await store.verify(digest.hash, () => {})).toBe('damaged');
+  const handle = (await store.open(digest.hash))!;
+  const reads = [0, 50_000].map((start) => handle.read({ start, end: start + 50_000 }));
+  expect(await Promise.allSettled(reads).finally(() => handle.close())).toMatchObject([
+    { status: 'fulfilled' },
+    { reason: { code: 'corrupt' } },
+  ]);
+  await expect(store.open(digest.hash)).rejects.toMatchObject({ code: 'corrupt' });
+});
+
+it.each(['disk', 'bucket'])('opens a chunked blob above the limit unread on a %s, and cuts it off', async (kind) => {
+  lowerLimits(storeLimits, { recheckedBlobBytesMax: 1000 });
+  const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore() };
+  const server = await startTestServer({ workers: 0, durability: 'disk', ...(kind === 'bucket' && { bucket }) });
+  await storeWrongBlob(server.client());
+  await scrubWhole(server.client());
+  const path = `/blobs/${hashHex(digestBlob(rightBytes).hash)}`;
+  const range = { headers: { range: 'bytes=0-9' } };
+  expect(await server.status(path, range)).toBe(206);
+  const headers = { 'accept-encoding': kind === 'disk' ? 'identity' : 'zstd' };
+  await expect(fetch(server.url + path, { headers }).then((response) => response.arrayBuffer())).rejects.toThrow();
+  expect(await server.status(path, range)).toBeGreaterThanOrEqual(400);
 });
 
 it('serves the other ranges of a blob that has lost a chunk', async () => {
