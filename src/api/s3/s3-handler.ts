@@ -34,7 +34,7 @@ export function s3Handler(deps: S3Deps): HttpHandler {
   return { ...handler, gets: { ...handler.gets, admits: ({ range }) => range === undefined } };
 }
 
-export function s3Routes(deps: S3Deps): Route[] {
+function s3Routes(deps: S3Deps): Route[] {
   const buckets = new Map([
     ['files', filesBucket(deps)],
     ['trees', treesBucket(deps)],

@@ -3,6 +3,7 @@
 // replaced or deleted. The binding reads that record only when an iterator stops, which a caller with a full page
 // never makes it do.
 
+import { isError } from '../../base/errors.js';
 import type { LevelRows } from './level-recovery.js';
 
 export type LevelRow = [key: Uint8Array, value: Uint8Array];
@@ -48,7 +49,7 @@ export function openCheckedIterator(
         signal.dispatchEvent(new Event('abort'));
         await iterator.nextv(1);
       } catch (error) {
-        if (!(error instanceof Error && error.name === 'AbortError')) throw error;
+        if (!(isError(error) && error.name === 'AbortError')) throw error;
       } finally {
         await iterator.close();
       }

@@ -38,7 +38,7 @@ function oddPath(random: SeededRandom, depthMax: number): string {
 }
 
 /** No path is the folder of another, which neither a tree nor MinIO could store. */
-export function oddPaths(random: SeededRandom, count: number): string[] {
+function oddPaths(random: SeededRandom, count: number): string[] {
   const paths = [...new Set(Array.from({ length: count }, () => oddPath(random, 3)))];
   return paths.filter((path) => !paths.some((other) => other.startsWith(`${path}/`)));
 }
