@@ -29,4 +29,6 @@ export const commandLimits = {
   goDownloadMillisecondsMax: 120_000,
   /** Longest chain of symbolic links that `cairn cat` follows. */
   followedLinksCountMax: 40,
+  /** Most links through which `--follow-links` enters one directory. */
+  linksToDirectoryCountMax: 1000,
 } as const;

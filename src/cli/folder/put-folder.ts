@@ -9,7 +9,7 @@ import { callLimits } from '../../base/limits/call.js';
 import type { UploadFileOptions } from '../../client/files/basic-file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import { unreadable } from '../../client/local/file-chunks.js';
-import { followLink } from '../../client/local/follow-link.js';
+import { linkFollower } from '../../client/local/follow-link.js';
 import { readSmallFile } from '../../client/local/small-file.js';
 import { isUnfinished } from '../../client/local/temporary-name.js';
 import { warnChanged } from '../files/changed-file.js';
@@ -35,7 +35,8 @@ export async function putFolder(
   followsLinks = false,
 ): Promise<void> {
   const stored = await storedFiles(transfer, prefix);
-  const follow = followsLinks ? (name: string) => followLink(directory, name.slice(prefix.length)).stats : undefined;
+  const followLink = linkFollower(directory);
+  const follow = followsLinks ? (name: string) => followLink(name.slice(prefix.length)).stats : undefined;
   for await (const found of inBatches(walk(transfer, directory, prefix, follow), callLimits.batchFilesCountMax)) {
     const pairs = found.map((file): LocalFile & FilePair => ({
       ...file,

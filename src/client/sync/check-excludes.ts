@@ -7,7 +7,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { TreeReader } from '../../format/tree/tree-reader.js';
 import { wrongArgument } from '../arguments.js';
-import { followLink } from '../local/follow-link.js';
+import { type FollowLink, linkFollower } from '../local/follow-link.js';
 import { expandHome, withRealParents } from '../local/real-parents.js';
 import { describeUnmatched, Excludes } from './sync-excludes.js';
 
@@ -124,12 +124,13 @@ function leavesNothing(pattern: string, fromShell: string, patterns: readonly st
 async function* includedEntries(check: ExcludesCheck): AsyncGenerator<Entry> {
   const { excludes, directory, followsLinks, checkout, signal } = check;
   const parents = [''];
+  const followLink = linkFollower(directory);
   for (let parent = parents.pop(); parent !== undefined; parent = parents.pop()) {
     throwIfCanceled(signal);
     for (const entry of await readdir(join(directory, parent), { withFileTypes: true }).catch(() => [])) {
       const path = parent + entry.name;
       const isDirectory =
-        followsLinks && entry.isSymbolicLink() ? leadsToDirectory(directory, path) : entry.isDirectory();
+        followsLinks && entry.isSymbolicLink() ? leadsToDirectory(followLink, path) : entry.isDirectory();
       if (excludes.isExcluded(path, isDirectory)) continue;
       if (isDirectory) parents.push(`${path}/`);
       yield { path, isDirectory, isAtRisk: checkout?.isDestructive ?? true };
@@ -141,9 +142,9 @@ async function* includedEntries(check: ExcludesCheck): AsyncGenerator<Entry> {
   }
 }
 
-function leadsToDirectory(directory: string, link: string): boolean {
+function leadsToDirectory(followLink: FollowLink, link: string): boolean {
   try {
-    return followLink(directory, link).stats.isDirectory();
+    return followLink(link).stats.isDirectory();
   } catch {
     // The sync reports why, and sends nothing from behind this link.
     return false;

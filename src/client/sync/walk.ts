@@ -7,7 +7,7 @@ import { type Dirent, readdirSync, readlinkSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { unreadable } from '../local/file-chunks.js';
-import { followLink } from '../local/follow-link.js';
+import { type FollowLink, linkFollower } from '../local/follow-link.js';
 import { isUnfinished } from '../local/temporary-name.js';
 
 /** Longer paths are reported, since macOS rejects them. */
@@ -53,10 +53,14 @@ export function walk(directory: string, options: WalkOptions): Generator<WalkedE
 }
 
 class Walk {
+  readonly #followLink: FollowLink;
+
   constructor(
     private readonly directory: string,
     private readonly options: WalkOptions,
-  ) {}
+  ) {
+    this.#followLink = linkFollower(directory);
+  }
 
   *entries(): Generator<WalkedEntry> {
     // Iterative, because deep directories would overflow the call stack.
@@ -129,11 +133,11 @@ class Walk {
     if (!entry.isSymbolicLink()) return [entry];
     const path = join(parent, entry.name);
     try {
-      const { stats, realPath } = followLink(this.directory, path);
+      const { stats, realPath } = this.#followLink(path);
       return [Object.assign(stats, { name: entry.name, realPath })];
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      // Only a loop has no cause, and it leads to a directory.
+      // Only the refusal of a directory has no cause.
       if (!this.options.isExcluded?.(path, error.cause === undefined)) this.options.onProblem(path, error);
       return [];
     }

@@ -56,6 +56,13 @@ it('follows links on request, and names each one that is broken or forms a loop'
   ]);
 });
 
+it('enters a directory through a limited number of links, and names the others', () => {
+  file('data/file');
+  for (let link = 0; link <= 1000; link++) symlinkSync('data', join(directory, `link-${link}`));
+  expect(walked({ followsLinks: true })).toHaveLength(1001);
+  expect(problems).toEqual([expect.stringMatching(/link link-\d+ leads to a directory that 1000 links have reached/)]);
+});
+
 describe('walk', () => {
   it('orders by the bytes of whole paths: an empty directory, then a dot, then a slash', () => {
     for (const path of ['d/x', 'd.txt', 'd!', 'd0', 'e.txt', 'é', '\u{10000}', '\uffff', 'Z/y/x']) file(path);

@@ -46,6 +46,8 @@ class AsyncUploadSession:
         self._part_bytes_max = PART_BYTES_MAX
         # The server is known to have received this many bytes as they were read.
         self._confirmed_bytes = 0
+        # The start, end and CRC-32 of each part that this object has sent.
+        self._sent: list[tuple[int, int, int]] = []
 
     @property
     def upload_id(self) -> str:
@@ -150,13 +152,23 @@ class AsyncUploadSession:
             if await self._compare(whole) is not None:
                 return
         except (PermissionDenied, FileNotFound):
-            # The checksums need the right to read, and a server since 0.2.0.
-            return
+            # The server's checksums need the right to read, and a server since 0.2.0.
+            if not whole.may_have_changed() or await self._equals_sent(whole):
+                return
         with suppress(CairnError):
             await self.abort()
         mismatch = InvalidParameter("the content changed during the upload, or was damaged on its way")
         mismatch.error_code = "digest_mismatch"
         raise mismatch
+
+    async def _equals_sent(self, whole: Part) -> bool:
+        for start, end, sent in self._sent:
+            checksum = 0
+            async for piece in whole.pieces(start, end):
+                checksum = zlib.crc32(piece, checksum)
+            if checksum != sent:
+                return False
+        return True
 
     async def _compare(self, whole: Part) -> int | None:
         """Returns the size of the uploaded chunks, or None unless the content begins with them."""
@@ -251,6 +263,7 @@ class AsyncUploadSession:
                 checksum = int.from_bytes(shorter[-8:-4], "little")
         # Not retried here, because a retry must first fetch the server's offset.
         state: dict[str, Any] = await self._calls.data("PUT", path, headers=headers, body=body, is_repeatable=False)
+        self._sent.append((self.uploaded_size, self.uploaded_size + end - start, checksum))
         is_confirmed = state.get("part_crc32") == checksum and self._confirmed_bytes == self.uploaded_size
         self._confirmed_bytes = state["uploaded_size"] if is_confirmed else 0
         return state

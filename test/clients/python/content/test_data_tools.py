@@ -147,6 +147,37 @@ def test_put_needs_no_temporary_space(fs, tmp_path):
     assert list(fs.cat("files/checkpoint/*").values()) == [data] * 3
 
 
+@pytest.mark.parametrize("operations", ["write", "read,write"])
+def test_put_refuses_a_file_that_is_overwritten_meanwhile(server, fs, options, proxy, tmp_path, operations):
+    token = server.cairn("token", "create", "--user", "root", "--allow", operations)
+    writer, source = fsspec.filesystem("cairn", **options | {"token": token}), tmp_path / "weights"
+    name, data = f"files/overwritten/{operations}", Random(operations).randbytes(20 * MIB)
+    source.write_bytes(data)
+
+    def overwrite(path):
+        if "offset=0" in path:
+            with source.open("r+b") as file:
+                file.write(data[::-1])
+
+    proxy.delay = overwrite
+    with pytest.raises(OSError, match="changed during the upload"):
+        writer.put_file(str(source), name)
+    assert not fs.exists(name)
+    proxy.delay = lambda path: source.touch()
+    writer.put_file(str(source), name)
+    assert fs.cat(name) == data[::-1]
+
+
+def test_prefetching_gives_the_right_bytes(fs):
+    random = Random("prefetch")
+    data = random.randbytes(2 * MIB)
+    fs.pipe("files/prefetched", data)
+    with fs.open("files/prefetched", cache_type="background", block_size=20_000) as file:
+        for _ in range(100):
+            at = file.seek(random.randrange(len(data)))
+            assert file.read(30_000) == data[at : at + 30_000]
+
+
 def test_open_names_the_directory_that_is_full(fs):
     with (
         local_files_of_at_most(MIB),

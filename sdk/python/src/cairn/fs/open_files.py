@@ -35,6 +35,8 @@ class FileReader(AbstractBufferedFile):
         self._window_start = self._run_start = 0
         self._kept: deque[tuple[int, bytes]] = deque(maxlen=KEPT_READS_MAX)
         self._lock = threading.Lock()
+        # The cache type `background` fetches in a thread of its own, for which `read` waits with `_lock`.
+        self._window_lock = threading.Lock()
         self._sought: dict[int, int] = {}
         super().__init__(fs, info["name"], "rb", size=info["size"], **options)
 
@@ -59,15 +61,16 @@ class FileReader(AbstractBufferedFile):
 
     def _fetch_range(self, start: int, end: int) -> bytes:
         end = min(end, self.size)
-        if not 0 <= start - self._window_start <= len(self._window):
-            self._window = b""
-            self._window_start = self._run_start = start
-        while end > (window_end := self._window_start + len(self._window)):
-            ahead = min(READ_AHEAD_BYTES_MAX, start - self._run_start)
-            at, blocks = self._blocks_from(window_end, end + ahead)
-            self._window = self._window[start - self._window_start :] + blocks[window_end - at :]
-            self._window_start = start
-        return self._window[start - self._window_start : end - self._window_start]
+        with self._window_lock:
+            if not 0 <= start - self._window_start <= len(self._window):
+                self._window = b""
+                self._window_start = self._run_start = start
+            while end > (window_end := self._window_start + len(self._window)):
+                ahead = min(READ_AHEAD_BYTES_MAX, start - self._run_start)
+                at, blocks = self._blocks_from(window_end, end + ahead)
+                self._window = self._window[start - self._window_start :] + blocks[window_end - at :]
+                self._window_start = start
+            return self._window[start - self._window_start : end - self._window_start]
 
     def _blocks_from(self, start: int, end: int) -> tuple[int, bytes]:
         """Returns blocks that include `start`, and their offset. Kept blocks may end before `end`."""
@@ -111,7 +114,7 @@ class FileWriter(AbstractBufferedFile):
             self._spool.write(data)
             self._spool.flush()
         except OSError as error:
-            advice = f"an open file is kept in {tempfile.gettempdir()} until it is closed: set TMPDIR, or use put"
+            advice = f"the content is kept in {tempfile.gettempdir()} until it is stored: set TMPDIR to a larger disk"
             raise OSError(error.errno, f"{self.path}: {error.strerror}; {advice}") from error
 
     def commit(self) -> None:
