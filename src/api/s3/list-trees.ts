@@ -4,7 +4,7 @@
 // contains two slashes in a row.
 
 import { type Digest, hashHex } from '../../base/digest.js';
-import { assert, errorCode } from '../../base/errors.js';
+import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { type DelimitedRequest, folderOf, listDelimited } from '../../base/names/delimited-listing.js';
 import { isWithin } from '../../base/names/namespace.js';
 import { type ResolvedPath, resolvePath } from '../../format/tree/resolve-path.js';
@@ -48,6 +48,7 @@ export async function listTrees(
     listing.versions.set(tree.name, tree);
   }
   const { entries, more } = await listDelimited(listing, { after, ...page });
+  if (entries.length === 0 && marker === '' && page.limit > 0) await listing.refuseMissingVersion();
   const last = entries.at(-1);
   const lastKey = last && splitKey('file' in last ? last.file.key : last.folder);
   const lastTree = lastKey?.path ? listing.versions.get(lastKey.name) : undefined;
@@ -96,6 +97,16 @@ class TreeListing {
       }
     }
     return { items, more: items.length === count };
+  }
+
+  /** Throws `invalid_argument` if the prefix is within a tree, but lacks its version. A mirror would take it for an empty folder. */
+  async refuseMissingVersion(): Promise<void> {
+    if (this.#named !== undefined) return;
+    for (const { index } of this.page.prefix.slice(0, namedTreeNameBytesMax + 1).matchAll(/\//g)) {
+      const name = (await this.#findLatest(this.page.prefix.slice(0, index)))?.name;
+      if (name !== undefined)
+        throw new CairnError('invalid_argument', `${name} is a tree, so it needs a version, as in ${name}@${latest}/`);
+    }
   }
 
   async #open(tree: NamedTree): Promise<TreeReader> {

@@ -73,7 +73,10 @@ const write: RouteMethod = {
   isConditional: true,
   handle() {
     const advice = 'store a directory with `cairn sync DIRECTORY --name NAME`, or a file with `cairn file put`';
-    throw new S3Error('MethodNotAllowed', `Cairn's S3 interface only reads: ${advice}`);
+    throw new S3Error(
+      'MethodNotAllowed',
+      `this is Cairn's S3 listener, which only reads. Through the main listener, ${advice}`,
+    );
   },
 };
 

@@ -72,7 +72,8 @@ export class SignatureCheck {
     return this.#signersOf(keyId, scope).then((signers) => {
       const signer = signers.find(hasSigned);
       if (signer === undefined) {
-        const causes = 'the secret is wrong, its signing key was rotated, or a proxy has changed the host or the path';
+        const causes =
+          'the secret is wrong, a proxy has changed the host or the path, or the keys must be created again after a restore or a rotation';
         throw new S3Error('SignatureDoesNotMatch', `the signature is wrong: ${causes}`);
       }
       this.#signers.set(credential, signer);

@@ -39,7 +39,7 @@ export function treesBucket(deps: TreesBucketDeps): Bucket {
 async function openTreeFile(deps: TreesBucketDeps, request: ContentRequest, key: string): Promise<OpenObject> {
   const parts = splitKey(key);
   if (parts?.path === undefined)
-    throw noSuchKey(key, ': a key has the form NAME@VERSION/PATH, as in docs@latest/a.txt');
+    throw noSuchKey(key, ': a key has the form NAME@VERSION/PATH, as in docs@latest/a.txt, and a folder ends with /');
   if ((request.query.get('versionId') ?? 'null') !== 'null')
     throw new CairnError('invalid_argument', 'the version of a tree belongs in the key, as in docs@3/a.txt');
   authorizeName(request.principal, 'read', parts.name);

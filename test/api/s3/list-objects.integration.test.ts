@@ -144,6 +144,15 @@ describe('a listing of trees', () => {
     ]);
   });
 
+  it('refuses a prefix that lacks the version of its tree, unless other trees have that prefix', async () => {
+    await storeTree(teams.root, 'plain/sales', { 'a/b': 'b' });
+    for (const prefix of ['plain/sales/', 'plain/sales/a/'])
+      expect(await s3.outcome('trees', { query: { prefix } })).toBe('400 InvalidArgument');
+    expect(await entries('trees', { prefix: 'plain/other/' })).toEqual([]);
+    await storeTree(teams.root, 'plain/sales/eu', { c: 'c' });
+    expect(await entries('trees', { prefix: 'plain/sales/' })).toEqual(['plain/sales/eu@latest/c']);
+  });
+
   it('reads few nodes for a page in the middle of a large tree, and for its folders', async () => {
     const paths = Array.from({ length: 30_000 }, (_, at) => `${at % 3}/${at}`);
     await storeTree(teams.root, 'large', Object.fromEntries(paths.map((path) => [path, ''])));

@@ -117,7 +117,11 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
 /** Returns the target account, by default the caller's own. Only admins may name another. */
 function ownerOf(caller: Principal, username: string): string {
   const name = username === '' ? caller.name : username;
-  if (name === '') throw new CairnError('invalid_argument', 'username is required for an anonymous caller');
+  if (name === '')
+    throw new CairnError(
+      'invalid_argument',
+      'username is required for an anonymous caller; a server without accounts needs no token',
+    );
   if (name !== caller.name) authorize(caller, 'admin');
   return name;
 }
