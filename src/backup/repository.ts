@@ -40,7 +40,7 @@ import {
   unfinishedKey,
 } from './repository-rows.js';
 import { nextShare, shareBytes } from './scrub-share.js';
-import { addingTo, allBlobs, clusterOf } from './snapshot.js';
+import { addingTo, allBlobs, clusterOf, orMissing } from './snapshot.js';
 import { verifyBlobs } from './verify-blobs.js';
 
 export interface RepositoryStore {
@@ -139,7 +139,7 @@ export class BackupRepository {
       if (!(wasOwner && takesBack))
         throw new CairnError(
           'failed_precondition',
-          `it holds the backups of ${owner.cluster}, not of ${cluster}: ${remedy}`,
+          `the repository holds the backups of ${owner.cluster}, not of ${cluster}: ${remedy}`,
         );
     }
     await put({ ...ownerAfter(owner, cluster), isTakenBack: succeeds ? undefined : true });
@@ -341,8 +341,12 @@ export class BackupRepository {
     }
   }
 
-  /** Prunes the snapshots that the rule does not keep, and deletes unreachable blobs. Returns the number pruned. */
+  /**
+   * Prunes the snapshots that the rule does not keep, and deletes unreachable blobs. Returns the number pruned. Throws
+   * `corrupt`, and prunes nothing, if the rule would keep a lost snapshot in place of intact ones.
+   */
   async prune(rule: KeepRule, options?: PruneOptions): Promise<number> {
+    await this.#refuseToKeepLost(rule, options);
     let count = 0;
     for (
       let pruned: number = gcLimits.prunedPerTxnCountMax;
@@ -353,6 +357,25 @@ export class BackupRepository {
     }
     if (count > 0) await this.#collect();
     return count;
+  }
+
+  async #refuseToKeepLost(rule: KeepRule, options: PruneOptions = {}): Promise<void> {
+    const read = orMissing(nodesOf(this.store));
+    const lost = new Set<number>();
+    for await (const { version, tree } of this.list()) if ((await read(tree)) === undefined) lost.add(version);
+    if (lost.size === 0) return;
+    const dueBefore = (before: number | undefined) =>
+      this.#names.prune(backupName, rule, { ...options, before, isDryRun: true });
+    let due = await dueBefore(options.before);
+    if (due.length === 0) return;
+    for (; due.length > 0; due = await dueBefore(due.at(-1)!.version))
+      for (const { version } of due) lost.delete(version);
+    if (lost.size === 0) return;
+    throw new CairnError(
+      'corrupt',
+      `no backup is pruned, because the rule would keep lost ones (${summarizeNames([...lost].map(String))}): ` +
+        'pruning resumes once the rule no longer keeps them. If that takes too long, back up to a new repository',
+    );
   }
 
   /** Prunes now what the rule would prune after the next backup. Always keeps the newest snapshot. */

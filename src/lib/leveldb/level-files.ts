@@ -108,8 +108,8 @@ export async function loggedChanges(directory: string): Promise<LevelChange[]> {
   return changes;
 }
 
-/** In the order in which they were written. */
-async function changeLogs(directory: string): Promise<string[]> {
+/** Paths of the write-ahead logs, in the order in which they were written. */
+export async function changeLogs(directory: string): Promise<string[]> {
   const names = (await readdir(directory)).filter((name) => /^\d+\.log$/.test(name));
   return names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).map((name) => join(directory, name));
 }

@@ -191,6 +191,34 @@ it('takes a backup into damaged metadata that has no list, but never deletes any
     expect(await store.stat([digest.hash]).finally(() => store.close())).not.toContain(undefined);
   }));
 
+it('notices a missing write-ahead log in metadata that has no list', () =>
+  withBackup(async ({ place, run }) => {
+    await run('backup', place);
+    await rm(join(place, 'snapshots'));
+    for (const name of await readdir(join(place, 'meta')))
+      if (name.endsWith('.log')) await rm(join(place, 'meta', name));
+    expect(await run('backup', place, '--check')).toMatchObject({
+      code: exitCodes.corrupt,
+      stderr: expect.stringContaining('snapshots may be missing'),
+    });
+  }));
+
+it('prunes no intact snapshot while the rule keeps a lost one', () =>
+  withBackup(async ({ place, run }) => {
+    const numbers = async () => (await run('backup', place, '--list')).stdout.match(/^\d+/gm);
+    await run('backup', place);
+    const opened = await openRepository(place, true);
+    await opened.store.delete([(await opened.find()).tree]);
+    await opened.close();
+    expect(await run('backup', place, '--keep-last', '2')).toMatchObject({
+      code: exitCodes.corrupt,
+      stderr: expect.stringContaining('the rule would keep lost ones (2)'),
+    });
+    expect(await numbers()).toEqual(['3', '2', '1']);
+    expect(await run('backup', place, '--keep-last', '2')).toMatchObject({ code: exitCodes.ok });
+    expect(await numbers()).toEqual(['4', '3']);
+  }));
+
 it('reports an emptied log as damage, in its own words', () =>
   withBackup(async ({ work, place, run }) => {
     for (const name of await readdir(join(place, 'log'))) await writeFile(join(place, 'log', name), '');

@@ -19,7 +19,7 @@ import { CairnError, errorCode } from '../../../base/errors.js';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
 import { systemCode } from '../../../base/node/system-error.js';
 import { systemRandom } from '../../../base/random.js';
-import { checkLevelFiles, copyLevelFiles, damagedTable } from '../../../lib/leveldb/level-files.js';
+import { changeLogs, checkLevelFiles, copyLevelFiles, damagedTable } from '../../../lib/leveldb/level-files.js';
 import { nodeFileSystem, ownFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
 import { makePrivateDirectory, warnIfOpen } from '../../../lib/log/private-directory.js';
 import { replaceFile } from '../../../lib/log/replace-file.js';
@@ -143,7 +143,9 @@ function unlessDamage(error: unknown): null {
 async function isDamaged(directory: string, wasClosed: boolean): Promise<boolean> {
   if (!existsSync(directory)) return false;
   try {
-    if (wasClosed) return (await checkLevelFiles(directory, true)).length > 0;
+    // LevelDB always leaves a write-ahead log, but opens without one.
+    if (wasClosed)
+      return (await changeLogs(directory)).length === 0 || (await checkLevelFiles(directory, true)).length > 0;
     return (await damagedTable(directory, Number.POSITIVE_INFINITY)) !== undefined;
   } catch (error) {
     // LevelDB reports a missing file when it opens.
@@ -154,7 +156,7 @@ async function isDamaged(directory: string, wasClosed: boolean): Promise<boolean
 function openWithoutList(medium: Medium): Promise<RepositoryStore> {
   return medium.open(false).catch((cause: unknown) => {
     if (errorCode(cause) !== 'corrupt') throw cause;
-    const remedy = `it has no intact file \`${snapshotListFile}\` to rebuild from: run \`cairn fsck\` on it, or back up to a new repository`;
+    const remedy = `it has no intact file \`${snapshotListFile}\` to rebuild from: back up to a new repository. \`cairn fsck --data REPOSITORY\` says whether this one can be repaired`;
     throw new CairnError('corrupt', `the repository is damaged (${(cause as Error).message}), and ${remedy}`, {
       cause,
     });
