@@ -1,6 +1,7 @@
 // The jobs of a server that conclude something from a scan of the metadata, and a store that is large enough for them to read
 // several pages. The result of a job has no ids or times, so it is the same on every server that `fillStore` has filled.
 
+import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect } from '../../src/client/connect.js';
@@ -129,11 +130,10 @@ export const scanJobs: readonly ScanJob[] = [
     name: 'eviction',
     flags: ['--max-size', '4MiB', '--when-full', 'evict'],
     async run(server, directory) {
-      const filler = join(directory, 'filler');
-      for (let at = 0; at < 5; at++) {
-        await writeFile(filler, crypto.getRandomValues(new Uint8Array(65_536)).toString().repeat(5));
-        await cairn(server, 'put', filler);
-      }
+      // Together they overfill the cache. Each is small, since a cache decides from a random sample whether it takes a large blob.
+      const fillers = Array.from({ length: 40 }, (_, at) => join(directory, `filler-${at}`));
+      for (const filler of fillers) await writeFile(filler, randomBytes(120_000));
+      await cairn(server, 'put', ...fillers);
       // The blobs of the names are small.
       return (await cairn(server, 'ls')).replace(/^.* \d{6,}\n/gm, '');
     },

@@ -1,5 +1,5 @@
 // Stores the same odd names in Cairn and in MinIO, and compares their responses to random listings, ranges and conditions. Where
-// MinIO departs from Amazon's documentation, a comment says how, and the test avoids the case.
+// MinIO departs from Amazon's documentation, this file avoids the case, and `list-objects.integration` has it.
 
 import { afterAll, beforeAll, expect } from 'vitest';
 import { itRandom, roundsFor } from '../../support/it-random.js';
@@ -29,14 +29,14 @@ function randomRead(random: SeededRandom, size: number): (etag: string, time: nu
   const [first, length] = [random.between(0, size + 1), random.between(0, size + 1)];
   const range = random.pick([undefined, `bytes=${first}-${first + length}`, `bytes=${first}-`, `bytes=-${length + 1}`]);
   const method = random.pick(['GET', 'GET', 'HEAD']);
+  const isSatisfiable = first < size;
   // Amazon defines the order of the conditions within these pairs only.
   const pair = random.pick([[], ['if-match', 'if-unmodified-since'], ['if-none-match', 'if-modified-since']]);
   const [matches, isLater] = [random.chance(0.5), random.pick([-5000, 0, 5000])];
   const used = pair.filter(() => random.chance(0.7));
-  // MinIO lets the date decide although the ETag differs.
+  // MinIO lets the date decide although the ETag differs, and checks a range before the conditions.
   if (used.length === 2 && used[0] === 'if-none-match' && !matches) used.pop();
-  // MinIO gives an invalid Content-Range for the end of an empty object.
-  const hasRange = range !== undefined && !(size === 0 && range.startsWith('bytes=-'));
+  const hasRange = range !== undefined && (isSatisfiable || (used.length === 0 && !range.startsWith('bytes=-')));
   return (etag, time) => {
     const condition = (name: string) =>
       name.endsWith('match') ? (matches ? etag : '"other"') : new Date(time + isLater).toUTCString();
@@ -83,11 +83,15 @@ describeWith('beside MinIO', 'MinIO', minioProgram, (program) => {
       const keys = [...stored.keys()].flatMap((each) => (each.startsWith(bucket) ? each.slice(6) : []));
       const prefix = beginningOf(random, keys, folder);
       const delimiter = random.pick([undefined, '/']);
-      const start = random.chance(0.4) ? beginningOf(random, keys, folder) : undefined;
+      // MinIO refuses a start outside the prefix. After one in a deeper folder, it can repeat that folder or list nothing.
+      const starts = keys.filter((key) => key.startsWith(prefix) && !key.includes('/', prefix.length));
+      const start = starts.length > 0 && random.chance(0.4) ? random.pick(starts) : undefined;
+      // MinIO lists a prefix that is a key as that key alone, if it is asked for one.
+      const sizes = keys.includes(prefix) ? [2, 1000] : [1, 2, 5, 1000];
       const query = {
         prefix,
         delimiter,
-        'max-keys': `${random.pick([1, 2, 5, 1000])}`,
+        'max-keys': `${random.pick(sizes)}`,
         'encoding-type': random.pick([undefined, 'url']),
         ...(random.chance(0.5) ? { marker: start } : { 'list-type': '2', 'start-after': start }),
       };
