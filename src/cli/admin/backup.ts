@@ -144,7 +144,7 @@ async function isServerCurrent(
   if (newer !== marked) await repository.markNewer(newer);
   if (newer === undefined) return true;
   const message =
-    `no backup is pruned: the server was rolled back, or a copy of it has taken backup ${newer}, so it may lack data of that backup. ` +
+    `no backup is pruned: the server was rolled back and may lack data that backup ${newer} has. ` +
     `Restore what you need with --at ${newer}, and then back up once with --accept-rollback`;
   fail(new CairnError('failed_precondition', message));
   return false;
