@@ -401,7 +401,7 @@ describeWith('the questions of the web UI', 'chromium', browserPath, (path) => {
 const harmlessMethods =
   `access accounts addAccount append bytes cacheKeyTime cacheKeys close cluster createLink createToken damaged
   digest explain explainCacheKey files find folder get getFile info list listPages namedTrees namespaces nodes pins read retention
-  scrub self set slice split stat state tokens tree usage versions write`.split(/\s+/);
+  scrub self set slice split stat state time tokens tree usage versions write`.split(/\s+/);
 
 /** The other calls, with the reason why each needs no question. */
 const unaskedCalls = {

@@ -181,7 +181,8 @@ export const otherMethods = [
   ...under('retention', 'holdParts extendLease'),
   // These need an admin.
   ...under('files', 'recoverChunks startRebalance rebalanceStatus'),
-  ...under('retention', 'collect cacheKeys clearNamespace notes writeNotes fingerprints changeToken checkMetadata'),
+  ...under('retention', 'collect cacheKeyTime cacheKeys clearNamespace notes writeNotes'),
+  ...under('retention', 'fingerprints changeToken checkMetadata'),
   ...under('access', 'setNamespace previewNamespace'),
   // These are protected.
   ...under('client', 'services serverUrl generated resolve resolveTree statAll'),

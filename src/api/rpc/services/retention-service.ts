@@ -92,7 +92,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       const hash = toHash(request.hash);
       const end = new LeaseEnd(deps.keptUntil);
       const finding = store.stat([hash], { intent: 'keep', protection: protectionOf(context) });
-      const [[kept], handle] = await Promise.all([finding, store.open(hash)]);
+      const [[kept], handle] = await Promise.all([finding, store.open(hash, { isInspection: true })]);
       await handle?.close();
       if (kept?.isUnleased) end.onUnleased();
       const within = namespacesOf(principalOf(context), 'read');
