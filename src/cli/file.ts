@@ -57,7 +57,7 @@ export function addFileCommand(program: Command): void {
       add('put', {
         summary: 'upload files, or new versions of them',
         details: [
-          'Above 1 MiB, sends only the chunks that the latest version lacks, if they are similar. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
+          'Above 1 MiB, sends only the chunks that the latest version lacks, if they are similar. From 16 MiB, it also skips the chunks that the server has from other files. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
           'With -r, stores each directory as a folder of its name. Unchanged files get no new version. Special files, empty directories and, without --follow-links, symbolic links are reported and skipped; "cairn sync" stores links, empty directories and modes too.',
         ],
         examples: [

@@ -10,10 +10,12 @@ import (
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
-// step is a range of the new content. If isCopy is set, the base has it at baseStart.
+// step is a range of the new content. If isCopy is set, the base has it at baseStart. Without a base, it may be in
+// stored chunks.
 type step struct {
 	start, length, baseStart int64
 	isCopy, reusesChunks     bool
+	chunks                   []Digest
 }
 
 // deltaPlan collects the steps for content of a size. It copies up to budget bytes of the chunks in offsets.
@@ -94,6 +96,12 @@ func (s *Store) sendDelta(
 
 func (s step) encode(content io.ReaderAt) (wire.Message, error) {
 	encoded := wire.Message{}.Int(1, s.length)
+	if s.chunks != nil {
+		for _, chunk := range s.chunks {
+			encoded = encoded.Bytes(4, chunk.encode())
+		}
+		return wire.Message{}.Bytes(2, encoded), nil
+	}
 	if s.isCopy {
 		return wire.Message{}.Bytes(2, encoded.OptionalInt(2, s.baseStart).Bool(3, s.reusesChunks)), nil
 	}
@@ -114,11 +122,12 @@ func (p *deltaPlan) addChunk(row chunkRow) {
 func (p *deltaPlan) add(next step) {
 	next.start = p.planned
 	p.planned += next.length
-	if next.isCopy {
+	if next.isCopy || next.chunks != nil {
 		p.copied += next.length
 	}
 	if last := len(p.steps) - 1; last >= 0 && p.steps[last].canAppend(next) {
 		p.steps[last].length += next.length
+		p.steps[last].chunks = append(p.steps[last].chunks, next.chunks...)
 	} else {
 		p.steps = append(p.steps, next)
 	}
@@ -148,6 +157,9 @@ func (p *deltaPlan) isWorthwhile() bool {
 }
 
 func (s step) canAppend(next step) bool {
+	if s.chunks != nil || next.chunks != nil {
+		return s.chunks != nil && next.chunks != nil && len(s.chunks) < stepChunksMax && s.length < deltaCopyBytesMax
+	}
 	if s.isCopy {
 		isAlike := next.isCopy && next.reusesChunks == s.reusesChunks
 		return isAlike && s.baseStart+s.length == next.baseStart && s.length < deltaCopyBytesMax

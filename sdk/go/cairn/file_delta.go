@@ -7,6 +7,7 @@ package cairn
 import (
 	"context"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
@@ -23,9 +24,11 @@ type storedChunks struct {
 	// indexes has the first of equal chunks.
 	indexes map[chunkRow]int
 	size    int64
-	// One of these says how the server cuts the new content.
-	average, fixed int64
+	chunking
 }
+
+// chunking says by one of its sizes how the server cuts the new content.
+type chunking struct{ average, fixed int64 }
 
 // filePlan is the result of the first pass over the content.
 type filePlan struct {
@@ -36,17 +39,25 @@ type filePlan struct {
 	hashAgain func() (Digest, error)
 }
 
-// tryFileDelta is like tryDelta, for a file whose base is a manifest. It returns no id if the caller must upload
-// everything. It fails if the content changes, because that upload would store the new content at the old size.
+// tryFileDelta is like tryDelta, for a file whose base is a manifest or nil. It looks in the whole store unless a base
+// has half of the file. It returns no id if the caller must upload everything. It fails if the content changes, because
+// that upload would store the new content at the old size.
 func (s *Store) tryFileDelta(
-	ctx context.Context, content *io.SectionReader, base, target wire.Message,
+	ctx context.Context, fileName string, content *io.SectionReader, base, target wire.Message,
 ) (fileID string, err error) {
-	if s.looksUnrelated(ctx, content, content.Size(), base) {
-		return "", nil
+	size, mayHaveChanged := content.Size(), filestamp.Watch(content)
+	var plan filePlan
+	if base != nil && !s.looksUnrelated(ctx, content, size, base) {
+		if plan, err = s.planFile(ctx, content, base, slices.Clone(target).Bytes(2, base)); err != nil {
+			plan = filePlan{}
+		}
 	}
-	mayHaveChanged := filestamp.Watch(content)
-	plan, err := s.planFile(ctx, content, base, target.Bytes(2, base))
-	if err != nil {
+	if size >= lookedUpBytesMin && 2*plan.copied < size {
+		if other, isRead := s.planFromStore(ctx, fileName, content, target); isRead && other.copied >= plan.copied {
+			plan = other
+		}
+	}
+	if plan.hashAgain == nil {
 		return "", nil
 	}
 	// The server may stop waiting for a check that reads a large file. The check of the next attempt is quick.
@@ -81,8 +92,15 @@ func (s *Store) planFile(ctx context.Context, content *io.SectionReader, base, h
 		return filePlan{plan, digest, header.Bytes(1, digest.encode()), hashAgain}, err
 	}
 	plan, digest, err := s.planFromStored(ctx, content, base, stored)
-	hashAgain := func() (Digest, error) { return stored.hashChunks(ctx, content, func([]byte, chunkRow) {}) }
-	return filePlan{plan, digest, header.Bytes(7, digest.encode()), hashAgain}, err
+	return stored.filePlan(ctx, content, plan, digest, header), err
+}
+
+// filePlan takes the result of hashChunks as its digest.
+func (c chunking) filePlan(
+	ctx context.Context, content *io.SectionReader, plan deltaPlan, digest Digest, header wire.Message,
+) filePlan {
+	hashAgain := func() (Digest, error) { return c.hashChunks(ctx, content, func([]byte, Digest) {}) }
+	return filePlan{plan, digest, header.Bytes(7, digest.encode()), hashAgain}
 }
 
 // planFromStored also returns the result of hashChunks.
@@ -146,27 +164,27 @@ func (s *Store) listStored(ctx context.Context, base wire.Message, isBlob bool) 
 			if isBlob {
 				stored.average, stored.fixed = page.Int(6), 0
 			}
-			return stored, stored.hasValidChunking()
+			return stored, stored.isValid()
 		}
 	}
 	return stored, false
 }
 
-func (s storedChunks) hasValidChunking() bool {
-	if s.fixed != 0 {
-		return s.fixed >= fastcdc.AverageMin && s.fixed <= 4*fastcdc.AverageMax
+func (c chunking) isValid() bool {
+	if c.fixed != 0 {
+		return c.fixed >= fastcdc.AverageMin && c.fixed <= 4*fastcdc.AverageMax
 	}
-	return s.average >= fastcdc.AverageMin && s.average <= fastcdc.AverageMax && s.average&(s.average-1) == 0
+	return c.average >= fastcdc.AverageMin && c.average <= fastcdc.AverageMax && c.average&(c.average-1) == 0
 }
 
 // hashChunks cuts the content as the server does. It returns the size that it could read, with the hash of the chunks'
 // hashes.
-func (s storedChunks) hashChunks(
-	ctx context.Context, content *io.SectionReader, onChunk func([]byte, chunkRow),
+func (c chunking) hashChunks(
+	ctx context.Context, content *io.SectionReader, onChunk func([]byte, Digest),
 ) (Digest, error) {
-	newScanner, chunkSize := fastcdc.NewScanner, s.average
-	if s.fixed != 0 {
-		newScanner, chunkSize = fastcdc.NewFixedScanner, s.fixed
+	newScanner, chunkSize := fastcdc.NewScanner, c.average
+	if c.fixed != 0 {
+		newScanner, chunkSize = fastcdc.NewFixedScanner, c.fixed
 	}
 	chunks := newScanner(cancelableReader{ctx, io.NewSectionReader(content, 0, content.Size())}, int(chunkSize))
 	hasher, size := blake3.New(len(Hash{}), nil), int64(0)
@@ -175,7 +193,7 @@ func (s storedChunks) hashChunks(
 		// Writes to a hash cannot fail.
 		_, _ = hasher.Write(chunk.Hash[:])
 		size += chunk.Size
-		onChunk(chunks.Bytes(), rowOf(chunk))
+		onChunk(chunks.Bytes(), chunk)
 	}
 	return Digest{Hash(hasher.Sum(nil)), size}, chunks.Err()
 }
@@ -196,7 +214,8 @@ type comparedChunk struct {
 	baseStart int64
 }
 
-func (c *comparison) add(chunk []byte, row chunkRow) {
+func (c *comparison) add(chunk []byte, digest Digest) {
+	row := rowOf(digest)
 	index, isStored := c.stored.indexes[row]
 	if !isStored || row.length() > c.budget {
 		c.gap = append(c.gap, chunk...)

@@ -43,7 +43,13 @@ const (
 	deltaCopyBytesMin, deltaRangesMax, storedChunksMax = 4 << 10, 1024, 1 << 22
 	// Large content is first compared by a sample: this many runs, but at most one byte in this many.
 	sampledBytesMin, sampleRuns, sampleRatioMin = 64 << 20, 32, 12
-	// The length of a window of a base's sample, in average chunks.
+	// From this size, the upload of a file without a base looks for its chunks in the whole store.
+	lookedUpBytesMin = 16 << 20
+	// A sample for that lookup has the square root of the size in these units as its number of windows, but at least two.
+	storeSampleUnitBytes = 8 << 20
+	// The stored chunks that one step names.
+	stepChunksMax = 1024
+	// The length of a window of a sample, in average chunks.
 	sampleWindowChunks = 8
 	// A sample of a base's spare ranges has this many windows, and at most one byte in this many.
 	rangeWindowsMin, rangeWindowsMax, rangeSampleRatioMin = 8, 256, 32

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"io"
 	"io/fs"
 
@@ -21,7 +22,7 @@ func (c Client) Upload(ctx context.Context, fileName string, content []byte) (st
 
 // UploadFrom stores a stream, or a file from its current position, and returns the file's id. An existing name gets a
 // new version. Up to 1 MiB takes one request. Of a larger file, it sends only what the latest version or an interrupted
-// upload lacks.
+// upload lacks, and from 16 MiB what the whole store lacks.
 func (c Client) UploadFrom(
 	ctx context.Context, fileName string, content io.Reader, options UploadOptions,
 ) (string, error) {
@@ -99,30 +100,40 @@ func sizeOf(ctx context.Context, content io.ReaderAt) (size int64, err error) {
 	return digest.Size, err
 }
 
-// uploadChanges sends the chunks that the latest version lacks. Its results are those of tryFileDelta.
+// uploadChanges sends the chunks that the server lacks. Its results are those of tryFileDelta.
 func (s *Store) uploadChanges(
 	ctx context.Context, fileName string, content *io.SectionReader, options UploadOptions,
 ) (fileID string, err error) {
-	// A delta carries no condition.
-	if options.NoDelta || options.IfMatch != "" || cmp.Or(options.IfExists, IfExistsVersion) != IfExistsVersion {
+	// A delta carries no other condition than IfExistsFail, with which it has no base.
+	mustBeNew := options.IfExists == IfExistsFail && content.Size() >= lookedUpBytesMin
+	if options.NoDelta || options.IfMatch != "" || !mustBeNew && cmp.Or(options.IfExists, IfExistsVersion) != IfExistsVersion {
 		return "", nil
 	}
-	found, err := s.files.FindFile(ctx, fileName)
-	if err != nil {
-		return "", nil
-	}
-	latest, err := s.files.GetFileInfo(ctx, found.FileID)
-	if err != nil {
-		return "", nil
-	}
-	manifest, err := ParseHash(latest.Manifest)
-	if err != nil {
+	base, version, err := s.latestVersion(ctx, fileName)
+	if err != nil || mustBeNew && base != nil {
 		return "", nil
 	}
 	idempotencyKey := make([]byte, 16)
 	// crypto/rand.Read never fails.
 	_, _ = rand.Read(idempotencyKey)
-	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Int(4, int64(latest.Version)).
+	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Bool(3, mustBeNew).Int(4, version).
 		Text(5, hex.EncodeToString(idempotencyKey))
-	return s.tryFileDelta(ctx, content, wire.Message{}.Bytes(2, manifest[:]), wire.Message{}.Bytes(5, file))
+	return s.tryFileDelta(ctx, fileName, content, base, wire.Message{}.Bytes(5, file))
+}
+
+// latestVersion returns its manifest as a base, or nil if no file has the name.
+func (s *Store) latestVersion(ctx context.Context, fileName string) (base wire.Message, version int64, err error) {
+	found, err := s.files.FindFile(ctx, fileName)
+	if errors.Is(err, files.ErrFileNotFound) {
+		return nil, 0, nil
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	latest, err := s.files.GetFileInfo(ctx, found.FileID)
+	if err != nil {
+		return nil, 0, err
+	}
+	manifest, err := ParseHash(latest.Manifest)
+	return wire.Message{}.Bytes(2, manifest[:]), int64(latest.Version), err
 }

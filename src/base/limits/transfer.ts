@@ -30,8 +30,10 @@ export const transferLimits = {
   storedChunksCountMax: 2 ** 22,
   /** All copies of one delta together, as a multiple of the size of its base. */
   deltaCopyFactorMax: 4,
-  /** Steps per Assemble message, and ranges per ReadRanges call. */
+  /** Steps per Assemble message, stored chunks per step, and ranges per ReadRanges call. */
   deltaStepsCountMax: 1024,
-  /** The length of a window of a base's sample, in average chunks. */
+  /** From this size, the upload of a file without a base looks for its chunks in the whole store. */
+  lookedUpFileBytesMin: 16 * mib,
+  /** The length of a window of a sample, in average chunks. */
   sampleWindowChunksCount: 8,
 } as const;

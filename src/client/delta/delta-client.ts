@@ -1,5 +1,5 @@
 // The client of DeltaService. It loads the protobuf runtime and the chunker, so it is imported only once a transfer has
-// a base. Every method falls back quietly, also if the server is too old to offer the service.
+// a base, or is a large file. Every method falls back quietly, also if the server is too old to offer the service.
 
 import { createClient } from '@connectrpc/connect';
 import { interruptible } from '../../base/async/interruptible.js';
@@ -7,11 +7,13 @@ import { type Digest, hashesEqual } from '../../base/digest.js';
 import { errorCode, errorReason } from '../../base/errors.js';
 import { gatewayLimits } from '../../base/limits/gateway.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { mib } from '../../base/units.js';
 import { sharedBytesOf } from '../../format/delta/plan-delta.js';
 import { type AssembleResponse_Result, DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { verified } from '../../lib/blake3/verified.js';
+import { negotiate } from '../blobs/negotiate.js';
 import type { Failover } from '../blobs/resume-upload.js';
 import { getUploadOffset } from '../blobs/upload.js';
 import { transportOver } from '../grpc/connect-transport.js';
@@ -25,6 +27,7 @@ import { type DeltaDownload, downloadDelta } from './delta-download.js';
 import { piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
 import { type FilePlan, listStoredChunks, planFile, type StoredBase } from './plan-file.js';
+import { planFromStore, type StoreLookup } from './plan-from-store.js';
 import { looksUnrelated, type SampledUpload } from './sample-chunks.js';
 
 /** From this size, an upload compares samples before it compares whole chunk lists. */
@@ -34,7 +37,7 @@ const sampledSeekableBytesMin = 64 * mib;
 /** Each attempt at a blob's delta finds one damaged chunk of its base. After these, the client sends the whole blob. */
 const damagedBaseAttemptsCountMax = 4;
 
-export interface DeltaFile {
+export interface DeltaFile extends Pick<StoreLookup, 'mayResume'> {
   readonly name: string;
   readonly size: number;
   readonly contentType: string | undefined;
@@ -115,13 +118,13 @@ export class DeltaClient implements DeltaCalls {
    * `digest_mismatch` if the content changes, because a whole upload would then store the new content at the old size.
    */
   async uploadFile(
-    { name, size, contentType, failIfExists, knownVersion, equalBlob }: DeltaFile,
+    { name, size, contentType, failIfExists, knownVersion, equalBlob, mayResume }: DeltaFile,
     upload: DeltaUpload,
   ): Promise<AssembleResponse_Result | undefined> {
     const { signal } = upload;
     const planned = equalBlob
       ? withDigest(planCopy(equalBlob), equalBlob, signal)
-      : await orFallBack(this.#planFile(size, upload), signal);
+      : await this.#planFile(size, upload, mayResume);
     if (planned === undefined) return undefined;
     const { plan, digest, digestField } = planned;
     const check = changeCheck(size, planned, upload);
@@ -139,8 +142,20 @@ export class DeltaClient implements DeltaCalls {
     return undefined;
   }
 
+  /** Looks in the whole store unless a base has half of the file. Throws only `canceled`. */
+  async #planFile(size: number, upload: DeltaUpload, mayResume: DeltaFile['mayResume']) {
+    const { bases, signal } = upload;
+    const savedBy = (planned: FilePlan | undefined) => planned?.plan?.copiedBytes ?? 0;
+    const fromBase = bases.length === 0 ? undefined : await orFallBack(this.#planFromBases(size, upload), signal);
+    if (size < transferLimits.lookedUpFileBytesMin || 2 * savedBy(fromBase) >= size) return fromBase;
+    const findMissing = (chunks: readonly Digest[]) => negotiate(this.calls.call, chunks, { asParts: true, signal });
+    const lookup = { service: this.#service, findMissing, mayResume };
+    const fromStore = await orFallBack(planFromStore(lookup, size, upload), signal);
+    return savedBy(fromStore) > savedBy(fromBase) ? fromStore : (fromBase ?? fromStore);
+  }
+
   /** If the server lists no stored chunks, the file is compared like a blob. */
-  async #planFile(size: number, upload: DeltaUpload) {
+  async #planFromBases(size: number, upload: DeltaUpload) {
     const listed = await this.#listStored(upload, 'manifest');
     if (listed.length > 0) return planFile(this.#service, size, listed, upload);
     const compared = await planAndHash(upload, (open) => planUpload(this.#service, size, { ...upload, open }));

@@ -24,6 +24,7 @@ import type { GrpcCalls } from '../grpc/grpc-connection.js';
 import { streamed } from '../transport/called.js';
 import type { DeltaUpload, PlannedUpload } from '../transport/delta-calls.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
+import { encodeDigest } from '../transport/wire.js';
 import { type Comparison, type DeltaServiceClient, encodeContent, listBothSides } from './compare-chunks.js';
 
 /** Bytes of content that a client describes per Assemble message, so that the server never waits long for the next. */
@@ -82,7 +83,7 @@ export function sendDelta(
 ): Promise<AssembleResponse_Result> {
   const { copiesMin = 0, onSent, onReused, signal } = upload;
   const size = steps.reduce((sum, { length }) => sum + length, 0);
-  const header = { ...target, base: encodeContent(base), copiesMin };
+  const header = { ...target, ...(base && { base: encodeContent(base) }), copiesMin };
   const send = async (open: GrpcCalls['open'], offset = resumption?.offset ?? 0) => {
     const service = createClient(DeltaService, transportOver({ call, open }));
     // A step is repeated whole. The server skips what it has.
@@ -129,9 +130,12 @@ export async function resultOf<Result>(responses: AsyncIterable<{ result?: Resul
   return last;
 }
 
+function isSent({ baseStart, chunks }: Step): boolean {
+  return baseStart === undefined && chunks === undefined;
+}
+
 /** Content that cannot seek is read in step with the messages, so that the server never waits for a long skip. */
 function stepsToRead(steps: readonly Step[], { openRange }: DeltaUpload): Step[] {
-  const isSent = ({ baseStart }: Step) => baseStart === undefined;
   return openRange ? steps.filter(isSent) : steps.slice(0, steps.findLastIndex(isSent) + 1);
 }
 
@@ -148,8 +152,7 @@ async function* requestsOf(
     for (const step of steps) {
       if (!isRead.has(step)) continue;
       // The source may reuse its buffer, so the pieces are copied.
-      for await (const piece of content.take(step.length))
-        if (step.baseStart === undefined) pieces.push(new Uint8Array(piece));
+      for await (const piece of content.take(step.length)) if (isSent(step)) pieces.push(new Uint8Array(piece));
     }
     const data = concatBytes(pieces);
     if (steps.at(-1) === all.at(-1)) await beforeLast();
@@ -160,25 +163,27 @@ async function* requestsOf(
 
 function* inMessages(all: readonly Step[]): Generator<Step[]> {
   let steps: Step[] = [];
-  let dataBytes = 0;
+  let [dataBytes, chunksCount] = [0, 0];
   for (const step of all) {
     steps.push(step);
-    if (step.baseStart === undefined) dataBytes += step.length;
+    if (isSent(step)) dataBytes += step.length;
+    chunksCount += step.chunks?.length ?? 0;
     const isFull =
-      steps.length === transferLimits.deltaStepsCountMax ||
+      steps.length + chunksCount >= transferLimits.deltaStepsCountMax ||
       2 * dataBytes > transferLimits.deltaStepBytesMax ||
       step.start - steps[0]!.start >= deltaMessageSpanBytesMax;
     if (!isFull) continue;
     yield steps;
-    [steps, dataBytes] = [[], 0];
+    [steps, dataBytes, chunksCount] = [[], 0, 0];
   }
   if (steps.length > 0) yield steps;
 }
 
-function encodeStep({ length, baseStart, reusesChunks }: Step) {
+function encodeStep({ length, baseStart, reusesChunks, chunks = [] }: Step) {
   return {
     length: BigInt(length),
     reusesChunks: reusesChunks ?? false,
+    chunks: chunks.map(encodeDigest),
     ...(baseStart !== undefined && { baseStart: BigInt(baseStart) }),
   };
 }

@@ -2,7 +2,7 @@
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { concatBytes } from '../../base/bytes.js';
-import { type Digest, toDigest } from '../../base/digest.js';
+import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import type { ByteRange } from '../../base/range.js';
@@ -10,6 +10,7 @@ import { type Chunking, createCutter } from '../../format/chunk/chunking.js';
 import { averageChunkBytes, ChunkList, WholeChunks } from '../../format/delta/chunk-list.js';
 import { FileComparison, sampleOf } from '../../format/delta/file-comparison.js';
 import { isWorthADelta } from '../../format/delta/plan-delta.js';
+import type { ListChunksResponse } from '../../gen/cairn/v1/delta_service_pb.js';
 import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
 import { called } from '../transport/called.js';
 import type { DeltaUpload, PlannedUpload, StoredContent } from '../transport/delta-calls.js';
@@ -47,24 +48,21 @@ export async function listStoredChunks(
   for (let start = 0, count = 0; count <= transferLimits.storedChunksCountMax; ) {
     const call = service.listChunks({ content: encodeContent(base), start: BigInt(start) }, signal && { signal });
     const { chunks, sizeBytes, chunking: ofFiles, blobAverageBytes } = await called(call, signal);
-    const chunking = target === 'blob' ? { case: 'averageBytes', value: blobAverageBytes } : ofFiles;
-    if (!chunking.value) break;
+    const chunking = decodeChunking(target === 'blob' ? { case: 'averageBytes', value: blobAverageBytes } : ofFiles);
+    if (chunking === undefined) break;
     const page = new ChunkList(chunks);
     pages.push(chunks);
     start += page.bytes;
     count += page.count;
     if (page.count > 0 && start < sizeBytes) continue;
-    return {
-      base,
-      size: Number(sizeBytes),
-      chunks: new ChunkList(concatBytes(pages)),
-      chunking:
-        chunking.case === 'fixedBytes'
-          ? { kind: 'fixed', chunkBytes: chunking.value }
-          : { kind: 'fastcdc', averageBytes: chunking.value },
-    };
+    return { base, size: Number(sizeBytes), chunks: new ChunkList(concatBytes(pages)), chunking };
   }
   throw impossibleList();
+}
+
+export function decodeChunking({ case: kind, value }: ListChunksResponse['chunking']): Chunking | undefined {
+  if (!value) return undefined;
+  return kind === 'fixedBytes' ? { kind: 'fixed', chunkBytes: value } : { kind: 'fastcdc', averageBytes: value };
 }
 
 /** Returns undefined without reading the content if every base is too small. */
@@ -80,19 +78,10 @@ export async function planFile(
     .filter((base) => isWorthADelta(base.size, size))
     .map(({ base, chunks, size }) => ({ base, chunks, comparison: new FileComparison(chunks, size, averageBytes) }));
   if (candidates.length === 0) return undefined;
-  const { chunking } = bases[0]!;
-  const chunksDigest = await hashChunks(
-    upload,
-    chunking,
-    candidates.map(({ comparison }) => comparison),
-  );
-  const unplanned: FilePlan = {
-    plan: undefined,
-    digest: chunksDigest,
-    digestField: 'chunksDigest',
-    repeat: (source) => hashChunks({ open: () => source, signal }, chunking, []),
-  };
-  if (chunksDigest.size !== size) return unplanned;
+  const unplanned = await firstPass(upload, bases[0]!.chunking, (chunk, hash) => {
+    for (const { comparison } of candidates) comparison.add(chunk, hash);
+  });
+  if (unplanned.digest.size !== size) return unplanned;
   let plan: PlannedUpload | undefined;
   for (const { base, chunks, comparison } of candidates.sort((a, b) => a.comparison.gapBytes - b.comparison.gapBytes)) {
     // If the server finds damage in the ranges, the stored chunks are still of use.
@@ -110,11 +99,23 @@ export async function planFile(
   return plan !== undefined && isWorthADelta(plan.copiedBytes, size) ? { ...unplanned, plan } : unplanned;
 }
 
-/** Reads the content, passes its chunks to the comparisons, and returns its size with the hash of the chunks' hashes. */
-async function hashChunks(
+type OnChunk = (chunk: Uint8Array, hash: BlobHash) => void;
+
+/** Reads the whole content. The result has no plan yet. */
+export async function firstPass(upload: DeltaUpload, chunking: Chunking, onChunk: OnChunk): Promise<FilePlan> {
+  return {
+    plan: undefined,
+    digest: await hashChunks(upload, chunking, onChunk),
+    digestField: 'chunksDigest',
+    repeat: (source) => hashChunks({ open: () => source, signal: upload.signal }, chunking, () => {}),
+  };
+}
+
+/** Reads the content, and returns its size with the hash of its chunks' hashes. */
+export async function hashChunks(
   { open, signal }: Pick<DeltaUpload, 'open' | 'signal'>,
   chunking: Chunking,
-  comparisons: readonly FileComparison[],
+  onChunk: OnChunk,
 ): Promise<Digest> {
   const chunks = new WholeChunks(createCutter(chunking), transferLimits.listedChunkBytesMax);
   const hasher = createHasher();
@@ -123,7 +124,7 @@ async function hashChunks(
     const hash = hashBytes(chunk);
     hasher.update(hash);
     size += chunk.length;
-    for (const comparison of comparisons) comparison.add(chunk, hash);
+    onChunk(chunk, hash);
     return yieldTurn(signal);
   };
   try {

@@ -139,7 +139,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
 
   /**
    * Stores bytes, a string (as UTF-8), a `Blob`, a stream, or the local file at a `file:` URL. Up to 1 MiB takes one request.
-   * Of larger content, it sends only what the latest version or an interrupted upload lacks.
+   * Of larger content, it sends only what the latest version or an interrupted upload lacks, and from 16 MiB what the whole store lacks.
    */
   async upload(name: string, content: ContentInput | URL, options: UploadFileOptions = {}): Promise<UploadedFile> {
     this.checkUpload(options);

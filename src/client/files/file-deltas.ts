@@ -5,6 +5,7 @@ import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatTime, systemClock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
+import { transferLimits } from '../../base/limits/transfer.js';
 import { isLoopback } from '../../base/network/loopback.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import { mib } from '../../base/units.js';
@@ -72,11 +73,12 @@ export class FileDeltas {
     return this.#transport;
   }
 
-  /** Returns undefined if the caller must upload the whole content. */
+  /** Returns undefined if the caller must upload the whole content. For `mayResume`, see `StoreLookup`. */
   upload(
     name: string,
     { size, read, readOriginal = read, isInMemory, mayHaveChanged }: DeltaSource,
     { like, contentType, ifExists, copiesMin, onReused, signal: callerSignal }: UploadFileOptions,
+    mayResume: () => Promise<boolean>,
   ): Promise<UploadedFile | undefined> {
     const given = like === undefined ? [] : [baseArgument(like)];
     return this.deps.calls.pending.run(callerSignal, async (signal) => {
@@ -100,9 +102,9 @@ export class FileDeltas {
       const [{ latest, bases }, found] = await Promise.all([findBases(), isHashed ? findEqual() : undefined]);
       if (failIfExists && latest !== undefined) return undefined;
       const equalBlob = !isHashed && bases.length === 0 && this.#isWorthHashing(size) ? await findEqual() : found;
-      if (bases.length === 0 && equalBlob === undefined) return undefined;
+      if (bases.length === 0 && equalBlob === undefined && size < transferLimits.lookedUpFileBytesMin) return undefined;
       const stored = await (await this.client()).uploadFile(
-        { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob },
+        { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob, mayResume },
         { bases, open, openRange, reopenIfChanged, copiesMin, onReused, signal },
       );
       if (stored === undefined) return undefined;

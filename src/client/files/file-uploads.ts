@@ -128,7 +128,9 @@ export class FileUploads {
     // Started early, so that looking for an earlier version adds no round trip to a first upload.
     const listed = [this.#listSessions(name)];
     listed[0]!.catch(() => {});
-    const stored = size >= deltaFileBytesMin ? await this.#uploadDelta(name, source, options) : undefined;
+    const mayResume = async () =>
+      (await listed[0]!).some((one) => one.fileName === name && one.fileSize === size && one.uploadedSize > 0);
+    const stored = size >= deltaFileBytesMin ? await this.#uploadDelta(name, source, options, mayResume) : undefined;
     if (stored !== undefined) return stored;
     return resumeOrStart({
       name,
@@ -168,10 +170,15 @@ export class FileUploads {
   }
 
   /** Resolves to undefined if the whole content must be uploaded. */
-  async #uploadDelta(name: string, source: Rereadable, options: UploadFileOptions): Promise<UploadedFile | undefined> {
+  async #uploadDelta(
+    name: string,
+    source: Rereadable,
+    options: UploadFileOptions,
+    mayResume: () => Promise<boolean>,
+  ): Promise<UploadedFile | undefined> {
     // A delta carries no other condition than `fail`.
     if (options.ifMatch !== undefined || !['version', 'fail'].includes(options.ifExists ?? 'version')) return undefined;
-    const stored = await this.deps.deltas?.upload(name, source, options);
+    const stored = await this.deps.deltas?.upload(name, source, options, mayResume);
     if (stored === undefined) return undefined;
     this.deps.onChange(stored.file_id);
     options.onProgress?.(source.size);

@@ -36,7 +36,7 @@ export class EditedFiles {
     const compared = await client.compareFile(path, like, { signal });
     if (compared === undefined) return undefined;
     const { digest, plan } = compared;
-    this.#pays = plan !== undefined && !hashesEqual(plan.base.hash, digest.hash);
+    this.#pays = plan !== undefined && !hashesEqual(plan.base!.hash, digest.hash);
     const stats = statFile(path);
     return { digest, compared, stats, hasChanged: digest.size !== stats.size || !sameStats(before, stats) };
   }

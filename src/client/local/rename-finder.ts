@@ -3,10 +3,13 @@
 
 import { posix } from 'node:path';
 import { digestKey } from '../../base/digest.js';
+import { transferLimits } from '../../base/limits/transfer.js';
+import { mib } from '../../base/units.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 
 /** Removed files whose sizes are compared with that of a new file, to find its earlier version. */
 const renameCandidatesCountMax = 256;
+const shardBytesMin = 8 * mib;
 
 export type TreeFile = Pick<FileItem, 'path' | 'digest'>;
 
@@ -27,7 +30,10 @@ export class RenameFinder {
     }
   }
 
-  /** Prefers equal content, then the same base name, then the same extension, and among those the closest size. */
+  /**
+   * Prefers equal content, then the same base name, then the same extension, and among those the closest size. The last
+   * choice is a larger file, which may have been split into shards.
+   */
   find({ path, digest }: TreeFile): TreeFile | undefined {
     const largest = this.#removed.slice(0, renameCandidatesCountMax);
     const sameExtension = largest.filter((file) => posix.extname(file.path) === posix.extname(path));
@@ -35,9 +41,14 @@ export class RenameFinder {
       this.#byContent.get(digestKey(digest)) ??
       closestInSize(this.#byName.get(posix.basename(path)) ?? [], digest.size) ??
       closestInSize(sameExtension, digest.size) ??
-      closestInSize(largest, digest.size)
+      closestInSize(largest, digest.size) ??
+      sameExtension.findLast((file) => mayBeShardOf(file, digest.size))
     );
   }
+}
+
+function mayBeShardOf({ digest }: TreeFile, size: number): boolean {
+  return size >= shardBytesMin && size < digest.size && digest.size <= transferLimits.deltaRatioMax * size;
 }
 
 /** Whether the file has more than half and less than twice this size. */

@@ -37,7 +37,8 @@ export interface DeltaUpload extends ReuseOptions {
 export interface PlannedUpload {
   readonly steps: readonly Step[];
   readonly copiedBytes: number;
-  readonly base: StoredContent;
+  /** Undefined if the steps name stored chunks. */
+  readonly base: StoredContent | undefined;
 }
 
 /** The result of one pass over a blob's content. */

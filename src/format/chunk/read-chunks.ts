@@ -86,7 +86,11 @@ export async function readChunk(
 }
 
 /** `range` is the part of the chunk that the caller will read in one step. */
-export async function openChunk(store: Store, { digest }: LocatedChunk, range?: ByteRange): Promise<BlobHandle> {
+export async function openChunk(
+  store: Store,
+  { digest }: Pick<LocatedChunk, 'digest'>,
+  range?: ByteRange,
+): Promise<BlobHandle> {
   const handle = await store.open(digest.hash, range && { range });
   if (handle !== undefined && handle.digest.size === digest.size) return handle;
   await handle?.close();

@@ -1,6 +1,7 @@
 // Plans how to build a target from a base, given only their chunk lists. Uploads and downloads use the same plan: the
 // receiver copies what its base has, and the rest is transferred. A plan always stays within the limits of Assemble.
 
+import type { Digest } from '../../base/digest.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import type { ByteRange } from '../../base/range.js';
 import { mib } from '../../base/units.js';
@@ -18,10 +19,12 @@ export interface Step {
   /** The offset in the target. */
   readonly start: number;
   readonly length: number;
-  /** The offset of the same bytes in the base; undefined if they must be transferred. */
+  /** The offset of the same bytes in the base; undefined if it lacks them. */
   readonly baseStart: number | undefined;
   /** The bytes are whole stored chunks of the base. */
   readonly reusesChunks?: true;
+  /** For an upload without a base: the stored chunks that have the bytes. */
+  readonly chunks?: readonly Digest[];
 }
 
 /** Consecutive chunks of the target. */

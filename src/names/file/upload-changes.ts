@@ -1,4 +1,4 @@
-// The upload of a file that keeps chunks of another. Those go into the new manifest unread, and only the bytes between
+// The upload of a file that keeps stored chunks. Those go into the new manifest as they are, and only the bytes between
 // them are cut and hashed. A hash of the chunks' hashes takes the place of a checksum of the bytes.
 
 import { createHash } from 'node:crypto';
@@ -6,9 +6,8 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { Digest } from '../../base/digest.js';
 import { damagedContent } from '../../base/errors.js';
 import { blobPieces } from '../../base/store/blob-pieces.js';
-import type { BlobStore } from '../../base/store/blob-store.js';
-import { formatChunkId } from '../../format/chunk/chunk.js';
-import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
+import type { BlobHandle, BlobStore } from '../../base/store/blob-store.js';
+import { type Chunk, formatChunkId } from '../../format/chunk/chunk.js';
 import { openChunk } from '../../format/chunk/read-chunks.js';
 import { ChunkWriter, type ChunkWriterDeps } from './chunk-writer.js';
 import type { StoredFile } from './file-info.js';
@@ -17,7 +16,7 @@ import type { NamedFiles } from './named-files.js';
 import type { UploadOptions } from './pending-version.js';
 
 /** The next bytes of a file, or at least one stored chunk that has them. */
-export type FilePiece = Uint8Array | readonly PlacedChunk[];
+export type FilePiece = Uint8Array | readonly Chunk[];
 
 interface UploadChangesDeps extends Pick<ChunkWriterDeps, 'budget'> {
   readonly files: Pick<NamedFiles, 'chunking' | 'beginVersion'>;
@@ -65,15 +64,19 @@ export async function uploadChanges(
 }
 
 /** A spot check. A client that builds manifests may get all their SHA-256 values wrong, which later versions would inherit. */
-async function checkListedSha256(store: BlobStore, chunk: PlacedChunk): Promise<void> {
+async function checkListedSha256(store: BlobStore, chunk: Chunk): Promise<void> {
+  if (!(await sha256Of(await openChunk(store, chunk))).equals(chunk.sha256)) {
+    throw damagedContent(`chunk ${formatChunkId(chunk.digest)} does not have its listed SHA-256`);
+  }
+}
+
+/** Closes the handle. */
+export async function sha256Of(handle: BlobHandle): Promise<Buffer> {
   const sha256 = createHash('sha256');
-  const handle = await openChunk(store, chunk);
   try {
     for await (const piece of blobPieces(handle)) sha256.update(piece);
   } finally {
     await handle.close();
   }
-  if (!sha256.digest().equals(chunk.sha256)) {
-    throw damagedContent(`chunk ${formatChunkId(chunk.digest)} does not have its listed SHA-256`);
-  }
+  return sha256.digest();
 }

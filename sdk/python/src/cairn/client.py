@@ -105,8 +105,8 @@ class Client:
 
         An existing name gets a new version, or raises with `if_exists="fail"`. Up to 1 MiB takes one request. Of
         larger content that is not a stream, it sends only what the latest version (`delta`) or an interrupted upload
-        (`resume`) lacks. False turns each off, and True applies it to smaller content too. A stream without a `size`
-        fails if its connection breaks.
+        (`resume`) lacks. From 16 MiB, `delta` also skips the chunks of other files. False turns each off, and True
+        applies it to smaller content too. A stream without a `size` fails if its connection breaks.
 
         `if_match` raises `failed_precondition` unless the latest version has this content. It is the `manifest` of
         `get_file_info`, the ETag of a download, or `*` for any existing file. A stream then needs a `size`.

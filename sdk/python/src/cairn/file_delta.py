@@ -1,43 +1,100 @@
-"""Uploads a version of a file as its changes, planned in one pass over the content."""
+"""Uploads a version of a file as its changes to the latest one, or to all that the server has stored."""
 
 from __future__ import annotations
 
+import uuid
 from collections.abc import AsyncGenerator
 from contextlib import suppress
+from typing import NamedTuple
 
 from blake3 import blake3
 
 from . import limits
 from .blobs.chunk_lists import looks_unrelated
 from .blobs.delta import assemble
-from .blobs.plan import Plan, list_stored, plan_delta, plan_from_stored
+from .blobs.plan import Step, list_stored, plan_delta, plan_from_stored, saved_bytes
+from .blobs.plan_from_store import has_sampled_chunk, plan_from_store, server_chunking
 from .blobs.write import digest_of
-from .calls import Calls
+from .calls import Calls, path_of
 from .content import WholePart
-from .errors import CairnError, InvalidParameter
-from .formats.digest import Digest, encode_digest
+from .direct_upload import NewVersion
+from .errors import CairnError, FileNotFound, InvalidParameter, PermissionDenied
+from .formats.digest import Digest, encode_digest, hash_of
 from .formats.protobuf import Message, field
+from .named_files import find_file
+from .upload_session import list_sessions
 
 
-async def try_file_delta(calls: Calls, content: WholePart, base: bytes, target: bytes) -> Message | None:
+class _FilePlan(NamedTuple):
+    base: bytes | None
+    steps: list[Step]
+    digest_field: bytes
+    """The field of the header by which the server verifies the result."""
+
+
+async def upload_changes(calls: Calls, new: NewVersion, content: WholePart) -> str | None:
+    """Adds a version from what the server has of it. Returns the id, or None if the caller must upload everything."""
+    # A delta carries no other condition than `fail`, with which it has no base.
+    must_be_new = new.if_exists == "fail" and content.size >= limits.LOOKED_UP_BYTES_MIN
+    if (
+        content.size <= limits.SMALL_BYTES_MAX
+        or not (must_be_new or new.if_exists == "version")
+        or new.if_match is not None
+    ):
+        return None
+    try:
+        found = await find_file(calls, new.name)
+        if found is not None and must_be_new:
+            return None
+        latest = {} if found is None else await calls.data("GET", path_of("files", found["file_id"], "info"))
+    except (FileNotFound, PermissionDenied):
+        return None
+    base = field(2, hash_of(latest["manifest"])) if "manifest" in latest else None
+    condition = field(3, must_be_new or None) + field(4, latest.get("version"))
+    target = field(5, field(1, new.name) + field(2, new.content_type) + condition + field(5, uuid.uuid4().hex))
+    result = await _try_delta(calls, new.name, content, base, target)
+    if result is None:
+        content.rewind()
+        return None
+    return result.text(3)
+
+
+async def _try_delta(calls: Calls, name: str, content: WholePart, base: bytes | None, target: bytes) -> Message | None:
     """
-    Like `try_delta`, for a file whose base is a manifest.
+    Like `try_delta`, for a file whose base is a manifest. It looks in the whole store unless a base has half of the file.
 
     Raises if the content changes, because a whole upload would then store the new content at the old size.
     """
     watched = _WatchedPart(content)
+    best = _FilePlan(None, [], b"")
     with suppress(CairnError):
-        if not await looks_unrelated(calls, content, base):
-            plan, digest_field = await _plan(calls, watched, base)
-            copied = sum(step.length for step in plan.steps if step.base_start is not None)
-            if copied * limits.DELTA_RATIO_MAX >= content.size:
-                return await assemble(calls, content, None, base, target + digest_field, plan.steps, 0, watched.check)
+        if base is not None and not await looks_unrelated(calls, content, base):
+            best = await _plan_from_base(calls, watched, base)
+    with suppress(CairnError):
+        if content.size >= limits.LOOKED_UP_BYTES_MIN and 2 * saved_bytes(best.steps) < content.size:
+            chunking = await server_chunking(calls)
+            if await has_sampled_chunk(calls, content, chunking) and not await _may_resume(calls, name, content.size):
+                steps, digest = await plan_from_store(calls, watched, chunking)
+                if saved_bytes(steps) > saved_bytes(best.steps):
+                    best = _FilePlan(None, steps, field(7, encode_digest(digest)))
+    with suppress(CairnError):
+        if saved_bytes(best.steps) * limits.DELTA_RATIO_MAX >= content.size:
+            header = target + best.digest_field
+            return await assemble(calls, content, None, best.base, header, best.steps, 0, watched.check)
     await watched.check()
     return None
 
 
+async def _may_resume(calls: Calls, name: str, size: int) -> bool:
+    """Whether an interrupted upload may have stored the chunks. The client then resumes that."""
+    with suppress(PermissionDenied):
+        sessions = await list_sessions(calls, file_name=name)
+        return any((one.file_name, one.file_size) == (name, size) and one.uploaded_size > 0 for one in sessions)
+    return False
+
+
 class _WatchedPart:
-    """Hashes one pass over the content, to detect a later change. The server cannot, because most is never sent."""
+    """Hashes the first pass over the content, to detect a later change. The server cannot, because most is never sent."""
 
     def __init__(self, content: WholePart) -> None:
         self.size = content.size
@@ -47,9 +104,11 @@ class _WatchedPart:
         self._has_changed: bool | None = None
 
     async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
+        is_first = not self._is_read
         async for piece in self._content.pieces(start, end):
             self._is_read = True
-            self._hasher.update(piece)
+            if is_first:
+                self._hasher.update(piece)
             yield piece
 
     def digest(self) -> Digest:
@@ -69,13 +128,13 @@ class _WatchedPart:
             raise mismatch
 
 
-async def _plan(calls: Calls, content: _WatchedPart, base: bytes) -> tuple[Plan, bytes]:
-    """Reads the content once. Also returns the field of the header by which the server verifies the result."""
+async def _plan_from_base(calls: Calls, content: _WatchedPart, base: bytes) -> _FilePlan:
+    """Reads the content once."""
     try:
-        stored, cutter = await list_stored(calls, base)
+        stored, chunking = await list_stored(calls, base)
     except InvalidParameter:
         # The server is too old to list stored chunks, or their sizes do not allow it.
         plan = await plan_delta(calls, content, base)
-        return plan, field(1, encode_digest(content.digest()))
-    plan, digest = await plan_from_stored(calls, content, base, stored, cutter)
-    return plan, field(7, encode_digest(digest))
+        return _FilePlan(base, plan.steps, field(1, encode_digest(content.digest())))
+    plan, digest = await plan_from_stored(calls, content, base, stored, chunking)
+    return _FilePlan(base, plan.steps, field(7, encode_digest(digest)))

@@ -126,6 +126,15 @@ DELTA_RANGES_MAX = 1024
 STORED_CHUNKS_MAX = 2**22
 """The server's limits on a copy that does not end the content, on the ranges of a call, and on a file's chunk list."""
 
+LOOKED_UP_BYTES_MIN = 16 * MIB
+"""From this size, the upload of a file without a base looks for its chunks in the whole store."""
+
+STORE_SAMPLE_UNIT_BYTES = 8 * MIB
+"""A sample for that lookup has the square root of the size in these units as its number of windows, but at least two."""
+
+STEP_CHUNKS_MAX = 1024
+"""The stored chunks that one step of a delta names."""
+
 SAMPLED_BYTES_MIN = 64 * MIB
 SAMPLE_WINDOW_CHUNKS = 8
 SAMPLE_RUNS = 32

@@ -1,21 +1,16 @@
-"""Files by name: lookups, listings with a cursor, and uploads of changed chunks."""
+"""Files by name: lookups, and listings with a cursor."""
 
 from __future__ import annotations
 
 import re
-import uuid
 from collections.abc import AsyncGenerator
 from itertools import count
 from typing import Any
 
 from .arguments import check_text
 from .calls import Calls, path_of
-from .content import WholePart
-from .errors import FileNotFound, PermissionDenied
-from .file_delta import try_file_delta
-from .formats.digest import hash_of
-from .formats.protobuf import field
-from .limits import CURSOR_PAGE, LIST_PAGE, SMALL_BYTES_MAX
+from .errors import FileNotFound
+from .limits import CURSOR_PAGE, LIST_PAGE
 from .shapes import FileEntry
 
 
@@ -75,21 +70,3 @@ async def iter_folder(calls: Calls, prefix: str) -> AsyncGenerator[Any, None]:
             yield entry
         if not page["more"]:
             return
-
-
-async def upload_changes(calls: Calls, name: str, content: WholePart, content_type: str | None) -> str | None:
-    """Adds a version that is based on the latest one. Returns the id, or None if the caller must upload everything."""
-    try:
-        found = await find_file(calls, name) if content.size > SMALL_BYTES_MAX else None
-        latest = {} if found is None else await calls.data("GET", path_of("files", found["file_id"], "info"))
-    except (FileNotFound, PermissionDenied):
-        return None
-    if "manifest" not in latest:
-        return None
-    idempotency_key = field(5, uuid.uuid4().hex)
-    target = field(5, field(1, name) + field(2, content_type) + field(4, latest["version"]) + idempotency_key)
-    result = await try_file_delta(calls, content, field(2, hash_of(latest["manifest"])), target)
-    if result is None:
-        content.rewind()
-        return None
-    return result.text(3)

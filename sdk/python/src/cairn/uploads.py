@@ -15,8 +15,8 @@ from .content import BytesPart, Content, WholePart, open_path, pieces_of, whole_
 from .direct_route import DirectRoute
 from .direct_upload import NewVersion, upload_direct
 from .errors import CairnError, FileNotFound, PermissionDenied
+from .file_delta import upload_changes
 from .limits import RESUMED_UPLOADS_MAX, SMALL_FILE_BYTES_MAX
-from .named_files import upload_changes
 from .upload_session import AsyncUploadSession, create_session, list_sessions
 
 
@@ -51,9 +51,8 @@ class Uploads:
         is_large = whole.size > SMALL_FILE_BYTES_MAX
         if is_large:
             await whole.watch()
-        # A delta carries no condition.
-        if (is_large if delta is None else delta) and new.if_exists == "version" and new.if_match is None:
-            file_id = await upload_changes(self._calls, new.name, whole, new.content_type)
+        if is_large if delta is None else delta:
+            file_id = await upload_changes(self._calls, new, whole)
             if file_id is not None:
                 return file_id
         if is_large or resume:

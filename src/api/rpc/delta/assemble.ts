@@ -1,6 +1,7 @@
 // DeltaService.Assemble: builds a blob or a file version from ranges of a base and bytes from the client, and stores it
 // like any other upload. Each message is validated before any of its steps runs. The size of the base bounds how much
-// a request can make the server read and write beyond what the client sends.
+// a request can make the server read and write beyond what the client sends. A file without a base names stored chunks
+// instead, which the server reads but does not write.
 
 import type { Message } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
@@ -12,6 +13,7 @@ import { PieceReader } from '../../../format/delta/piece-reader.js';
 import type {
   AssembleRequest,
   AssembleRequest_Header,
+  AssembleRequest_Step,
   AssembleResponse_Result,
 } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { verified } from '../../../lib/blake3/verified.js';
@@ -29,7 +31,7 @@ import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { chunkPieces, storeForEdit } from './edited-blob.js';
-import { reusableChunks } from './stored-chunks.js';
+import { namedChunks, reusableChunks } from './stored-chunks.js';
 import { appendRange, type ContentDeps, findContent, type StoredContent } from './stored-content.js';
 
 export interface AssembleDeps extends ContentDeps, UploadDeps, Pick<BlobDeps, 'outboards'> {
@@ -37,6 +39,8 @@ export interface AssembleDeps extends ContentDeps, UploadDeps, Pick<BlobDeps, 'o
 }
 
 type Assembled = Partial<Omit<AssembleResponse_Result, keyof Message>>;
+
+const noBase: StoredContent = { key: '', size: 0, async *read() {} };
 
 export async function assemble(
   deps: AssembleDeps,
@@ -56,8 +60,8 @@ export async function assemble(
   const { file, asPart, resumeOffset } = header;
   if (file !== undefined && resumeOffset !== undefined) throw invalid('resume_offset is not allowed for a file');
   const start = Number(resumeOffset ?? 0);
-  const base = await findContent(deps, header.base, signal);
-  const check = new StepCheck(base.size, digest, start);
+  const base = chunksDigest && header.base === undefined ? noBase : await findContent(deps, header.base, signal);
+  const check = new StepCheck(base, digest, start);
   const copiesMin = header.copiesMin || undefined;
   const { manifest } = base;
   const endHold = manifest && deps.files.hold(manifest.root);
@@ -83,14 +87,15 @@ export async function assemble(
     contentType: file.contentType,
     writer: writerOf(principal),
     ifExists: file.failIfExists ? 'fail' : 'version',
-    skipsIfEqualAfter: Number(file.knownVersion),
+    skipsIfEqualAfter: base === noBase ? undefined : Number(file.knownVersion),
     idempotencyKey: file.idempotencyKey || undefined,
     when: undefined,
     expectedSha256: undefined,
   } satisfies Required<UploadOptions>;
   const reuse = manifest ? reusableChunks(deps.store, manifest, signal) : refuseReuse;
+  const named = (digests: readonly Digest[]) => namedChunks(deps.store, digests, signal);
   const storing = chunksDigest
-    ? uploadChanges(deps, file.name, assembled<FilePiece>(messages, base, check, reuse), digest, options)
+    ? uploadChanges(deps, file.name, assembled<FilePiece>(messages, base, check, reuse, named), digest, options)
     : deps.files.upload(file.name, verified(assembled<never>(messages, base, check, refuseReuse), digest), options);
   const { fileId, version, createdAt, modifiedAt, chunkCount } = await storing.finally(endHold);
   const times = { createdMs: BigInt(createdAt), modifiedMs: BigInt(modifiedAt) };
@@ -99,6 +104,10 @@ export async function assemble(
 
 function refuseReuse(): never {
   throw invalid('for a file, reuses_chunks requires chunks_digest, and a base with stored chunks');
+}
+
+function refuseChunks(): never {
+  throw invalid('chunks are allowed only for a file that has chunks_digest and no base');
 }
 
 function headerOf(first: AssembleRequest | undefined): AssembleRequest_Header {
@@ -112,13 +121,15 @@ async function* assembled<Reused>(
   base: StoredContent,
   check: StepCheck,
   reuse: (range: ByteRange) => AsyncIterable<Reused>,
+  named: (digests: readonly Digest[]) => Promise<Reused> = refuseChunks,
 ): AsyncGenerator<Uint8Array | Reused> {
   for await (const message of messages) {
     const copied = new PieceReader(base.read(check.copiesOf(message)));
     try {
       let dataAt = 0;
-      for (const { length, baseStart, reusesChunks } of message.steps) {
-        if (reusesChunks) yield* reuse(resolveRange(base.size, baseStart!, length));
+      for (const { length, baseStart, reusesChunks, chunks } of message.steps) {
+        if (chunks.length > 0) yield await named(chunks.map(fromDigestMessage));
+        else if (reusesChunks) yield* reuse(resolveRange(base.size, baseStart!, length));
         else if (baseStart !== undefined) yield* withOffsets(copied.take(Number(length)), Number(baseStart));
         else {
           yield message.data.subarray(dataAt, dataAt + Number(length));
@@ -146,9 +157,10 @@ class StepCheck {
   #contentBytes: number;
   #readBytes = 0;
   #copiedBytes = 0;
+  #chunksCount = 0;
 
   constructor(
-    private readonly baseBytes: number,
+    private readonly base: StoredContent,
     private readonly digest: Digest,
     start: number,
   ) {
@@ -161,12 +173,14 @@ class StepCheck {
     refuseTooMany(steps.length, transferLimits.deltaStepsCountMax, 'steps');
     const copies: ByteRange[] = [];
     let dataBytes = 0;
-    for (const { length, baseStart, reusesChunks } of steps) {
+    for (const step of steps) {
+      const { length, baseStart, reusesChunks } = step;
       if (reusesChunks && baseStart === undefined) throw invalid('reuses_chunks requires base_start');
       if (length === 0n) throw invalid('a step must not be empty');
       this.#contentBytes += Number(length);
       refuseExcess(this.digest, this.#contentBytes);
-      if (baseStart === undefined) dataBytes += Number(length);
+      if (step.chunks.length > 0) this.#checkChunks(step);
+      else if (baseStart === undefined) dataBytes += Number(length);
       else if (reusesChunks) this.#copy(baseStart, length);
       else appendRange(copies, this.#copy(baseStart, length));
     }
@@ -181,14 +195,30 @@ class StepCheck {
     return copies;
   }
 
+  #checkChunks({ chunks, length, baseStart }: AssembleRequest_Step): void {
+    const { deltaCopyBytesMin, listedChunkBytesMax, deltaStepsCountMax, storedChunksCountMax } = transferLimits;
+    if (this.base !== noBase || baseStart !== undefined) refuseChunks();
+    refuseTooMany(chunks.length, deltaStepsCountMax, 'chunks of one step');
+    this.#chunksCount += chunks.length;
+    refuseTooMany(this.#chunksCount, storedChunksCountMax, 'chunks');
+    let end = this.#contentBytes - Number(length);
+    for (const { size } of chunks.map(fromDigestMessage)) {
+      end += size;
+      if (size > listedChunkBytesMax || size < (end === this.digest.size ? 1 : deltaCopyBytesMin)) {
+        throw invalid(`a chunk has ${size} bytes, not ${deltaCopyBytesMin} to ${listedChunkBytesMax}`);
+      }
+    }
+    if (end !== this.#contentBytes) throw invalid('the sizes of the chunks must add up to the length of their step');
+  }
+
   #copy(start: bigint, length: bigint): ByteRange {
     const { deltaCopyBytesMin, deltaCopyFactorMax } = transferLimits;
-    const range = resolveRange(this.baseBytes, start, length);
+    const range = resolveRange(this.base.size, start, length);
     if (length < deltaCopyBytesMin && this.#contentBytes < this.digest.size) {
       throw invalid(`only the last step may copy fewer than ${deltaCopyBytesMin} bytes`);
     }
     this.#copiedBytes += Number(length);
-    if (this.#copiedBytes > deltaCopyFactorMax * this.baseBytes) {
+    if (this.#copiedBytes > deltaCopyFactorMax * this.base.size) {
       throw new CairnError('too_large', `the copies must not exceed ${deltaCopyFactorMax} times the size of the base`);
     }
     return range;

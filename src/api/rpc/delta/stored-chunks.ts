@@ -1,20 +1,26 @@
-// The chunks in which a file or a blob is stored, as a delta lists and reuses them. Only the manifest is read.
+// The chunks in which a file or a blob is stored, as a delta lists and reuses them.
 
+import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { concatBytes } from '../../../base/bytes.js';
-import { hashLength, toHash } from '../../../base/digest.js';
+import { type Digest, digestKey, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
+import type { Chunk } from '../../../format/chunk/chunk.js';
 import type { Chunking } from '../../../format/chunk/chunking.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../../format/chunk/manifest-reader.js';
 import { encodeRow } from '../../../format/delta/chunk-list.js';
 import type { ListChunksResponse } from '../../../gen/cairn/v1/delta_service_pb.js';
+import { sha256Of } from '../../../names/file/upload-changes.js';
+import { openRange } from '../blobs/download.js';
 
 const storedPageChunksCountMax = 4096;
+/** Chunks that one call reads concurrently, which hides the latency of a bucket or of another node. */
+const chunkReadsConcurrencyMax = 4;
 const noHash = toHash(new Uint8Array(hashLength));
 
 /** Throws `failed_precondition` for chunks that a delta cannot compare, unless it has those of a blob. */
@@ -65,6 +71,21 @@ export function reusableChunks(
       yield chunks;
     }
   };
+}
+
+/**
+ * Makes chunks of blobs that a client names. No index has their SHA-256 hashes, so it reads each distinct one, which also finds
+ * damage before a new file depends on it.
+ */
+export async function namedChunks(store: BlobStore, digests: readonly Digest[], signal: AbortSignal): Promise<Chunk[]> {
+  const distinct = [...new Map(digests.map((digest) => [digestKey(digest), digest]))];
+  const checksums = new Map(
+    await concurrently(distinct, chunkReadsConcurrencyMax, signal, async ([key, digest]) => {
+      const { handle } = await openRange(store, { digest });
+      return [key, await sha256Of(handle)] as const;
+    }),
+  );
+  return digests.map((digest) => ({ digest, sha256: checksums.get(digestKey(digest))! }));
 }
 
 /** Yields the chunks of a range in batches. Throws `invalid_argument` if the range splits a chunk. */

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/delta_service.proto.
  */
 export const file_cairn_v1_delta_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9kZWx0YV9zZXJ2aWNlLnByb3RvEghjYWlybi52MSI7Cg1TdG9yZWRDb250ZW50Eg4KBGJsb2IYASABKAxIABISCghtYW5pZmVzdBgCIAEoDEgAQgYKBGtpbmQirAEKEUxpc3RDaHVua3NSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EhUKDWF2ZXJhZ2VfYnl0ZXMYAiABKA0SDQoFc3RhcnQYAyABKAQSFAoMc3RyaWRlX2J5dGVzGAQgASgEEjEKBnJhbmdlcxgFIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlIqQBChJMaXN0Q2h1bmtzUmVzcG9uc2USDgoGY2h1bmtzGAEgASgMEhIKCnNpemVfYnl0ZXMYAiABKAQSEgoKbmV4dF9zdGFydBgDIAEoBBIXCg1hdmVyYWdlX2J5dGVzGAQgASgNSAASFQoLZml4ZWRfYnl0ZXMYBSABKA1IABIaChJibG9iX2F2ZXJhZ2VfYnl0ZXMYBiABKA1CCgoIY2h1bmtpbmcimAEKEVJlYWRSYW5nZXNSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EjEKBnJhbmdlcxgCIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlGiYKBVJhbmdlEg0KBXN0YXJ0GAEgASgEEg4KBmxlbmd0aBgCIAEoBCIiChJSZWFkUmFuZ2VzUmVzcG9uc2USDAoEZGF0YRgBIAEoDCKCBQoPQXNzZW1ibGVSZXF1ZXN0EjAKBmhlYWRlchgBIAEoCzIgLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdC5IZWFkZXISLQoFc3RlcHMYAiADKAsyHi5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QuU3RlcBIMCgRkYXRhGAMgASgMGp0CCgZIZWFkZXISJgoGZGlnZXN0GAEgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EiUKBGJhc2UYAiABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50Eg8KB2FzX3BhcnQYAyABKAgSEgoKY29waWVzX21pbhgEIAEoDRIsCgRmaWxlGAUgASgLMh4uY2Fpcm4udjEuQXNzZW1ibGVSZXF1ZXN0LkZpbGUSGgoNcmVzdW1lX29mZnNldBgGIAEoBEgAiAEBEi0KDWNodW5rc19kaWdlc3QYByABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSFAoMc2hhcmVkX2J5dGVzGAggASgEQhAKDl9yZXN1bWVfb2Zmc2V0GogBCgRGaWxlEgwKBG5hbWUYASABKAkSGQoMY29udGVudF90eXBlGAIgASgJSACIAQESFgoOZmFpbF9pZl9leGlzdHMYAyABKAgSFQoNa25vd25fdmVyc2lvbhgEIAEoBBIXCg9pZGVtcG90ZW5jeV9rZXkYBSABKAlCDwoNX2NvbnRlbnRfdHlwZRpVCgRTdGVwEg4KBmxlbmd0aBgBIAEoBBIXCgpiYXNlX3N0YXJ0GAIgASgESACIAQESFQoNcmV1c2VzX2NodW5rcxgDIAEoCEINCgtfYmFzZV9zdGFydCLXAQoQQXNzZW1ibGVSZXNwb25zZRIxCgZyZXN1bHQYASABKAsyIS5jYWlybi52MS5Bc3NlbWJsZVJlc3BvbnNlLlJlc3VsdBqPAQoGUmVzdWx0EhUKDWtlcHRfdW50aWxfbXMYASABKAMSDgoGY29waWVzGAIgASgNEg8KB2ZpbGVfaWQYAyABKAkSDwoHdmVyc2lvbhgEIAEoBBISCgpjcmVhdGVkX21zGAUgASgDEhMKC21vZGlmaWVkX21zGAYgASgDEhMKC2NodW5rX2NvdW50GAcgASgEIk0KDlByb21vdGVSZXF1ZXN0EicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSEgoKY29waWVzX21pbhgCIAEoDSJ2Cg9Qcm9tb3RlUmVzcG9uc2USMAoGcmVzdWx0GAEgASgLMiAuY2Fpcm4udjEuUHJvbW90ZVJlc3BvbnNlLlJlc3VsdBoxCgZSZXN1bHQSJwoHbWlzc2luZxgBIAMoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdDKrAgoMRGVsdGFTZXJ2aWNlEkcKCkxpc3RDaHVua3MSGy5jYWlybi52MS5MaXN0Q2h1bmtzUmVxdWVzdBocLmNhaXJuLnYxLkxpc3RDaHVua3NSZXNwb25zZRJJCgpSZWFkUmFuZ2VzEhsuY2Fpcm4udjEuUmVhZFJhbmdlc1JlcXVlc3QaHC5jYWlybi52MS5SZWFkUmFuZ2VzUmVzcG9uc2UwARJFCghBc3NlbWJsZRIZLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdBoaLmNhaXJuLnYxLkFzc2VtYmxlUmVzcG9uc2UoATABEkAKB1Byb21vdGUSGC5jYWlybi52MS5Qcm9tb3RlUmVxdWVzdBoZLmNhaXJuLnYxLlByb21vdGVSZXNwb25zZTABQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_zako_v1_digest_digest]);
+  fileDesc("ChxjYWlybi92MS9kZWx0YV9zZXJ2aWNlLnByb3RvEghjYWlybi52MSI7Cg1TdG9yZWRDb250ZW50Eg4KBGJsb2IYASABKAxIABISCghtYW5pZmVzdBgCIAEoDEgAQgYKBGtpbmQirAEKEUxpc3RDaHVua3NSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EhUKDWF2ZXJhZ2VfYnl0ZXMYAiABKA0SDQoFc3RhcnQYAyABKAQSFAoMc3RyaWRlX2J5dGVzGAQgASgEEjEKBnJhbmdlcxgFIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlIqQBChJMaXN0Q2h1bmtzUmVzcG9uc2USDgoGY2h1bmtzGAEgASgMEhIKCnNpemVfYnl0ZXMYAiABKAQSEgoKbmV4dF9zdGFydBgDIAEoBBIXCg1hdmVyYWdlX2J5dGVzGAQgASgNSAASFQoLZml4ZWRfYnl0ZXMYBSABKA1IABIaChJibG9iX2F2ZXJhZ2VfYnl0ZXMYBiABKA1CCgoIY2h1bmtpbmcimAEKEVJlYWRSYW5nZXNSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EjEKBnJhbmdlcxgCIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlGiYKBVJhbmdlEg0KBXN0YXJ0GAEgASgEEg4KBmxlbmd0aBgCIAEoBCIiChJSZWFkUmFuZ2VzUmVzcG9uc2USDAoEZGF0YRgBIAEoDCKqBQoPQXNzZW1ibGVSZXF1ZXN0EjAKBmhlYWRlchgBIAEoCzIgLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdC5IZWFkZXISLQoFc3RlcHMYAiADKAsyHi5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QuU3RlcBIMCgRkYXRhGAMgASgMGp0CCgZIZWFkZXISJgoGZGlnZXN0GAEgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EiUKBGJhc2UYAiABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50Eg8KB2FzX3BhcnQYAyABKAgSEgoKY29waWVzX21pbhgEIAEoDRIsCgRmaWxlGAUgASgLMh4uY2Fpcm4udjEuQXNzZW1ibGVSZXF1ZXN0LkZpbGUSGgoNcmVzdW1lX29mZnNldBgGIAEoBEgAiAEBEi0KDWNodW5rc19kaWdlc3QYByABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSFAoMc2hhcmVkX2J5dGVzGAggASgEQhAKDl9yZXN1bWVfb2Zmc2V0GogBCgRGaWxlEgwKBG5hbWUYASABKAkSGQoMY29udGVudF90eXBlGAIgASgJSACIAQESFgoOZmFpbF9pZl9leGlzdHMYAyABKAgSFQoNa25vd25fdmVyc2lvbhgEIAEoBBIXCg9pZGVtcG90ZW5jeV9rZXkYBSABKAlCDwoNX2NvbnRlbnRfdHlwZRp9CgRTdGVwEg4KBmxlbmd0aBgBIAEoBBIXCgpiYXNlX3N0YXJ0GAIgASgESACIAQESFQoNcmV1c2VzX2NodW5rcxgDIAEoCBImCgZjaHVua3MYBCADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3RCDQoLX2Jhc2Vfc3RhcnQi1wEKEEFzc2VtYmxlUmVzcG9uc2USMQoGcmVzdWx0GAEgASgLMiEuY2Fpcm4udjEuQXNzZW1ibGVSZXNwb25zZS5SZXN1bHQajwEKBlJlc3VsdBIVCg1rZXB0X3VudGlsX21zGAEgASgDEg4KBmNvcGllcxgCIAEoDRIPCgdmaWxlX2lkGAMgASgJEg8KB3ZlcnNpb24YBCABKAQSEgoKY3JlYXRlZF9tcxgFIAEoAxITCgttb2RpZmllZF9tcxgGIAEoAxITCgtjaHVua19jb3VudBgHIAEoBCJNCg5Qcm9tb3RlUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhIKCmNvcGllc19taW4YAiABKA0idgoPUHJvbW90ZVJlc3BvbnNlEjAKBnJlc3VsdBgBIAEoCzIgLmNhaXJuLnYxLlByb21vdGVSZXNwb25zZS5SZXN1bHQaMQoGUmVzdWx0EicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QyqwIKDERlbHRhU2VydmljZRJHCgpMaXN0Q2h1bmtzEhsuY2Fpcm4udjEuTGlzdENodW5rc1JlcXVlc3QaHC5jYWlybi52MS5MaXN0Q2h1bmtzUmVzcG9uc2USSQoKUmVhZFJhbmdlcxIbLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVhZFJhbmdlc1Jlc3BvbnNlMAESRQoIQXNzZW1ibGUSGS5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QaGi5jYWlybi52MS5Bc3NlbWJsZVJlc3BvbnNlKAEwARJACgdQcm9tb3RlEhguY2Fpcm4udjEuUHJvbW90ZVJlcXVlc3QaGS5jYWlybi52MS5Qcm9tb3RlUmVzcG9uc2UwAUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
 
 /**
  * Bytes that the server stores.
@@ -54,6 +54,9 @@ export const StoredContentSchema: GenMessage<StoredContent> = /*@__PURE__*/
  */
 export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
   /**
+   * If this and all other fields are unset, the response has only `chunking`. Servers before 0.10.0 fail with
+   * INVALID_ARGUMENT.
+   *
    * @generated from field: cairn.v1.StoredContent content = 1;
    */
   content?: StoredContent | undefined;
@@ -252,7 +255,7 @@ export type AssembleRequest = Message<"cairn.v1.AssembleRequest"> & {
   steps: AssembleRequest_Step[];
 
   /**
-   * The bytes of those of this message's steps that are not copies.
+   * The bytes of those of this message's steps that have neither `base_start` nor `chunks`.
    *
    * @generated from field: bytes data = 3;
    */
@@ -278,6 +281,8 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
   digest?: Digest | undefined;
 
   /**
+   * Optional with `chunks_digest`, since 0.10.0.
+   *
    * @generated from field: cairn.v1.StoredContent base = 2;
    */
   base?: StoredContent | undefined;
@@ -360,7 +365,7 @@ export type AssembleRequest_File = Message<"cairn.v1.AssembleRequest.File"> & {
 
   /**
    * The latest version that the client knows, or 0. If the file's latest version is newer and has the same content,
-   * the server returns it and adds none, so the call is safe to retry.
+   * the server returns it and adds none, so the call is safe to retry. Ignored without a base.
    *
    * @generated from field: uint64 known_version = 4;
    */
@@ -397,7 +402,8 @@ export type AssembleRequest_Step = Message<"cairn.v1.AssembleRequest.Step"> & {
   length: bigint;
 
   /**
-   * If set, the server copies the bytes from this offset of the base. Otherwise it takes the next bytes of `data`.
+   * If set, the server copies the bytes from this offset of the base. Without it and without `chunks`, the server takes
+   * the next bytes of `data`.
    *
    * @generated from field: optional uint64 base_start = 2;
    */
@@ -410,6 +416,15 @@ export type AssembleRequest_Step = Message<"cairn.v1.AssembleRequest.Step"> & {
    * @generated from field: bool reuses_chunks = 3;
    */
   reusesChunks: boolean;
+
+  /**
+   * Only without a base: up to 1,024 stored blobs that become the next chunks of the file. Their sizes add up to
+   * `length`. Each has at most 4 MiB, and at least 4 KiB unless it ends the file. The server reads them for their
+   * SHA-256 hashes, and fails with NOT_FOUND or DATA_LOSS if one is missing or damaged.
+   *
+   * @generated from field: repeated zako.v1.digest.Digest chunks = 4;
+   */
+  chunks: Digest[];
 };
 
 /**
@@ -566,6 +581,9 @@ export const PromoteResponse_ResultSchema: GenMessage<PromoteResponse_Result> = 
  *
  * If the base is stored as chunks, a client first compares those, and lists the smaller chunks only where they differ.
  * For a file, the server then reads no other part of the base. For a blob, it reads the rest once, to check the digest.
+ *
+ * A file needs no base. Its client cuts it as the server does, asks BlobService.FindMissing for the chunks, and names
+ * those that the server has in the steps of Assemble.
  *
  * @generated from service cairn.v1.DeltaService
  */

@@ -195,6 +195,47 @@ it('stores nothing that it cannot verify', async () => {
   expect(await files.find('new')).toBeUndefined();
 });
 
+const named = (list: readonly Pick<Chunk, 'digest'>[], changes: object = {}) => ({
+  steps: [
+    {
+      length: BigInt(list.reduce((sum, { digest }) => sum + digest.size, 0)),
+      chunks: list.map(({ digest }) => encodeDigest(digest)),
+      ...changes,
+    },
+  ],
+});
+
+it('builds a file without a base from stored chunks, with their checksums, and adds a version each time', async () => {
+  expect((await service.listChunks({})).chunking).toEqual({ case: 'averageBytes', value: 64 * kib });
+  for (const version of [1, 2]) {
+    expect(await assemble(first({ base: undefined }), named(chunks.slice(0, 3)), named(chunks.slice(3)))).toBe('ok');
+    expect(await files.info('new')).toMatchObject({ version, manifest: (await files.info('base')).manifest });
+  }
+  expect(store.openHandles).toBe(0);
+});
+
+it('refuses named chunks that are missing, or do not fit their step', async () => {
+  const without = { base: undefined };
+  const [short, absent] = [await store.write(noise(5, kib)), { digest: digestBlob(noise(6, 8 * kib)) }];
+  const long = { digest: { ...absent.digest, size: 4 * mib + 1 } };
+  const ofSize = (size: number) => ({ ...without, chunksDigest: encodeDigest({ ...absent.digest, size }) });
+  for (const [label, code, changes, body] of [
+    ['another order', 'digest_mismatch', without, named(chunks.toReversed())],
+    ['a missing chunk', 'not_found', without, named([absent])],
+    ['a base', 'invalid_argument', {}, named(chunks)],
+    ['a blob', 'invalid_argument', { ...without, file: undefined }, named(chunks)],
+    ['an offset', 'invalid_argument', without, named(chunks, { baseStart: 0n })],
+    ['another length', 'invalid_argument', without, named(chunks, { length: 5000n })],
+    ['a short chunk', 'invalid_argument', without, named([short, chunks[0]!])],
+    ['a long chunk', 'invalid_argument', ofSize(8 * mib), named([long])],
+    ['too many', 'too_large', ofSize(1024 * mib), named(Array(1025).fill(chunks[0]))],
+    ['a copy', 'out_of_range', without, { steps: [{ baseStart: 0n, length: 5000n }] }],
+  ] satisfies [string, string, object, Request][]) {
+    expect.soft(await assemble(first(changes), body), label).toBe(code);
+  }
+  expect(await files.find('new')).toBeUndefined();
+});
+
 it('refuses at once to reuse or to read terabytes from a manifest that repeats its children', async () => {
   const leaf = await store.write(encodeLeaf(Array(512).fill(chunks[0])));
   let child = { node: leaf.digest.hash, bytes: 512 * chunks[0]!.digest.size, chunkCount: 512 };

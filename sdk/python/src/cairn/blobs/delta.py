@@ -17,7 +17,7 @@ from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import Message, field
 from ..rpc import send_stream
 from .chunk_lists import looks_unrelated
-from .plan import Plan, Step, list_stored, plan_delta, plan_from_stored
+from .plan import Plan, Step, list_stored, plan_delta, plan_from_stored, saved_bytes
 
 
 async def try_delta(calls: Calls, content: Part, digest: Digest, base: bytes, target: bytes) -> Message | None:
@@ -40,8 +40,8 @@ async def _plan_blob(calls: Calls, content: Part, base: bytes) -> Plan:
     if content.size >= limits.EDITED_BLOB_BYTES_MIN:
         # The base may be stored whole, or the server may be too old to list its chunks.
         with suppress(InvalidParameter, StorageError):
-            stored, cutter = await list_stored(calls, base, is_blob=True)
-            return (await plan_from_stored(calls, content, base, stored, cutter))[0]
+            stored, chunking = await list_stored(calls, base, is_blob=True)
+            return (await plan_from_stored(calls, content, base, stored, chunking))[0]
     return await plan_delta(calls, content, base)
 
 
@@ -49,15 +49,16 @@ async def assemble(
     calls: Calls,
     content: Part,
     digest: Digest | None,
-    base: bytes,
+    base: bytes | None,
     target: bytes,
     steps: Sequence[Step],
     offset: int = 0,
     check: Callable[[], Awaitable[None]] | None = None,
 ) -> Message:
     """
-    `base` is an encoded StoredContent, and `target` has the header's further fields. The steps start at `offset` of the
-    content. `check` runs before the last message, so the server stores nothing if it raises. Returns the call's result.
+    `base` is an encoded StoredContent, or None if the steps name stored chunks. `target` has the header's further fields.
+    The steps start at `offset` of the content. `check` runs before the last message, so the server stores nothing if it
+    raises. Returns the call's result.
     """
 
     async def check_if_last(end: int) -> None:
@@ -69,9 +70,11 @@ async def assemble(
         end = offset
         for step in steps:
             start, end = end, end + step.length
-            if step.base_start is not None:
+            if not step.is_sent:
                 await check_if_last(end)
-                yield field(2, field(1, step.length) + field(2, step.base_start) + field(3, step.reuses_chunks or None))
+                copy = field(2, step.base_start) + field(3, step.reuses_chunks or None)
+                chunks = b"".join(field(4, encode_digest(chunk)) for chunk in step.chunks)
+                yield field(2, field(1, step.length) + copy + chunks)
                 continue
             for at in range(start, end, limits.DELTA_DATA_BYTES_MAX):
                 stop = min(end, at + limits.DELTA_DATA_BYTES_MAX)
@@ -79,8 +82,8 @@ async def assemble(
                 await check_if_last(stop)
                 yield field(2, field(1, len(data))) + field(3, data)
 
-    copied = sum(step.length for step in steps if step.base_start is not None)
-    response = await send_stream(calls, "DeltaService/Assemble", messages, copied / limits.COPY_BYTES_PER_SECOND_MIN)
+    copy_seconds = saved_bytes(steps) / limits.COPY_BYTES_PER_SECOND_MIN
+    response = await send_stream(calls, "DeltaService/Assemble", messages, copy_seconds)
     if not response.has(1):
         raise StorageError("the server did not confirm the upload")
     return response.message(1)

@@ -8,9 +8,10 @@ compared with those of the base's spare chunks alone.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import AsyncIterable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from dataclasses import field as attribute
 from functools import partial
 from itertools import accumulate
 
@@ -20,9 +21,9 @@ from .. import limits
 from ..calls import Calls
 from ..content import Part
 from ..errors import StorageError
-from ..formats.chunks import Chunker, Cutter
+from ..formats.chunks import Chunker, Chunking, Cutter
 from ..formats.digest import Digest
-from ..formats.protobuf import field
+from ..formats.protobuf import Message, field
 from .chunk_lists import Row, average_for, list_base, list_page, list_ranges, local_rows, row_of
 
 _LOST_HASH = bytes(16)
@@ -30,11 +31,20 @@ _LOST_HASH = bytes(16)
 
 @dataclass
 class Step:
-    """The next bytes of the content: copied from the base, or sent if `base_start` is None."""
+    """The next bytes of the content: copied from the base, taken from stored chunks, or else sent."""
 
     length: int
     base_start: int | None = None
     reuses_chunks: bool = False
+    chunks: list[Digest] = attribute(default_factory=list)
+
+    @property
+    def is_sent(self) -> bool:
+        return self.base_start is None and not self.chunks
+
+
+def saved_bytes(steps: Iterable[Step]) -> int:
+    return sum(step.length for step in steps if not step.is_sent)
 
 
 class Plan:
@@ -93,12 +103,12 @@ def _continues(last: Step, step: Step) -> bool:
 
 
 async def plan_from_stored(
-    calls: Calls, content: Part, base: bytes, stored: list[Row], cutter: Cutter
+    calls: Calls, content: Part, base: bytes, stored: list[Row], chunking: Chunking
 ) -> tuple[Plan, Digest]:
     """Also returns the content's size, with the hash of its chunks' hashes."""
     average = average_for(content.size)
     comparison = _Comparison(stored, average)
-    digest = await _hash_chunks(calls, content, cutter, comparison.add)
+    digest = await hash_chunks(calls, content.pieces(0, content.size), chunking, comparison.add)
     ranges = comparison.ranges_to_list()
     windows = _sample_of(ranges, average)
     offsets: dict[Row, int] = {}
@@ -125,7 +135,7 @@ def _sample_of(ranges: list[range], average: int) -> list[range]:
     return windows
 
 
-async def list_stored(calls: Calls, base: bytes, is_blob: bool = False) -> tuple[list[Row], Cutter]:
+async def list_stored(calls: Calls, base: bytes, is_blob: bool = False) -> tuple[list[Row], Chunking]:
     """Returns the stored chunks of the base, and how the server cuts the new content."""
     stored: list[Row] = []
     at = 0
@@ -133,30 +143,38 @@ async def list_stored(calls: Calls, base: bytes, is_blob: bool = False) -> tuple
         rows, page = await list_page(calls, base, field(3, at))
         stored += rows
         at += sum(length for length, _ in rows)
-        chunk_bytes = page.integer(6) if is_blob else page.integer(4) or page.integer(5)
-        if not rows or not limits.DELTA_CHUNK_BYTES_MIN <= chunk_bytes <= 4 * limits.DELTA_CHUNK_BYTES_MAX:
+        chunking = chunking_of(page, is_blob)
+        if not rows or chunking is None:
             break
         if at >= page.integer(2):
-            return stored, Cutter(chunk_bytes, is_fixed=page.has(5) and not is_blob)
+            return stored, chunking
     raise StorageError("the base has no usable chunk list")
 
 
-async def _hash_chunks(
-    calls: Calls, content: Part, cutter: Cutter, on_chunk: Callable[[memoryview, Row], None]
+def chunking_of(page: Message, is_blob: bool = False) -> Chunking | None:
+    """How the server cuts new content, by a response of ListChunks. None if that allows no delta."""
+    chunk_bytes = page.integer(6) if is_blob else page.integer(4) or page.integer(5)
+    is_usable = limits.DELTA_CHUNK_BYTES_MIN <= chunk_bytes <= 4 * limits.DELTA_CHUNK_BYTES_MAX
+    return Chunking(chunk_bytes, is_fixed=page.has(5) and not is_blob) if is_usable else None
+
+
+async def hash_chunks(
+    calls: Calls, pieces: AsyncIterable[bytes], chunking: Chunking, on_chunk: Callable[[memoryview, Digest], None]
 ) -> Digest:
-    """Returns the content's size, with the hash of its chunks' hashes."""
-    hasher = blake3()
+    """Returns the size of the pieces, with the hash of their chunks' hashes."""
+    cutter, hasher, size = Cutter(*chunking), blake3(), 0
 
     def take(piece: bytes | None) -> None:
         for chunk in cutter.finish() if piece is None else cutter.feed(piece):
             digest = Digest.of(chunk)
             hasher.update(digest.hash)
-            on_chunk(chunk, row_of(digest))
+            on_chunk(chunk, digest)
 
-    async for piece in content.pieces(0, content.size):
+    async for piece in pieces:
+        size += len(piece)
         await calls.wire.offload(partial(take, piece))
     await calls.wire.offload(partial(take, None))
-    return Digest(hasher.digest(), content.size)
+    return Digest(hasher.digest(), size)
 
 
 class _Comparison:
@@ -171,7 +189,8 @@ class _Comparison:
         # The content in order: a transfer chunk of a gap, or the index of a stored chunk.
         self._parts: list[Row | int] = []
 
-    def add(self, chunk: memoryview, row: Row) -> None:
+    def add(self, chunk: memoryview, digest: Digest) -> None:
+        row = row_of(digest)
         # Trying the next chunk first keeps a run of identical chunks in one step.
         index = self._next if self._stored[self._next : self._next + 1] == [row] else self._indexes.get(row)
         if index is None or len(chunk) > self._budget:

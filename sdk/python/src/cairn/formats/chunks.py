@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 from itertools import repeat
+from typing import NamedTuple
 
 from pyfastcdc import FastCDC
 
 from .digest import Digest
+
+
+class Chunking(NamedTuple):
+    """The arguments of a `Cutter`."""
+
+    chunk_bytes: int
+    is_fixed: bool
 
 
 class Cutter:
