@@ -26,7 +26,7 @@ import {
 import { findDisplacedFile, lockIdentity } from './displaced-files.js';
 import { type DriveCache, openDriveCache } from './drive-cache.js';
 import { levelError } from './level-error.js';
-import { damagedChanges, inheritLevelOwner, loggedChanges } from './level-files.js';
+import { damagedChanges, inheritLevelOwner, loggedWrites } from './level-files.js';
 import { type LevelChange, type LevelRows, mayBeFull, RefusedRows, requireSpaceToOpen } from './level-recovery.js';
 import { completeReplay } from './level-replay.js';
 
@@ -375,16 +375,16 @@ async function openRows(
     ...(cacheBytes && { cacheSize: cacheBytes }),
   };
   const isNew = !existsSync(directory);
-  const logged = await loggedChanges(directory).catch((error: unknown) => {
+  const logged = await loggedWrites(directory).catch((error: unknown) => {
     // Either there is no database yet, or opening it will name the missing file.
-    if (systemCode(error) === 'ENOENT') return [];
+    if (systemCode(error) === 'ENOENT') return { logs: [], sequence: 0 };
     throw levelError(error, `${name} in ${directory}`);
   });
   const db: LevelRows =
     create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view', ...sizes });
   try {
     await db.open();
-    await completeReplay(db, logged);
+    await completeReplay(db, directory, logged);
     return db;
   } catch (error) {
     await db.close();

@@ -92,20 +92,38 @@ export async function cutChanges(directory: string): Promise<void> {
   await truncate(damaged.path, damaged.at);
 }
 
-/** The intact changes in the write-ahead logs that the tables do not have yet, oldest first. */
-export async function loggedChanges(directory: string): Promise<LevelChange[]> {
-  const { firstLog } = await readManifest(directory);
-  const changes: LevelChange[] = [];
+/** The intact write batches that the tables do not have yet, oldest first. */
+export interface LoggedWrites {
+  /** Those of each write-ahead log. */
+  readonly logs: readonly (readonly Buffer[])[];
+  /** The `recordedSequence` when they were read. */
+  readonly sequence: number;
+}
+
+export async function loggedWrites(directory: string): Promise<LoggedWrites> {
+  const { firstLog, sequence } = await readManifest(directory);
+  const logs: Buffer[][] = [];
   for (const path of await changeLogs(directory)) {
-    if (Number.parseInt(basename(path), 10) < firstLog) continue;
-    for (const write of recordsOf(await readFile(path))) {
-      for (const fields = new Reader(write.subarray(writeHeadBytes)); !fields.isAtEnd; ) {
-        const [isPut, key] = [fields.number() === 1, fields.bytes(fields.number())];
-        changes.push({ key, value: isPut ? fields.bytes(fields.number()) : undefined });
-      }
-    }
+    if (Number.parseInt(basename(path), 10) >= firstLog) logs.push([...recordsOf(await readFile(path))]);
   }
-  return changes;
+  return { logs, sequence };
+}
+
+export function* changesOf(write: Buffer): Generator<LevelChange> {
+  for (const fields = new Reader(write.subarray(writeHeadBytes)); !fields.isAtEnd; ) {
+    const [isPut, key] = [fields.number() === 1, fields.bytes(fields.number())];
+    yield { key, value: isPut ? fields.bytes(fields.number()) : undefined };
+  }
+}
+
+/** LevelDB numbers all changes. This is the number of the last one of a write batch. */
+export function lastSequenceOf(write: Buffer): number {
+  return Number(write.readBigUInt64LE(0)) + write.readUInt32LE(8) - 1;
+}
+
+/** The number of the latest change when LevelDB last wrote its manifest, as it does after it has applied its logs. */
+export async function recordedSequence(directory: string): Promise<number> {
+  return (await readManifest(directory)).sequence;
 }
 
 /** Paths of the write-ahead logs, in the order in which they were written. */
@@ -253,18 +271,19 @@ function logFlaw(bytes: Buffer, wasClosed: boolean): Flaw | undefined {
 }
 
 /** The tags of a manifest's fields, from LevelDB's db/version_edit.cc. The others are one number. */
-const tags = { comparator: 1, firstLog: 2, compactPointer: 5, deletedTable: 6, newTable: 7 };
+const tags = { comparator: 1, firstLog: 2, sequence: 4, compactPointer: 5, deletedTable: 6, newTable: 7 };
 
 interface Manifest {
   /** The size of each table, by its number. */
   readonly tables: Map<number, number>;
   firstLog: number;
+  sequence: number;
 }
 
 /** Empty if CURRENT names no manifest. Throws the system's error if a file is missing. */
 async function readManifest(directory: string): Promise<Manifest> {
   const [name] = /^MANIFEST-\d+/.exec(await readFile(join(directory, 'CURRENT'), 'latin1')) ?? [];
-  const manifest: Manifest = { tables: new Map(), firstLog: 0 };
+  const manifest: Manifest = { tables: new Map(), firstLog: 0, sequence: 0 };
   const { tables } = manifest;
   for (const record of name === undefined ? [] : recordsOf(await readFile(join(directory, name)))) {
     for (const fields = new Reader(record); !fields.isAtEnd; ) {
@@ -272,6 +291,7 @@ async function readManifest(directory: string): Promise<Manifest> {
       const skipKey = () => fields.bytes(fields.number());
       if (tag === tags.comparator) fields.bytes(value);
       else if (tag === tags.firstLog) manifest.firstLog = value;
+      else if (tag === tags.sequence) manifest.sequence = value;
       else if (tag === tags.compactPointer) skipKey();
       else if (tag === tags.deletedTable) tables.delete(fields.number());
       else if (tag === tags.newTable) {
