@@ -6,7 +6,9 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
 import { connect, FileClient, parseHash } from '../../src/client/client.js';
 import type { Chunk } from '../../src/format/chunk/chunk.js';
+import { createCutter, defaultChunking } from '../../src/format/chunk/chunking.js';
 import { loadManifestNode } from '../../src/format/chunk/manifest-reader.js';
+import { WholeChunks } from '../../src/format/delta/chunk-list.js';
 import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
@@ -27,6 +29,7 @@ const models = { next: shardsOf(tensors, [0]), three: shardsOf(tensors, [0, 1, 4
 /** Large enough for the lookup. All but its first chunk is in `stored`. */
 const stored = noise(9, 17 * mib);
 const shifted = Buffer.concat([Buffer.from('header'), stored]);
+const [firstChunk] = new WholeChunks(createCutter(defaultChunking), 2 * mib).push(models.next[0]!);
 const pathOf = (model: string, shard = 0) => join(directory, model, `${model}-${shard}.safetensors`);
 
 beforeAll(() => {
@@ -38,7 +41,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-async function startServer(content: Buffer | undefined, settings: Parameters<typeof serve>[1] = {}) {
+async function startServer(content: Uint8Array | undefined, settings: Parameters<typeof serve>[1] = {}) {
   const store = new MemoryStore();
   const { server, url } = await serve(store, settings);
   const files = new FileClient({ addresses: [url], delta: false });
@@ -61,9 +64,10 @@ async function command(server: string, ...args: string[]): Promise<void> {
   expect(code, stderr).toBe(0);
 }
 
-const fsspecPut = `
+const openFsspec = `
 import sys, fsspec
-fs = fsspec.filesystem("cairn", server=sys.argv[1])
+fs = fsspec.filesystem("cairn", server=sys.argv[1])`;
+const fsspecPut = `${openFsspec}
 for name, path in zip(sys.argv[3::3], sys.argv[4::3]):
     fs.put(path, f"files/{name}")`;
 
@@ -95,11 +99,21 @@ for (const { client, needs, prepare } of [
       }
     });
 
-    // That is Python's `upload`.
-    if (client === 'fsspec') return;
+    if (client === 'fsspec') {
+      it('looks in the store for a file that must be new', async () => {
+        const { sentBy, expectFile } = await startServer(stored);
+        const create = `${openFsspec}\nfs.put_file(sys.argv[2], "files/new", mode="create")`;
+        const python = await pythonProgram();
+        expect(await sentBy((url) => run(python, ['-c', create, url, pathOf('shifted')]))).toBeLessThan(3 * mib);
+        await expectFile('new', shifted);
+      });
+      // The other cases are those of Python's `upload`.
+      return;
+    }
 
     it('asks about a sample of unrelated content, and then sends it in a session', async () => {
-      const { store, url, expectFile } = await startServer(undefined);
+      // The server has one chunk of the sample, as it may have that of empty space.
+      const { store, url, expectFile } = await startServer(firstChunk);
       const stat = vi.spyOn(store, 'stat');
       let askedCount = 0;
       const meanwhile = async () => {
@@ -115,22 +129,22 @@ for (const { client, needs, prepare } of [
       await expectFile('new', models.next[0]!);
     });
 
-    it('looks in the store if the latest version is unrelated, and adds a version each time', async () => {
-      const { files, sentBy, expectFile } = await startServer(stored, {
-        chunking: { kind: 'fastcdc', averageBytes: 16 * kib },
-      });
+    it.each([
+      { kind: 'fastcdc', averageBytes: 16 * kib },
+      { kind: 'fixed', chunkBytes: 256 * kib },
+    ] as const)('looks in the store if the latest version is unrelated, with $kind chunks', async (chunking) => {
+      const { files, sentBy, expectFile } = await startServer(shifted.subarray(0, -kib), { chunking });
       await files.upload('new', noise(10, 4 * mib));
       expect(await sentBy(putShifted)).toBeLessThan(mib);
       await expectFile('new', shifted);
       expect((await files.info('new')).version).toBe(2);
     });
 
-    it('resumes an interrupted upload, and leaves no session', async () => {
-      const { url, files, expectFile } = await startServer(undefined);
+    it('resumes an interrupted upload, whose chunks the lookup finds', async () => {
+      const { sentBy, files, expectFile } = await startServer(undefined);
       await (await files.createUploadSession('new', shifted.length)).uploadChunk(shifted.subarray(0, 12 * mib));
-      const proxy = await startRecordingProxy(url);
-      await putShifted(proxy.url);
-      expect(proxy.requests.filter(({ line }) => line.endsWith('/Assemble'))).toEqual([]);
+      expect(await sentBy(putShifted)).toBeLessThan(6 * mib);
+      expect(await files.listUploadSessions()).toEqual([]);
       await expectFile('new', shifted);
     });
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
@@ -40,7 +41,7 @@ func (s *Store) tryDelta(
 			break
 		}
 		header := slices.Clone(target).Bytes(1, digest.encode()).Bytes(2, base).Int(8, plan.sharedBytes())
-		result, err = s.sendDelta(ctx, content, header, plan.steps, func() error { return nil })
+		result, err = s.sendDelta(ctx, content, header, plan, func() error { return nil })
 		// The server's next list leaves out a chunk that it has found damaged.
 		if err == nil || CodeOf(err) != "corrupt" {
 			return result, err == nil
@@ -79,11 +80,13 @@ func (s *Store) planDelta(
 
 // sendDelta calls check before the last message, so the server stores nothing if that fails.
 func (s *Store) sendDelta(
-	ctx context.Context, content io.ReaderAt, header wire.Message, steps []step, check func() error,
+	ctx context.Context, content io.ReaderAt, header wire.Message, plan deltaPlan, check func() error,
 ) (wire.Fields, error) {
+	steps := plan.steps
 	return s.streamResult(ctx, "cairn.v1.DeltaService/Assemble", requests{
 		first: wire.Message{}.Bytes(1, header),
 		count: len(steps),
+		work:  time.Duration(plan.copied/copyBytesPerSecondMin) * time.Second,
 		build: func(index int) (wire.Message, error) {
 			message, err := steps[index].encode(content)
 			if err == nil && index == len(steps)-1 {

@@ -45,7 +45,11 @@ type filePlan struct {
 func (s *Store) tryFileDelta(
 	ctx context.Context, fileName string, content *io.SectionReader, base, target wire.Message,
 ) (fileID string, err error) {
-	size, mayHaveChanged := content.Size(), filestamp.Watch(content)
+	size := content.Size()
+	if base == nil && size < lookedUpBytesMin {
+		return "", nil
+	}
+	mayHaveChanged := filestamp.Watch(content)
 	var plan filePlan
 	if base != nil && !s.looksUnrelated(ctx, content, size, base) {
 		if plan, err = s.planFile(ctx, content, base, slices.Clone(target).Bytes(2, base)); err != nil {
@@ -73,7 +77,7 @@ func (s *Store) tryFileDelta(
 		return err
 	}
 	if plan.isWorthwhile() {
-		if result, err := s.sendDelta(ctx, content, plan.header, plan.steps, check); err == nil {
+		if result, err := s.sendDelta(ctx, content, plan.header, plan.deltaPlan, check); err == nil {
 			return result.Text(3), nil
 		}
 	}

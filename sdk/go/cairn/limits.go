@@ -37,6 +37,8 @@ const (
 	damagedBaseAttemptsMax = 4
 	// The server copies at most this many times the size of the base.
 	deltaCopyFactorMax = 4
+	// The server is silent while it reads what a delta does not send, so the timeout grows by the time that takes at this rate.
+	copyBytesPerSecondMin = 10 << 20
 	// The content that one copy covers.
 	deltaCopyBytesMax = 64 << 20
 	// The server's limits on a copy that does not end the content, on the ranges of a call, and on a file's chunk list.
@@ -47,6 +49,8 @@ const (
 	lookedUpBytesMin = 16 << 20
 	// A sample for that lookup has the square root of the size in these units as its number of windows, but at least two.
 	storeSampleUnitBytes = 8 << 20
+	// The chunks of that sample that the server must have. A single one may be empty space.
+	sampleMatchesMin = 2
 	// The stored chunks that one step names.
 	stepChunksMax = 1024
 	// The length of a window of a sample, in average chunks.

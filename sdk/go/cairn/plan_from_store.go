@@ -7,9 +7,8 @@ import (
 	"context"
 	"io"
 	"math"
-	"slices"
 
-	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -20,7 +19,11 @@ func (s *Store) planFromStore(
 	// This also fails if the server is too old to take stored chunks, or refuses the caller.
 	response, err := s.unary(ctx, "cairn.v1.DeltaService/ListChunks", nil)
 	cut := chunking{response.Int(4), response.Int(5)}
-	if err != nil || !cut.isValid() || !s.hasSampledChunk(ctx, content, cut) || s.mayResume(ctx, fileName, content.Size()) {
+	if err != nil || !cut.isValid() || !s.hasSampledChunks(ctx, content, cut) {
+		return filePlan{}, false
+	}
+	// An interrupted upload may have stored the chunks. The client then resumes that.
+	if bridge.HasSession(ctx, s.files, fileName, content.Size()) {
 		return filePlan{}, false
 	}
 	var chunks []Digest
@@ -32,8 +35,8 @@ func (s *Store) planFromStore(
 	return cut.filePlan(ctx, content, planOfChunks(content.Size(), chunks, missing), digest, header), err == nil
 }
 
-// hasSampledChunk cuts windows of several chunks, because their first cuts differ from those of a pass that began earlier.
-func (s *Store) hasSampledChunk(ctx context.Context, content *io.SectionReader, cut chunking) bool {
+// hasSampledChunks cuts windows of several chunks, because their first cuts differ from those of a pass that began earlier.
+func (s *Store) hasSampledChunks(ctx context.Context, content *io.SectionReader, cut chunking) bool {
 	size, window := content.Size(), sampleWindowChunks*max(cut.average, cut.fixed)
 	count := max(2, int64(math.Sqrt(float64(size/storeSampleUnitBytes))))
 	spacing := window * max(1, size/count/window)
@@ -45,16 +48,7 @@ func (s *Store) hasSampledChunk(ctx context.Context, content *io.SectionReader, 
 		}
 	}
 	missing, err := s.findMissing(ctx, chunks, true)
-	return err == nil && len(without(chunks, missing)) > 0
-}
-
-// mayResume reports whether an interrupted upload may have stored the chunks. The client then resumes that.
-func (s *Store) mayResume(ctx context.Context, fileName string, size int64) bool {
-	// A caller that may not list sessions cannot resume one.
-	sessions, _ := s.files.ListUploadSessions(ctx)
-	return slices.ContainsFunc(sessions, func(session *files.UploadSession) bool {
-		return session.FileName == fileName && session.FileSize == size && session.UploadedSize > 0
-	})
+	return err == nil && len(without(chunks, missing)) >= sampleMatchesMin
 }
 
 func planOfChunks(size int64, chunks, missing []Digest) deltaPlan {

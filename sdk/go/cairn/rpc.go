@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
@@ -101,10 +102,13 @@ type requests struct {
 	first wire.Message
 	count int
 	build func(index int) (wire.Message, error)
+	// work is how long the server may need for them.
+	work time.Duration
 }
 
 func (s *Store) streamCall(method string, sent requests, receive func(wire.Fields)) bridge.Call {
 	call := rpcCall(method, "application/connect+proto")
+	call.Work = sent.work
 	call.Header.Set("Connect-Accept-Encoding", "identity")
 	if s.caller.Compression {
 		call.Header.Set("Connect-Content-Encoding", "zstd")

@@ -14,6 +14,8 @@ import { decodeChunking, type FilePlan, firstPass, hashChunks } from './plan-fil
 
 /** A sample has the square root of the content's size in these units as its number of windows, but at least two. */
 const sampleUnitBytes = 8 * mib;
+/** The chunks of a sample that the server must have. A single one may be empty space. */
+const sampleMatchesCountMin = 2;
 /** Stored chunks are merged into steps of up to this size. */
 const storedStepBytesMax = 64 * mib;
 
@@ -37,12 +39,12 @@ export async function planFromStore(
   const add = (chunk: Uint8Array, hash: BlobHash) => chunks.push(toDigest(hash, chunk.length));
   const findStored = async () => {
     const missing = new Set((await findMissing(chunks)).map(digestKey));
-    return chunks.map((chunk) => !missing.has(digestKey(chunk)));
+    return new Set(chunks.map(digestKey).filter((key) => !missing.has(key)));
   };
   for (const window of sampleWindows(size, chunking)) {
     await hashChunks({ open: () => readRuns(upload, [window]), signal }, chunking, add);
   }
-  if (!(await findStored()).includes(true) || (await mayResume())) return undefined;
+  if ((await findStored()).size < sampleMatchesCountMin || (await mayResume())) return undefined;
   chunks.length = 0;
   const unplanned = await firstPass(upload, chunking, add);
   if (unplanned.digest.size !== size) return unplanned;
@@ -63,13 +65,13 @@ function sampleWindows(size: number, chunking: Chunking): Pick<Step, 'start' | '
   }));
 }
 
-function stepsOf(chunks: readonly Digest[], isStored: readonly boolean[]): Step[] {
+function stepsOf(chunks: readonly Digest[], storedKeys: ReadonlySet<string>): Step[] {
   const steps: { start: number; length: number; baseStart: undefined; chunks?: Digest[] }[] = [];
   let end = 0;
-  for (const [index, chunk] of chunks.entries()) {
+  for (const chunk of chunks) {
     const [start, last] = [end, steps.at(-1)];
     end += chunk.size;
-    if (!isStored[index]) {
+    if (!storedKeys.has(digestKey(chunk))) {
       for (let at = start; at < end; at += transferLimits.deltaStepBytesMax) {
         steps.push({ start: at, length: Math.min(end - at, transferLimits.deltaStepBytesMax), baseStart: undefined });
       }

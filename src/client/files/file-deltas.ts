@@ -77,7 +77,7 @@ export class FileDeltas {
   upload(
     name: string,
     { size, read, readOriginal = read, isInMemory, mayHaveChanged }: DeltaSource,
-    { like, contentType, ifExists, copiesMin, onReused, signal: callerSignal }: UploadFileOptions,
+    { like, contentType, ifExists, copiesMin, onReused, onProgress, signal: callerSignal }: UploadFileOptions,
     mayResume: () => Promise<boolean>,
   ): Promise<UploadedFile | undefined> {
     const given = like === undefined ? [] : [baseArgument(like)];
@@ -103,9 +103,15 @@ export class FileDeltas {
       if (failIfExists && latest !== undefined) return undefined;
       const equalBlob = !isHashed && bases.length === 0 && this.#isWorthHashing(size) ? await findEqual() : found;
       if (bases.length === 0 && equalBlob === undefined && size < transferLimits.lookedUpFileBytesMin) return undefined;
+      let sentBytes = 0;
+      const onSent = (bytes: number) => {
+        sentBytes += bytes;
+        // A retry sends its bytes again.
+        if (bytes > 0 && sentBytes < size) onProgress?.(sentBytes);
+      };
       const stored = await (await this.client()).uploadFile(
         { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob, mayResume },
-        { bases, open, openRange, reopenIfChanged, copiesMin, onReused, signal },
+        { bases, open, openRange, reopenIfChanged, copiesMin, onReused, onSent, signal },
       );
       if (stored === undefined) return undefined;
       return this.#describe(stored.fileId, Number(stored.version), signal).catch((error: unknown) => {

@@ -30,10 +30,7 @@ export class RenameFinder {
     }
   }
 
-  /**
-   * Prefers equal content, then the same base name, then the same extension, and among those the closest size. The last
-   * choice is a larger file, which may have been split into shards.
-   */
+  /** Prefers equal content, then the same base name, then the same extension, and among those the closest size. */
   find({ path, digest }: TreeFile): TreeFile | undefined {
     const largest = this.#removed.slice(0, renameCandidatesCountMax);
     const sameExtension = largest.filter((file) => posix.extname(file.path) === posix.extname(path));
@@ -41,14 +38,19 @@ export class RenameFinder {
       this.#byContent.get(digestKey(digest)) ??
       closestInSize(this.#byName.get(posix.basename(path)) ?? [], digest.size) ??
       closestInSize(sameExtension, digest.size) ??
-      closestInSize(largest, digest.size) ??
-      sameExtension.findLast((file) => mayBeShardOf(file, digest.size))
+      closestInSize(largest, digest.size)
     );
   }
-}
 
-function mayBeShardOf({ digest }: TreeFile, size: number): boolean {
-  return size >= shardBytesMin && size < digest.size && digest.size <= transferLimits.deltaRatioMax * size;
+  /** Returns the smallest of the larger files with this extension, which may have been split into shards. */
+  findUnsplit({ path, digest: { size } }: TreeFile): TreeFile | undefined {
+    if (size < shardBytesMin) return undefined;
+    const isUnsplit = (file: TreeFile) =>
+      posix.extname(file.path) === posix.extname(path) &&
+      size < file.digest.size &&
+      file.digest.size <= transferLimits.deltaRatioMax * size;
+    return this.#removed.slice(0, renameCandidatesCountMax).findLast(isUnsplit);
+  }
 }
 
 /** Whether the file has more than half and less than twice this size. */

@@ -55,7 +55,8 @@ export class SyncBases {
     const removed = finders?.renames.find(file);
     const remembered = removed === undefined ? rememberedBase(`${directory}/${file.path}`) : undefined;
     if (finders === undefined || remembered !== undefined) return remembered;
-    return ((await orFallBack(finders.relatives.find(file, removed, signal), signal)) ?? removed)?.digest;
+    const relative = await orFallBack(finders.relatives.find(file, removed, signal), signal);
+    return (relative ?? removed ?? finders.renames.findUnsplit(file))?.digest;
   }
 
   /** Returns the file at this path in the earlier tree. Throws only `canceled`. */

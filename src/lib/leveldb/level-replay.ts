@@ -20,7 +20,7 @@ export async function completeReplay(db: LevelRows, directory: string, logged: L
 
 /**
  * Proves the usual case without a lookup of each row. A failed read loses the rest of a log, so a single log is applied if
- * opening has advanced the sequence to its end.
+ * opening has advanced the sequence to its end. `LevelDb.open` has already verified the log's checksums.
  */
 async function isReplayed(directory: string, { logs, sequence }: LoggedWrites): Promise<boolean> {
   const [last, ...others] = logs.flatMap((writes) => writes.slice(-1)).map(lastSequenceOf);

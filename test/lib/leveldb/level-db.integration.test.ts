@@ -160,7 +160,8 @@ describe('a database whose write has failed', () => {
 it.each([
   { what: 'its only log', logsCount: 1 },
   { what: 'the older of two logs', logsCount: 2 },
-])('keeps the writes that LevelDB skips when it cannot read $what', async ({ logsCount }) => {
+  { what: 'the newer of two logs', logsCount: 2, skipped: '000099.log' },
+])('keeps the writes that LevelDB skips when it cannot read $what', async ({ logsCount, skipped }) => {
   const logOf = () => join(directory, readdirSync(directory).find((name) => name.endsWith('.log'))!);
   let db = await open();
   await put(db, 'gone', '1');
@@ -178,8 +179,9 @@ it.each([
   }
   const create = (path: string) => {
     // A link to itself is listed, but does not open.
-    rmSync(log);
-    symlinkSync(log, log);
+    const link = skipped === undefined ? log : join(directory, skipped);
+    rmSync(link);
+    symlinkSync(link, link);
     return disk.create(path);
   };
   db = await open({ create });

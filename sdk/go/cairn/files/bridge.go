@@ -3,6 +3,7 @@ package files
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 )
@@ -11,6 +12,13 @@ func init() {
 	bridge.CallerOf = func(client any) bridge.Caller {
 		c := client.(*Client)
 		return c.calls.bridged(c.compression)
+	}
+	bridge.HasSession = func(ctx context.Context, client any, fileName string, size int64) bool {
+		// A caller that may not list sessions cannot resume one.
+		sessions, _ := client.(*Client).listSessions(ctx, fileName, false)
+		return slices.ContainsFunc(sessions, func(session *UploadSession) bool {
+			return session.FileName == fileName && session.FileSize == size && session.UploadedSize > 0
+		})
 	}
 	bridge.NamedError = func(code, message string) error { return namedError(code, message) }
 	bridge.HasLostServer = hasLostServer
@@ -38,7 +46,7 @@ func (c *calls) onceAt(address string) *calls {
 func (c *calls) doBridged(ctx context.Context, given bridge.Call) error {
 	_, err := c.do(ctx, call{
 		method: given.Method, path: given.Path, header: given.Header, open: given.Open, size: given.Size,
-		read: given.Read, servesDownload: given.IsBackground, isBridged: true,
+		read: given.Read, servesDownload: given.IsBackground, isBridged: true, work: given.Work,
 	})
 	return err
 }

@@ -72,6 +72,8 @@ func newHTTPClient(config Config) *http.Client {
 
 // call is one request, which may be sent several times.
 type call struct {
+	// work is added to the timeout.
+	work   time.Duration
 	method string
 	path   string
 	header http.Header
@@ -200,7 +202,8 @@ func (c *calls) pause(ctx context.Context, earlier int) error {
 }
 
 func (c *calls) attempt(ctx context.Context, address string, call call) (*http.Response, error) {
-	ctx, watch := newIdleTimer(ctx, c.config.Timeout)
+	// The sum overflows for the longest timeout.
+	ctx, watch := newIdleTimer(ctx, max(c.config.Timeout, c.config.Timeout+call.work))
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { watch.sent() }})
 	var sent *sentBody
 	request, err := http.NewRequestWithContext(ctx, call.method, address+call.path, nil)

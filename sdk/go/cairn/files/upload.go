@@ -25,7 +25,7 @@ type UploadOptions struct {
 	// IfMatch makes the upload fail with failed_precondition unless the latest version has this content. It is
 	// FileInfo.ETag(), the ETag of a download, or * for any existing file. A non-seekable stream then needs a Size.
 	IfMatch string
-	// NoDelta makes the client of cairn.Connect send all of the content, even if the latest version is similar.
+	// NoDelta makes the client of cairn.Connect send all of the content, even if the server has similar files.
 	NoDelta bool
 }
 

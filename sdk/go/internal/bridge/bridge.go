@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"time"
 )
 
 // SmallFileBytesMax is the size up to which a file travels whole, in one request.
@@ -23,6 +24,8 @@ type Call struct {
 	Read func(*http.Response) error
 	// IsBackground selects the second connection pool, for a call that stays open while others run.
 	IsBackground bool
+	// Work is how much longer than the client's timeout the server may be silent.
+	Work time.Duration
 }
 
 // Caller has a client's addresses, credentials, connections and retry policy.
@@ -39,6 +42,8 @@ type Caller struct {
 var (
 	// CallerOf takes a *files.Client.
 	CallerOf func(client any) Caller
+	// HasSession reports whether a *files.Client finds an unfinished upload with this name and size.
+	HasSession func(ctx context.Context, client any, fileName string, size int64) bool
 	// NamedError returns the *files.Error for one of Cairn's or Connect's error codes.
 	NamedError func(code, message string) error
 	// HasLostServer reports whether a retry, on this or another server, may succeed.

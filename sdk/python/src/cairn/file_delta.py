@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from typing import NamedTuple
 
 from blake3 import blake3
@@ -13,7 +14,7 @@ from . import limits
 from .blobs.chunk_lists import looks_unrelated
 from .blobs.delta import assemble
 from .blobs.plan import Step, list_stored, plan_delta, plan_from_stored, saved_bytes
-from .blobs.plan_from_store import has_sampled_chunk, plan_from_store, server_chunking
+from .blobs.plan_from_store import has_sampled_chunks, plan_from_store, server_chunking
 from .blobs.write import digest_of
 from .calls import Calls, path_of
 from .content import WholePart
@@ -32,7 +33,7 @@ class _FilePlan(NamedTuple):
     """The field of the header by which the server verifies the result."""
 
 
-async def upload_changes(calls: Calls, new: NewVersion, content: WholePart) -> str | None:
+async def upload_changes(calls: Calls, new: NewVersion, content: WholePart, resumes: bool) -> str | None:
     """Adds a version from what the server has of it. Returns the id, or None if the caller must upload everything."""
     # A delta carries no other condition than `fail`, with which it has no base.
     must_be_new = new.if_exists == "fail" and content.size >= limits.LOOKED_UP_BYTES_MIN
@@ -52,14 +53,18 @@ async def upload_changes(calls: Calls, new: NewVersion, content: WholePart) -> s
     base = field(2, hash_of(latest["manifest"])) if "manifest" in latest else None
     condition = field(3, must_be_new or None) + field(4, latest.get("version"))
     target = field(5, field(1, new.name) + field(2, new.content_type) + condition + field(5, uuid.uuid4().hex))
-    result = await _try_delta(calls, new.name, content, base, target)
+    result = await _try_delta(
+        calls, content, base, target, partial(_may_resume, calls, new.name, content.size, resumes)
+    )
     if result is None:
         content.rewind()
         return None
     return result.text(3)
 
 
-async def _try_delta(calls: Calls, name: str, content: WholePart, base: bytes | None, target: bytes) -> Message | None:
+async def _try_delta(
+    calls: Calls, content: WholePart, base: bytes | None, target: bytes, may_resume: Callable[[], Awaitable[bool]]
+) -> Message | None:
     """
     Like `try_delta`, for a file whose base is a manifest. It looks in the whole store unless a base has half of the file.
 
@@ -73,7 +78,7 @@ async def _try_delta(calls: Calls, name: str, content: WholePart, base: bytes | 
     with suppress(CairnError):
         if content.size >= limits.LOOKED_UP_BYTES_MIN and 2 * saved_bytes(best.steps) < content.size:
             chunking = await server_chunking(calls)
-            if await has_sampled_chunk(calls, content, chunking) and not await _may_resume(calls, name, content.size):
+            if await has_sampled_chunks(calls, content, chunking) and not await may_resume():
                 steps, digest = await plan_from_store(calls, watched, chunking)
                 if saved_bytes(steps) > saved_bytes(best.steps):
                     best = _FilePlan(None, steps, field(7, encode_digest(digest)))
@@ -85,10 +90,10 @@ async def _try_delta(calls: Calls, name: str, content: WholePart, base: bytes | 
     return None
 
 
-async def _may_resume(calls: Calls, name: str, size: int) -> bool:
+async def _may_resume(calls: Calls, name: str, size: int, resumes: bool) -> bool:
     """Whether an interrupted upload may have stored the chunks. The client then resumes that."""
     with suppress(PermissionDenied):
-        sessions = await list_sessions(calls, file_name=name)
+        sessions = await list_sessions(calls, file_name=name) if resumes else []
         return any((one.file_name, one.file_size) == (name, size) and one.uploaded_size > 0 for one in sessions)
     return False
 

@@ -132,6 +132,9 @@ LOOKED_UP_BYTES_MIN = 16 * MIB
 STORE_SAMPLE_UNIT_BYTES = 8 * MIB
 """A sample for that lookup has the square root of the size in these units as its number of windows, but at least two."""
 
+SAMPLE_MATCHES_MIN = 2
+"""The chunks of that sample that the server must have. A single one may be empty space."""
+
 STEP_CHUNKS_MAX = 1024
 """The stored chunks that one step of a delta names."""
 

@@ -52,7 +52,7 @@ class Uploads:
         if is_large:
             await whole.watch()
         if is_large if delta is None else delta:
-            file_id = await upload_changes(self._calls, new, whole)
+            file_id = await upload_changes(self._calls, new, whole, resumes=resume is not False)
             if file_id is not None:
                 return file_id
         if is_large or resume:

@@ -189,7 +189,7 @@ class StepCheck {
     if (this.#readBytes > protocolLimits.blobBytesMax) {
       throw new CairnError(
         'too_large',
-        `copies without reuses_chunks must not exceed ${protocolLimits.blobBytesMax} bytes`,
+        `chunks, and copies without reuses_chunks, must not exceed ${protocolLimits.blobBytesMax} bytes`,
       );
     }
     return copies;
@@ -201,6 +201,7 @@ class StepCheck {
     refuseTooMany(chunks.length, deltaStepsCountMax, 'chunks of one step');
     this.#chunksCount += chunks.length;
     refuseTooMany(this.#chunksCount, storedChunksCountMax, 'chunks');
+    this.#readBytes += Number(length);
     let end = this.#contentBytes - Number(length);
     for (const { size } of chunks.map(fromDigestMessage)) {
       end += size;

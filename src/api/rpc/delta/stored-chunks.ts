@@ -1,7 +1,7 @@
 // The chunks in which a file or a blob is stored, as a delta lists and reuses them.
 
 import { concurrently } from '../../../base/async/concurrently.js';
-import { throwIfCanceled } from '../../../base/async/interruptible.js';
+import { throwIfCanceled, yieldTurn } from '../../../base/async/interruptible.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type Digest, digestKey, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -81,6 +81,8 @@ export async function namedChunks(store: BlobStore, digests: readonly Digest[], 
   const distinct = [...new Map(digests.map((digest) => [digestKey(digest), digest]))];
   const checksums = new Map(
     await concurrently(distinct, chunkReadsConcurrencyMax, signal, async ([key, digest]) => {
+      // A store that serves from memory would otherwise never let other calls run.
+      await yieldTurn(signal);
       const { handle } = await openRange(store, { digest });
       return [key, await sha256Of(handle)] as const;
     }),

@@ -27,7 +27,7 @@ async def server_chunking(calls: Calls) -> Chunking:
     return chunking
 
 
-async def has_sampled_chunk(calls: Calls, content: Part, chunking: Chunking) -> bool:
+async def has_sampled_chunks(calls: Calls, content: Part, chunking: Chunking) -> bool:
     """A window spans several chunks, because its first cuts differ from those of a pass that began earlier."""
     window = limits.SAMPLE_WINDOW_CHUNKS * chunking.chunk_bytes
     count = max(2, math.isqrt(content.size // limits.STORE_SAMPLE_UNIT_BYTES))
@@ -35,7 +35,7 @@ async def has_sampled_chunk(calls: Calls, content: Part, chunking: Chunking) -> 
     chunks: set[Digest] = set()
     for start in range(0, content.size - window + 1, spacing)[:count]:
         await hash_chunks(calls, content.pieces(start, start + window), chunking, lambda _, chunk: chunks.add(chunk))
-    return len(await find_missing(calls, chunks, collectable=True)) < len(chunks)
+    return len(chunks) - len(await find_missing(calls, chunks, collectable=True)) >= limits.SAMPLE_MATCHES_MIN
 
 
 async def plan_from_store(calls: Calls, content: Part, chunking: Chunking) -> tuple[list[Step], Digest]:
