@@ -202,7 +202,7 @@ EMPTY_DIRECTORIES_MAX = 10_000
 
 OVERREAD_BYTES_MIN = 16 * KIB
 OVERREAD_DIVISOR = 4
-"""Each end of a read extends to its chunk's end if that adds at most this many bytes, or this fraction of the read."""
+"""Each end of a read extends to the end of its chunk or blob if that adds at most this many bytes, or this fraction of the read."""
 
 READ_AHEAD_BYTES_MAX = 4 * MIB
 

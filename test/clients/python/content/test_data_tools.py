@@ -66,6 +66,18 @@ def test_h5py_lists_100_groups(fs, proxy, tmp_path, top):
     assert proxy.received < 0.05 * values.nbytes
 
 
+def test_a_range_with_most_of_a_blob_needs_no_proof(fs, proxy, tmp_path):
+    data = Random("most").randbytes(MIB)
+    path = f"{store(fs, 'trees', 'most', write(tmp_path, {'a': data}))}/a"
+    assert fs.cat_file(path, 0, 1) == data[:1]
+    sizes = []
+    proxy.alter = lambda path, body: sizes.append(len(body)) or body
+    assert fs.cat_file(path, 1000, 900_000) == data[1000:900_000]
+    assert max(sizes) == len(data)
+    proxy.alter = lambda path, body: body[:-1] + bytes([body[-1] ^ 1]) if len(body) == len(data) else body
+    assert fs.cat_file(path, 1000, 900_000) == data[1000:900_000]
+
+
 @pytest.mark.parametrize("top", ["files", "trees"])
 def test_kept_blocks_give_the_right_bytes(fs, tmp_path, top):
     random = Random("kept blocks")

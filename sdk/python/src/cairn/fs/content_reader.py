@@ -37,6 +37,7 @@ class ContentReader:
     def __init__(self, nodes: NodeCache, verifies_ranges: bool) -> None:
         self._calls = nodes.calls
         self._nodes = nodes
+        self._verifies_ranges = verifies_ranges
         self._read_blob = partial(read_blob, nodes.calls, verifies_range=verifies_ranges)
 
     async def read(self, info: Info, start: int | None, end: int | None) -> bytes:
@@ -46,7 +47,7 @@ class ContentReader:
             return b""
         with referenced_content():
             if "digest" in info:
-                data = await self._read_blob(digest_of(info), start, end)
+                data = await self._read_part(digest_of(info), start, end)
             else:
                 data = await self._read_chunks(info, start, end)
         _check_size(len(data), end - start)
@@ -84,11 +85,19 @@ class ContentReader:
             with referenced_content():
                 await self._nodes.get(hash_of(info["manifest"]))
 
-    async def _read_chunks(self, info: Info, start: int, end: int) -> bytes:
-        excess_max = max(OVERREAD_BYTES_MIN, (end - start) // OVERREAD_DIVISOR)
+    async def _read_part(self, digest: Digest, start: int, end: int) -> bytes:
+        if (
+            self._verifies_ranges
+            and end - start < digest.size
+            and not _is_sliced(start, end, _Chunk(digest, 0, digest.size))
+        ):
+            # The blob may be damaged outside the range.
+            with suppress(StorageError):
+                return (await self._read_blob(digest))[start:end]
+        return await self._read_blob(digest, start, end)
 
-        def is_sliced(chunk: _Chunk) -> bool:
-            return max(start - chunk.start, chunk.end - end) > excess_max
+    async def _read_chunks(self, info: Info, start: int, end: int) -> bytes:
+        is_sliced = partial(_is_sliced, start, end)
 
         async def read_run(run: list[_Chunk]) -> list[bytes]:
             digest, at, _ = run[0]
@@ -159,6 +168,11 @@ class ContentReader:
                 write(piece)
         finally:
             await pieces.aclose()
+
+
+def _is_sliced(start: int, end: int, chunk: _Chunk) -> bool:
+    """Whether a read leaves out so much of a chunk or blob that a proof costs less than the rest, and the hash of all."""
+    return max(start - chunk.start, chunk.end - end) > max(OVERREAD_BYTES_MIN, (end - start) // OVERREAD_DIVISOR)
 
 
 def _check_size(size: int, recorded: int) -> None:
