@@ -4,7 +4,6 @@
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { clientLimits } from '../base/limits/client.js';
-import { failedToConnect } from '../base/network/failed-to-connect.js';
 import { type Random, systemRandom } from '../base/random.js';
 import type { Failover } from './blobs/resume-upload.js';
 import { upload } from './blobs/upload.js';
@@ -23,6 +22,7 @@ import { type Address, addressOf, urlOf } from './transport/address.js';
 import { Attempts, needsOtherServer } from './transport/attempts.js';
 import type { BlobConnection, Deltas } from './transport/blob-connection.js';
 import type { ConnectOptions, Traffic } from './transport/connect-options.js';
+import { wasNeverSent } from './transport/connection-failure.js';
 import { isBrokenConnection } from './transport/error-codes.js';
 import { Link, totalTraffic } from './transport/link.js';
 import { traitsOf } from './transport/methods.js';
@@ -59,7 +59,7 @@ export function openNodeTransport(
   } = options;
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);
   const mayRetry = (method: string, failure: CairnError) =>
-    failedToConnect(failure) || needsOtherServer(failure) || (traitsOf(method).retry && isBrokenConnection(failure));
+    wasNeverSent(failure) || needsOtherServer(failure) || (traitsOf(method).retry && isBrokenConnection(failure));
   const openAt = async (server: Server, call: StreamedCall) => {
     const wasClosed = attempts.pending.begin();
     return leaveOnFailure(await server.open(call), () => attempts.leave(server), wasClosed);

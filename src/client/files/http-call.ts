@@ -1,10 +1,10 @@
 // Transport-independent descriptions of file API calls, and the rule for retrying them.
 
 import { CairnError, errorCode } from '../../base/errors.js';
-import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
 import { needsOtherServer } from '../transport/attempts.js';
+import { wasNeverSent } from '../transport/connection-failure.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 
 /** A stream is read once connected, and should throw only `CairnError`s. A function creates one for each attempt. */
@@ -38,7 +38,7 @@ export interface FileCalls {
 
 /** Whether the call may be sent again after this failure. */
 export function mayRetry({ body, isIdempotent }: HttpCall<StreamedBody | Blob>, failure: CairnError): boolean {
-  if (failedToConnect(failure)) return true;
+  if (wasNeverSent(failure)) return true;
   if (!isRepeatable(body)) return false;
   return needsOtherServer(failure) || (isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
 }
@@ -51,7 +51,7 @@ export async function keyedCall<T>(calls: FileCalls, call: Omit<HttpCall, 'isIde
   try {
     return await calls.data<T>({ ...call, isIdempotent: false });
   } catch (first) {
-    if (!(first instanceof CairnError) || failedToConnect(first)) throw first;
+    if (!(first instanceof CairnError) || wasNeverSent(first)) throw first;
     const isLost = isBrokenConnection(first);
     if (!isLost && first.code !== 'conflict') throw first;
     return calls.data<T>({ ...call, isIdempotent: true }).catch((error: unknown) => {

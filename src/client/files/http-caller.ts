@@ -3,8 +3,10 @@
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { TLSSocket } from 'node:tls';
 import { createGunzip } from 'node:zlib';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -20,7 +22,7 @@ import {
   type Timeouts,
   tlsOptions,
 } from '../transport/connect-options.js';
-import { connectionFailure } from '../transport/connection-failure.js';
+import { ConnectTimeout, connectionFailure } from '../transport/connection-failure.js';
 import { isIntercepted } from '../transport/is-intercepted.js';
 import { Link } from '../transport/link.js';
 import { openProxyRoute, withProxy } from '../transport/proxy.js';
@@ -62,6 +64,7 @@ export class HttpCaller implements FileCalls {
   /** One for all addresses, because the size of a part is chosen before its server. */
   readonly link: Link;
   readonly #options: HttpCallerOptions;
+  readonly #clock: Clock;
   readonly #attempts: Attempts<Address>;
   readonly #authorization: string | undefined;
   readonly #tokens: TokenSource | undefined;
@@ -71,6 +74,7 @@ export class HttpCaller implements FileCalls {
   /** Throws `invalid_argument` for an invalid address. */
   constructor(options: HttpCallerOptions, clock: Clock, random: Random) {
     this.#options = options;
+    this.#clock = clock;
     this.link = new Link(options.compression);
     const hasClientCertificate = options.cert !== undefined;
     const addresses = options.addresses.map((url) => withProxy({ ...addressOf(url), hasClientCertificate }));
@@ -121,6 +125,31 @@ export class HttpCaller implements FileCalls {
     }
   }
 
+  /** A socket's own timeout cannot limit connecting: Node extends it while a request waits for the TLS handshake. */
+  #watchTimeouts(request: ClientRequest, socket: Socket, address: Address): void {
+    const { connectTimeoutMilliseconds, timeoutMilliseconds } = this.#options;
+    if (!socket.connecting) {
+      socket.setTimeout(timeoutMilliseconds);
+      return;
+    }
+    socket.setTimeout(0);
+    let isConnected = false;
+    const giveUp = () => {
+      if (!isConnected) request.destroy(new ConnectTimeout(hostAndProxyOf(address)));
+    };
+    // If the event loop was blocked, the socket's event may still be queued. As for a socket, 0 disables the timeout.
+    const cancel =
+      connectTimeoutMilliseconds > 0
+        ? this.#clock.after(connectTimeoutMilliseconds, () => setImmediate(giveUp))
+        : () => {};
+    request.once('close', cancel);
+    socket.once(connectEventOf(socket), () => {
+      isConnected = true;
+      cancel();
+      socket.setTimeout(timeoutMilliseconds);
+    });
+  }
+
   #attempt(address: Address, call: Call): Promise<HttpResponse> {
     if (this.#tokens === undefined) return this.#send(address, call, this.#authorization);
     return this.#tokens.authorized((authorization) => this.#send(address, call, authorization), {
@@ -159,9 +188,7 @@ export class HttpCaller implements FileCalls {
     request.once('socket', (socket) => {
       this.traffic.add(socket);
       allowDirectReads(socket);
-      const isConnected = () => socket.setTimeout(this.#options.timeoutMilliseconds);
-      if (socket.connecting) socket.once('connect', isConnected);
-      else isConnected();
+      this.#watchTimeouts(request, socket, address);
     });
     request.on('timeout', () => {
       if (request.socket?.connecting === false && isLocalStall(request, arrived)) return;
@@ -280,11 +307,16 @@ function isLocalStall(request: ClientRequest, response: Readable | undefined): b
   return !request.writableEnded && request.writableLength === 0;
 }
 
+/** The kernel of a frozen server still accepts connections, so only the handshake shows that the server runs. */
+function connectEventOf(socket: Socket): 'connect' | 'secureConnect' {
+  return socket instanceof TLSSocket && !isIntercepted(socket) ? 'secureConnect' : 'connect';
+}
+
 /** Never resolves if connecting fails. The request reports that error. */
 function connected(request: ClientRequest): Promise<void> {
   return new Promise((resolve) => {
     request.once('socket', (socket) => {
-      if (socket.connecting && !isIntercepted(socket)) socket.once('connect', resolve);
+      if (socket.connecting && !isIntercepted(socket)) socket.once(connectEventOf(socket), resolve);
       else resolve();
     });
   });

@@ -12,6 +12,7 @@ import { transferLimits } from '../../base/limits/transfer.js';
 import { mib } from '../../base/units.js';
 import type { Address } from '../transport/address.js';
 import { type ConnectOptions, tlsOptions } from '../transport/connect-options.js';
+import { ConnectTimeout } from '../transport/connection-failure.js';
 import { isIntercepted } from '../transport/is-intercepted.js';
 import { ReceiveWindows } from './receive-windows.js';
 import type { CallStream, Session } from './session.js';
@@ -67,7 +68,7 @@ export class Http2Session implements Session {
     session.setTimeout(options.connectTimeoutMilliseconds ?? clientLimits.clientConnectMilliseconds, () => {
       // If the event loop was blocked, the `connect` event may still be queued.
       setImmediate(() => {
-        if (session.connecting) session.destroy(new CairnError('timeout', `${address.host} is not responding`));
+        if (session.connecting) session.destroy(new ConnectTimeout(address.host));
       });
     });
     session.once('connect', (_, socket) => {

@@ -1,6 +1,7 @@
 // Turns connection errors into messages that suggest a fix.
 
 import { CairnError, isError } from '../../base/errors.js';
+import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { type Address, hostAndProxyOf } from './address.js';
 
 interface Reason {
@@ -91,6 +92,18 @@ export function uploadFailure(failure: CairnError): CairnError {
   if (at < 0) return failure;
   const message = `the upload was interrupted: ${failure.message.slice(0, at)}; try again`;
   return new CairnError(failure.code, message, { cause: failure.cause });
+}
+
+/** The connection, with its TLS handshake, was not ready in time. */
+export class ConnectTimeout extends CairnError {
+  constructor(host: string) {
+    super('timeout', `${host} is not responding`);
+  }
+}
+
+/** True if no server can have received the call. */
+export function wasNeverSent(failure: CairnError): boolean {
+  return failure instanceof ConnectTimeout || failedToConnect(failure);
 }
 
 /** True if retrying is pointless, because the address or a certificate is wrong. */

@@ -1,17 +1,20 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer, type RequestListener, type Server, type ServerResponse } from 'node:http';
+import { createServer, type RequestListener, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer, type Server as TcpServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
+import { connect } from '../../../src/client/connect.js';
 import { HttpCaller, type HttpCallerOptions } from '../../../src/client/files/http-caller.js';
 import { textOf } from '../../../src/client/files/read-body.js';
+import { wasNeverSent } from '../../../src/client/transport/connection-failure.js';
 import { useAuthority } from '../../support/certificates.js';
+import { ManualClock } from '../../support/manual-clock.js';
 import { seededRandom } from '../../support/random.js';
 
 const authority = useAuthority();
@@ -20,7 +23,7 @@ afterEach(() => {
   for (const each of open.splice(0)) each.close();
 });
 
-async function portOf(server: Server): Promise<number> {
+async function portOf(server: TcpServer): Promise<number> {
   open.push(server.listen(0, '127.0.0.1'));
   await once(server, 'listening');
   return (server.address() as AddressInfo).port;
@@ -119,5 +122,38 @@ describe('a GET', () => {
     const { body } = await callerOf([address], { ca: readFileSync(authority.ca) }).call(get);
     expect(await textOf(body)).toBe('film');
     expect(await callerOf([address]).call(get).catch(String)).toContain('signed by an unknown CA');
+  });
+});
+
+describe('a server that accepts connections but never finishes the TLS handshake', () => {
+  it('is left after the connect timeout, even by a stream that can be sent only once', async () => {
+    const clock = new ManualClock();
+    const frozen = createTcpServer((socket) => socket.on('error', () => {}).once('data', () => clock.advance(5000)));
+    const good = await addressOf((request, response) => request.pipe(response));
+    const caller = new HttpCaller(
+      {
+        addresses: [`https://127.0.0.1:${await portOf(frozen)}`, good],
+        connectTimeoutMilliseconds: 5000,
+        timeoutMilliseconds: 3_600_000,
+        maxConnections: 1,
+        retryCount: 0,
+        retryIntervalMilliseconds: 1,
+      },
+      clock,
+      systemRandom,
+    );
+    open.push(caller);
+    async function* body() {
+      yield Buffer.from('text');
+    }
+    const response = await caller.call({ method: 'POST', path: '/', body: body(), isIdempotent: false });
+    expect(await textOf(response.body)).toBe('text');
+  });
+
+  it('has received no RPC', async () => {
+    const port = await portOf(createTcpServer((socket) => socket.on('error', () => {}).resume()));
+    const client = connect(`https://127.0.0.1:${port}`, { connectTimeoutMilliseconds: 50, retryCount: 0 });
+    open.push(client);
+    expect(await (await client.accounts()).self().catch(wasNeverSent)).toBe(true);
   });
 });

@@ -70,6 +70,9 @@ func newHTTPClient(config Config) *http.Client {
 	}
 }
 
+// errNotStarted is among the causes of a failure if no server has started the call, as after a TLS handshake that timed out.
+var errNotStarted = errors.New("the call was not started")
+
 // call is one request, which may be sent several times.
 type call struct {
 	// work is added to the timeout.
@@ -131,7 +134,7 @@ func (c *calls) retry(ctx context.Context, call call, progress func() int64, att
 		if !wasRefused {
 			c.hasReachedServer.Store(true)
 		}
-		mayRetry := hasLostServer(err) && (wasRefused || !call.isOnce) || isConflict(err) && !call.isOnce
+		mayRetry := hasLostServer(err) && (wasRefused || errors.Is(err, errNotStarted) || !call.isOnce) || isConflict(err) && !call.isOnce
 		tried[at] = true
 		if needsOtherServer(err) {
 			excluded[at] = true
@@ -204,7 +207,11 @@ func (c *calls) pause(ctx context.Context, earlier int) error {
 func (c *calls) attempt(ctx context.Context, address string, call call) (*http.Response, error) {
 	// The sum overflows for the longest timeout.
 	ctx, watch := newIdleTimer(ctx, max(c.config.Timeout, c.config.Timeout+call.work))
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { watch.sent() }})
+	var wasConnected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
+		wasConnected.Store(true)
+		watch.sent()
+	}})
 	var sent *sentBody
 	request, err := http.NewRequestWithContext(ctx, call.method, address+call.path, nil)
 	if err != nil {
@@ -246,7 +253,11 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 		if sent != nil && sent.failure() != nil {
 			return nil, sent.failure()
 		}
-		return nil, failure(hostAndProxyOf(request), causeOf(ctx, err))
+		failed := failure(hostAndProxyOf(request), causeOf(ctx, err))
+		if !wasConnected.Load() {
+			failed = failed.causedBy(errors.Join(failed.cause, errNotStarted))
+		}
+		return nil, failed
 	}
 	watch.responded()
 	response.Body = &receivedBody{body: response.Body, ctx: ctx, watch: watch, host: hostAndProxyOf(request)}

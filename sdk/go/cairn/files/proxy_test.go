@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Go reads the variables once, so this must be the package's only test that makes a request.
+// Go reads the variables once, so this must be the package's first test that makes a request.
 func TestProxyVariables(t *testing.T) {
 	proxy := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
 		response.WriteHeader(http.StatusProxyAuthRequired)

@@ -279,7 +279,8 @@ def _may_retry(error: CairnError, is_repeatable: bool) -> bool:
 def _is_about_tls(error: BaseException | None) -> bool:
     """Whether the error was caused by TLS, which a retry would not fix."""
     while error is not None:
-        if isinstance(error, ssl.SSLError):
+        # An asynchronous handshake that times out has `SSLWantReadError` as its context.
+        if isinstance(error, ssl.SSLError) and not isinstance(error, ssl.SSLWantReadError):
             return True
         error = error.__cause__ or error.__context__
     return False
