@@ -74,6 +74,8 @@ export const errorReasons = [
   'origin_refused',
   /** A call between nodes reached another node than its recipient. */
   'wrong_node',
+  /** The server cannot check the caller's credentials at present, and has not started the call. Any call may be sent again. */
+  'not_started',
   /** The server's release lacks the route, method or encoding. The client sets this reason. */
   'old_server',
 ] as const;

@@ -19,7 +19,7 @@ import type { SessionOptions } from './grpc/http2-session.js';
 import { readRange, readSlice } from './grpc/read-range.js';
 import { closedError } from './pending-calls.js';
 import { type Address, addressOf, urlOf } from './transport/address.js';
-import { Attempts, needsOtherServer } from './transport/attempts.js';
+import { Attempts, isUnstarted, needsOtherServer } from './transport/attempts.js';
 import type { BlobConnection, Deltas } from './transport/blob-connection.js';
 import type { ConnectOptions, Traffic } from './transport/connect-options.js';
 import { wasNeverSent } from './transport/connection-failure.js';
@@ -59,7 +59,7 @@ export function openNodeTransport(
   } = options;
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);
   const mayRetry = (method: string, failure: CairnError) =>
-    wasNeverSent(failure) || needsOtherServer(failure) || (traitsOf(method).retry && isBrokenConnection(failure));
+    wasNeverSent(failure) || isUnstarted(failure) || (traitsOf(method).retry && isBrokenConnection(failure));
   const openAt = async (server: Server, call: StreamedCall) => {
     const wasClosed = attempts.pending.begin();
     return leaveOnFailure(await server.open(call), () => attempts.leave(server), wasClosed);

@@ -2,6 +2,7 @@
 // caller's principal. A server without accounts allows everything.
 
 import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
 import type { Authenticator } from './authenticator.js';
 import type { Caller } from './credentials.js';
 import { anonymousPrincipal, authorize, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
@@ -40,9 +41,16 @@ export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerD
       if (permission === 'public') return anonymousPrincipal;
       const principal = authenticator.authenticate(caller, permission);
       if (!(principal instanceof Promise)) return admitted(principal, permission);
-      return principal.then((found) => admitted(found, permission));
+      return principal.then((found) => admitted(found, permission), throwNotStarted);
     },
   };
+}
+
+/** Tells the client that it may send the call to another server, even if the call is not idempotent. */
+function throwNotStarted(error: unknown): never {
+  if (!(error instanceof CairnError) || error.code !== 'unavailable' || error.reason !== undefined) throw error;
+  const { message, subject, publicMessage } = error;
+  throw new CairnError('unavailable', message, { cause: error, subject, publicMessage, reason: 'not_started' });
 }
 
 function admitted(principal: Principal, permission: Permission): Principal {

@@ -3,7 +3,7 @@
 import { CairnError, errorCode } from '../../base/errors.js';
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
-import { needsOtherServer } from '../transport/attempts.js';
+import { isUnstarted } from '../transport/attempts.js';
 import { wasNeverSent } from '../transport/connection-failure.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 
@@ -40,7 +40,7 @@ export interface FileCalls {
 export function mayRetry({ body, isIdempotent }: HttpCall<StreamedBody | Blob>, failure: CairnError): boolean {
   if (wasNeverSent(failure)) return true;
   if (!isRepeatable(body)) return false;
-  return needsOtherServer(failure) || (isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
+  return isUnstarted(failure) || (isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
 }
 
 /**

@@ -30,6 +30,11 @@ export function needsOtherServer(failure: CairnError): boolean {
   return failure.code === 'no_space' || failure.code === 'no_node' || isPermanent(failure);
 }
 
+/** True if the server has refused the call before starting it, so that any call may be sent again. */
+export function isUnstarted(failure: CairnError): boolean {
+  return failure.reason === 'not_started' || needsOtherServer(failure);
+}
+
 export class Attempts<Server> {
   /** Closing this cancels the pending calls. */
   readonly pending = new PendingCalls();

@@ -147,14 +147,22 @@ export class RaftKv implements KvStore {
     this.#refuseWhenClosed();
     // The state at a revision that this node has reached can no longer change.
     const isPast = revision !== undefined && revision <= this.#node.state.revision;
-    if (!stale && !isPast) await this.#node.requests.readable();
+    if (stale || isPast) return;
+    this.#refuseWhenIsolated();
+    await this.#node.requests.readable();
   }
 
   async #propose(command: KvCommand): Promise<TxnResult | undefined> {
     this.#refuseWhenClosed();
+    this.#refuseWhenIsolated();
     const outcome = await this.#node.requests.propose(command);
     if (outcome instanceof CairnError) throw outcome;
     return outcome;
+  }
+
+  /** The caller can then try another node immediately. Calls that are already waiting keep their deadline. */
+  #refuseWhenIsolated(): void {
+    if (this.#node.isIsolated) throw noLeader();
   }
 
   #refuseWhenClosed(): void {

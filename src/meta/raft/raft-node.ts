@@ -421,7 +421,13 @@ export class RaftNode implements PeerHost {
     return this.#cutOff.listen(listener);
   }
 
+  /** See `CutOffDetector`. A stalled node that has a leader can still forward writes. */
+  get isIsolated(): boolean {
+    return this.#cutOff.isIsolated && this.#driver!.leader === noNode;
+  }
+
   receive(message: Message): void {
+    this.#cutOff.heard();
     this.#links.heard(message.from);
     this.#heard.add(message.from);
     this.#driver?.receive(message);

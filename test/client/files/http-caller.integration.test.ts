@@ -77,6 +77,19 @@ describe('a GET', () => {
     expect(await callerOf([closedPort]).call(get).catch(String)).toContain('refused');
   });
 
+  it.each([
+    { reason: 'not_started', want: 200 },
+    { reason: '', want: 'unavailable' },
+  ])('that is not idempotent gets $want after a 503 with the reason "$reason"', async ({ reason, want }) => {
+    const cutOff = await addressOf((_request, response) => {
+      response.writeHead(503, { 'cairn-error': 'unavailable', 'cairn-error-reason': reason });
+      response.end('{"code":3001,"message":"no leader"}');
+    });
+    const good = await addressOf((_request, response) => response.end());
+    const calling = callerOf([cutOff, good]).call({ ...get, isIdempotent: false });
+    expect(await calling.then(({ status }) => status, errorCode)).toBe(want);
+  });
+
   it('is canceled by its signal and by close', async () => {
     const address = await addressOf((_request, response) => {
       response.write('first');

@@ -39,7 +39,7 @@ async function cacheOn({ kv, name: self }: StartedNode, clock: ManualClock) {
 }
 
 it.each(['leader', 'follower'])(
-  'a %s that is cut off hits for as long as an election may take, and misses after five seconds',
+  'a %s that is cut off hits for as long as an election may take, and misses and refuses after five seconds',
   async (role) => {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-cut-off-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
@@ -74,5 +74,14 @@ it.each(['leader', 'follower'])(
     expect(await lookups[at]!()).toBe('hit');
     await advance(2100);
     await expect.poll(lookups[at]!).toBe('miss');
+
+    // The clock stands still, so a call that waited for a leader would never end.
+    const { kv } = nodes[at]!;
+    const key = Buffer.from('key');
+    await expect(kv.get(key)).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(kv.txn({ success: [{ kind: 'put', key, value: key }] })).rejects.toMatchObject({
+      code: 'unavailable',
+    });
+    expect(await kv.get(key, { stale: true })).toBeUndefined();
   },
 );

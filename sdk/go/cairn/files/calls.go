@@ -70,8 +70,8 @@ func newHTTPClient(config Config) *http.Client {
 	}
 }
 
-// errNotStarted is among the causes of a failure if no server has started the call, as after a TLS handshake that timed out.
-var errNotStarted = errors.New("the call was not started")
+// errNotSent is among the causes of a failure if there was no connection, as after a TLS handshake that timed out.
+var errNotSent = errors.New("the call was not sent")
 
 // call is one request, which may be sent several times.
 type call struct {
@@ -134,10 +134,12 @@ func (c *calls) retry(ctx context.Context, call call, progress func() int64, att
 		if !wasRefused {
 			c.hasReachedServer.Store(true)
 		}
-		mayRetry := hasLostServer(err) && (wasRefused || errors.Is(err, errNotStarted) || !call.isOnce) || isConflict(err) && !call.isOnce
+		mayRetry := hasLostServer(err) && (wasRefused || errors.Is(err, errNotSent) || !call.isOnce) || isConflict(err) && !call.isOnce
 		tried[at] = true
 		if needsOtherServer(err) {
 			excluded[at] = true
+		}
+		if excluded[at] || isUnstarted(err) {
 			mayRetry = call.size >= 0 || call.isBridged
 		}
 		if hasLostServer(err) || excluded[at] {
@@ -255,7 +257,7 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 		}
 		failed := failure(hostAndProxyOf(request), causeOf(ctx, err))
 		if !wasConnected.Load() {
-			failed = failed.causedBy(errors.Join(failed.cause, errNotStarted))
+			failed = failed.causedBy(errors.Join(failed.cause, errNotSent))
 		}
 		return nil, failed
 	}

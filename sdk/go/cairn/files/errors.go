@@ -104,6 +104,12 @@ func needsOtherServer(err error) bool {
 	return errors.As(err, &e) && (e.Status == http.StatusInsufficientStorage || e.Is(ErrNoAvailableNode) || isAboutTLS(err))
 }
 
+// isUnstarted reports whether the server has refused the call before starting it, so that any call may be sent again.
+func isUnstarted(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && e.Reason == "not_started"
+}
+
 // hasLostServer reports whether a retry, on this or another server, may succeed.
 func hasLostServer(err error) bool {
 	var e *Error

@@ -36,3 +36,17 @@ func TestFrozenServerIsLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestOnlyAnUnstartedCallIsSentAgain(t *testing.T) {
+	for reason, movesOn := range map[string]bool{"not_started": true, "": false} {
+		cutOff := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
+			response.Header().Set("Cairn-Error-Reason", reason)
+			response.WriteHeader(http.StatusServiceUnavailable)
+			response.Write([]byte(`{"code":3001,"message":"no leader"}`))
+		}))
+		defer cutOff.Close()
+		if err := sendOnce(t, cutOff.URL); (err == nil) != movesOn {
+			t.Errorf("with the reason %q: %v", reason, err)
+		}
+	}
+}

@@ -131,6 +131,7 @@ class Calls:
                 tried.add(at)
                 if _needs_other_server(error):
                     excluded.add(at)
+                if at in excluded or error.reason == "not_started":
                     may_retry = is_replayable
                 if (has_lost_server(error) or at in excluded) and at == self._preferred:
                     self._preferred = (at + 1) % count

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import cairn
+import pytest
 from cairn.calls import data_of
 from cairn.wire import Request
 
@@ -50,3 +51,11 @@ def test_a_frozen_server_is_left() -> None:
     # The kernel accepts the connection, and nothing responds to the handshake.
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         assert send_once(f"https://127.0.0.1:{frozen.getsockname()[1]}", is_replayable=False) == "done"
+
+
+def test_only_an_unstarted_call_is_sent_again() -> None:
+    refusal = b'{"code": 3001, "message": "no leader"}'
+    with responding(503, refusal, "not_started") as cut_off:
+        assert send_once(cut_off, is_replayable=True) == "done"
+    with responding(503, refusal) as cut_off, pytest.raises(cairn.CairnError):
+        send_once(cut_off, is_replayable=True)
