@@ -14,6 +14,8 @@ export function diskIsStalled(): CairnError {
 
 export class ServingState {
   disk: DiskState = 'ok';
+  /** Set only in the main thread. */
+  isDiskFull = false;
   /** The Raft peers that do not respond, while this server knows no leader. */
   awaited: readonly string[] = [];
   #isDraining = false;

@@ -88,7 +88,7 @@ export function routes(deps: RoutesDeps): Route[] {
           handle() {
             const { status, reason, awaited = [] } = serving;
             // Without a quorum no account can be verified, so this is an operator's only source of information.
-            const waiting = awaited.length > 0 && { waiting_for: awaited };
+            const waiting = reason === 'no_leader' && awaited.length > 0 && { waiting_for: awaited };
             // Such a server refuses reads too.
             const shown = reason === 'upstream_unusable' || reason === 'disk_stalled' ? 'unavailable' : status;
             const body = status === 'read_only' ? { status: shown, reason, ...waiting } : { status };

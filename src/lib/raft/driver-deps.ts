@@ -32,6 +32,8 @@ export interface RaftTransport<Fetched> {
 export interface RaftStateMachine<Result, Fetched> {
   /** The index up to which the applied state, including its group state, survives a crash. */
   readonly durableIndex: number;
+  /** True while `apply` retries after a failure, as on a full disk. An `apply` that is only slow does not count. */
+  readonly isBlocked?: boolean;
   /**
    * Applies the `command` entries in order and stores `batch.after` atomically with them: a crash may lose the newest
    * batches, but never part of one. Gives one result per entry, of any kind. The state may become durable later.

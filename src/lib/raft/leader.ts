@@ -1,6 +1,6 @@
 // The leader: starts its term, replicates its log, runs CheckQuorum and transfers leadership. It steps down if no
 // quorum has responded for an election timeout, or if its own disk has stalled that long: a leader that sends
-// heartbeats while its disk hangs would block the whole group.
+// heartbeats while its disk hangs would block the whole group. So would one that cannot apply entries.
 
 import { encodeConfigChange } from './config-change.js';
 import { isJoint, isVoter } from './configuration.js';
@@ -50,6 +50,7 @@ export function becomeLeader(state: RaftState): void {
 export function tickLeader(state: RaftState, leader: LeaderRole): void {
   const { electionTicks, heartbeatTicks } = state.options;
   if (state.isDiskStalled) {
+    if (state.isApplyBlocked) nameSuccessor(state, leader);
     state.becomeFollower(state.term, noNode);
     return;
   }
@@ -65,6 +66,13 @@ export function tickLeader(state: RaftState, leader: LeaderRole): void {
   if (++state.heartbeatElapsed >= heartbeatTicks) {
     state.heartbeatElapsed = 0;
     sendHeartbeats(state, leader);
+  }
+}
+
+/** Spares the group an election timeout, if a voter has the whole log. */
+function nameSuccessor(state: RaftState, leader: LeaderRole): void {
+  for (const [id, { match }] of leader.progress) {
+    if (match === state.log.lastIndex && transferLeadership(state, leader, id)) return;
   }
 }
 

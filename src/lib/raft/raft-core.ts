@@ -120,8 +120,10 @@ export class RaftCore {
     this.#state = new RaftState(options, start);
   }
 
-  tick(): void {
+  /** `isApplyBlocked`: the state machine cannot apply entries at present. */
+  tick(isApplyBlocked = false): void {
     const state = this.#state;
+    state.isApplyBlocked = isApplyBlocked;
     state.countTick();
     if (state.role.name === 'leader') tickLeader(state, state.role);
     else tickElection(state);

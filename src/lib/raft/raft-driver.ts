@@ -55,7 +55,7 @@ export class RaftDriver<Result, Fetched> {
   tick(): void {
     if (this.#isStopped) return;
     this.#tick++;
-    this.#core.tick();
+    this.#core.tick(this.deps.stateMachine.isBlocked);
     this.#proposals.tick(this.#tick);
     this.#reads.tick(this.#tick);
     this.#advanceSoon();

@@ -68,6 +68,7 @@ export class RaftState {
   heartbeatElapsed = 0;
   electionTimeout = 0;
   snapshotWanted = false;
+  isApplyBlocked = false;
   /** A snapshot that has replaced the log in memory but has not been handed to storage. */
   incoming: GroupState | undefined;
   messages: Message[] = [];
@@ -108,8 +109,9 @@ export class RaftState {
     return isVoter(this.configuration, this.id);
   }
 
-  /** Whether a write has been in flight for an election timeout. The node then cannot vote or acknowledge entries. */
+  /** Whether entries cannot be applied, or a write has been in flight for an election timeout. The node then must not lead. */
   get isDiskStalled(): boolean {
+    if (this.isApplyBlocked) return true;
     const oldest = this.#writing[0];
     return oldest !== undefined && this.#tick - oldest.tick >= this.options.electionTicks;
   }

@@ -71,6 +71,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
   readonly #deps: StateMachineDeps;
   #current: Current;
   #group: Group;
+  #isBlocked = false;
 
   private constructor(deps: StateMachineDeps, current: Current, group: Group) {
     this.#deps = deps;
@@ -118,6 +119,10 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
   /** The group after the last applied entry. */
   get group(): Group {
     return this.#group;
+  }
+
+  get isBlocked(): boolean {
+    return this.#isBlocked;
   }
 
   get durableIndex(): number {
@@ -172,9 +177,11 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
         const code = errorCode(error);
         const mayReadAgain = code === 'storage' && this.state.isSettled && failedReads++ < readRetriesCountMax;
         if (beforeRetry === undefined || !(code === 'no_space' || code === 'overloaded' || mayReadAgain)) throw error;
+        this.#isBlocked = true;
         await beforeRetry();
       }
     }
+    this.#isBlocked = false;
     this.#group = group;
     if (group.members !== before.members) this.#deps.onGroup(group);
     return outcomes;

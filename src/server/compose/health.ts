@@ -1,7 +1,7 @@
 // Registers the health checks for the components that this server has, and records the history of its metrics.
 
 import { relative, resolve } from 'node:path';
-import type { DiskState } from '../../api/common/serving-state.js';
+import type { DiskState, ServingState } from '../../api/common/serving-state.js';
 import { durationBounds } from '../../api/metrics/counters.js';
 import { historyFile } from '../../api/metrics/history-file.js';
 import { HistoryRecorder } from '../../api/metrics/history-recorder.js';
@@ -115,11 +115,13 @@ async function watchDisk(deps: HealthDeps): Promise<void> {
 /** Returns the callback through which the local store and metadata report that they refuse or accept writes again. */
 export function diskReporter(
   monitor: HealthMonitor,
+  serving: Pick<ServingState, 'isDiskFull'>,
 ): (source: string, reason: ErrorCode | undefined, message?: string) => void {
   const reporters = new Map([['metadata', monitor.reporter('metadata')]]);
   return (source, reason, message = '') => {
     const report = reporters.get(source) ?? monitor.reporter('disk');
     reporters.set(source, report);
+    if (source === 'disk') serving.isDiskFull = reason === 'no_space';
     report(reason === undefined ? [] : [reason === 'conflict' ? diverged(message) : diskFailure(reason)]);
   };
 }

@@ -133,7 +133,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     shutdownDeadline: deps.shutdownDeadline,
     upstream: tier?.upstream,
     onEngineRequest: (request) => engines.observe(request),
-    setReadOnly: diskReporter(monitor),
+    setReadOnly: diskReporter(monitor, serving),
     watch,
     onWaiting(peers) {
       serving.awaited = peers;

@@ -11,6 +11,7 @@ import { textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { PostgresFailure, PostgresKv } from '../../meta/postgres/postgres-kv.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
+import { diskFailure } from './node-checks.js';
 
 const refusal = { state: 'failing', refusesWrites: true } as const;
 /** The etcd probe runs less often than the other checks, since it costs a write to etcd's log. */
@@ -24,6 +25,12 @@ const noLeader: Finding = {
   message: 'the Raft group has no leader that this node can reach: writes are refused',
   advice:
     'start or reconnect its members until a majority is running; if the majority is permanently lost, see docs/operating/cluster.md#recover-from-a-lost-quorum',
+};
+
+/** It belongs to the metadata, because `ok-to-stop` must not count on this node's vote. */
+const fullMember: Finding = {
+  ...diskFailure('no_space'),
+  message: 'the disk is full, so this node cannot follow its Raft group',
 };
 
 const etcdUnreachable: Finding = {
@@ -48,7 +55,7 @@ export function diverged(message: string): Finding {
 export function quorumCheck(
   engine: 'raft' | 'etcd',
   rows: Pick<FollowedRows, 'isCurrent'>,
-  serving: Pick<ServingState, 'awaited' | 'disk'>,
+  serving: Pick<ServingState, 'awaited' | 'disk' | 'isDiskFull'>,
   stoppedBy?: () => Finding | undefined,
 ): HealthCheck {
   return {
@@ -61,6 +68,7 @@ export function quorumCheck(
       if (engine === 'etcd') return [etcdUnreachable];
       // The group may be healthy, and `disk_stalled` has the remedy.
       if (serving.disk === 'stalled') return [];
+      if (serving.isDiskFull) return [fullMember];
       const silent = serving.awaited.length > 0 ? `; no response from ${serving.awaited.join(', ')}` : '';
       return [{ ...noLeader, message: noLeader.message + silent }];
     },

@@ -54,7 +54,7 @@ function driverOf(voters: readonly number[]) {
       );
     }
   };
-  return { driver, writes, applies, installs, fetches, sent, forgotten, failures, discarded, tick, work };
+  return { deps, driver, writes, applies, installs, fetches, sent, forgotten, failures, discarded, tick, work };
 }
 
 /** A group of one, which leads. */
@@ -69,6 +69,23 @@ function leading() {
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 describe('a driver', () => {
+  it('keeps the lead while an apply is slow, but not while it is blocked', () => {
+    const { deps, driver, writes, tick, work } = leading();
+    driver.propose(bytes('a'), 0, () => {});
+    while (writes.length > 0) writes.shift()!.done();
+    tick(100);
+    expect(driver.status().role).toBe('leader');
+    Object.assign(deps.stateMachine, { isBlocked: true });
+    tick(1);
+    expect(driver.status().role).toBe('follower');
+    tick(100);
+    expect(driver.status().role).toBe('follower');
+    Object.assign(deps.stateMachine, { isBlocked: false });
+    tick(11);
+    work();
+    expect(driver.status().role).toBe('leader');
+  });
+
   it('reports the outcome of a proposal when it is applied', () => {
     const { driver, work } = leading();
     const outcomes: ProposalOutcome<string>[] = [];

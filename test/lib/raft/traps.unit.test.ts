@@ -237,6 +237,17 @@ describe('a disk', () => {
     expect(group.node(1).commands).toEqual(['a']);
   });
 
+  it('that is too full to apply entries makes its leader hand over without an election timeout', () => {
+    const group = new RaftGroup(three);
+    group.elect(1);
+    group.node(1).isApplyHeld = true;
+    group.propose(1, 'a');
+    group.settle();
+    group.core(1).tick(true);
+    group.settle();
+    expect(leaders(group)).toEqual([2]);
+  });
+
   it('of a single voter is waited for before anything is committed', () => {
     const group = new RaftGroup({ voters: [1] });
     group.elect(1);

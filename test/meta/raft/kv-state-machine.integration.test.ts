@@ -37,10 +37,12 @@ it.each(['no_space', 'overloaded', 'storage'] as const)(
       const done = vi.fn();
       machine.apply({ entries: [entry], after: groupAfter(group, entry) }, () => {}, done);
       await expect.poll(() => clock.waiting).toBe(1);
+      expect(machine.isBlocked).toBe(true);
       expect(done).not.toHaveBeenCalled();
       clock.advance(storeLimits.diskRetryMilliseconds);
       await expect.poll(() => done).toHaveBeenCalledWith(undefined, [expect.objectContaining({ succeeded: true })]);
       expect(Buffer.from((await machine.state.get(key, {}))!.value).toString()).toBe('value');
+      expect(machine.isBlocked).toBe(false);
       await machine.close();
     }),
 );
