@@ -8,10 +8,14 @@ import { protocolLimits } from '../../base/limits/protocol.js';
 import type { WriteOptions } from '../../base/store/blob-store.js';
 import type { DeletionCause } from '../../base/store/deletion-cause.js';
 import type { KeyRecord } from '../../base/store/key-record-store.js';
+import { kib } from '../../base/units.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { inRunsOf } from '../transport/wire.js';
 import { holdUntil } from './hold-until.js';
+
+/** Larger than a jumbo frame. With a wrong MTU, small packets arrive although no blob does. */
+const pingPadding = new Uint8Array(16 * kib);
 
 interface ShareOptions extends Pick<WriteOptions, 'signal'> {
   readonly lengths?: readonly number[] | undefined;
@@ -33,9 +37,9 @@ export class AgentClient {
     this.#service = createClient(AgentService, transport);
   }
 
-  /** Resolves if the node accepts this node's calls. */
+  /** Resolves if the node accepts this node's calls, and the link carries full packets. */
   async ping(): Promise<void> {
-    await this.#service.describe({});
+    await this.#service.describe({ padding: pingPadding });
   }
 
   /** Resolves once the node uses this placement or a later one, and has finished its earlier writes of these blobs. */

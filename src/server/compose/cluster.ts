@@ -72,7 +72,7 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
       else logger.warn({ err }, 'this node cannot participate in its cluster; retrying');
     },
   });
-  deps.monitor.add(membershipCheck(member, rows, clock));
+  deps.monitor.add(membershipCheck(member, rows, clock, () => replication?.isReplicated === true));
   const tasks = new Tasks({
     nodeId,
     kv,

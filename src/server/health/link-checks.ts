@@ -70,7 +70,7 @@ export function writeQuorumCheck({ map, clock, urlOf, ping }: WriteQuorumCheckDe
           state: 'failing',
           refusesWrites: true,
           message: `the node reaches no write quorum: it cannot write to ${links.join(' or ')}`,
-          advice: `if those nodes are running and healthy, check the network and the firewall from ${map.self} to these addresses`,
+          advice: `if those nodes are running and healthy, check the network, its MTU and the firewall from ${map.self} to these addresses`,
         },
       ];
     },

@@ -140,25 +140,38 @@ export function postgresCheck(kv: Pick<PostgresKv, 'failure'>, rows: Pick<Follow
   };
 }
 
-/** Detects that this node was removed, that another node uses its name, or that its heartbeats keep failing. */
+/**
+ * Detects that this node was removed, that another node uses its name, or that its heartbeats keep failing. The last fails the probe
+ * only if `isReplicated`: other servers, as on a bucket, store blobs without reaching each other.
+ */
 export function membershipCheck(
   member: Pick<ClusterMember, 'trouble'>,
   rows: Pick<FollowedRows, 'isCurrent'>,
   clock: Pick<Clock, 'monotonic'>,
+  isReplicated: () => boolean,
 ): HealthCheck {
+  let readAt = clock.monotonic();
+  /** Time without metadata does not count, or every node would fail its probe just after an outage of the group. */
+  let failedMilliseconds = 0;
   return {
     part: 'nodes',
     everyMilliseconds: healthLimits.healthCheckMilliseconds,
     read() {
       const { trouble } = member;
+      const before = readAt;
+      readAt = clock.monotonic();
+      if (trouble === undefined || trouble.since > before) failedMilliseconds = 0;
       if (trouble === undefined || !rows.isCurrent) return [];
+      failedMilliseconds += readAt - Math.max(before, trouble.since);
       const { message } = trouble.error as Error;
       if (['failed_precondition', 'already_exists'].includes(errorCode(trouble.error))) {
         return [{ ...refusal, code: 'not_a_member', message, advice: 'stop this node' }];
       }
-      if (clock.monotonic() - trouble.since < heartbeatFailureMilliseconds) return [];
-      const advice = 'check that the nodes can reach each other at the addresses that `cairn cluster nodes` prints';
-      return [{ code: 'heartbeats_fail', state: 'degraded', message: `heartbeats are failing: ${message}`, advice }];
+      if (failedMilliseconds < heartbeatFailureMilliseconds) return [];
+      const advice =
+        'check that the nodes can reach each other at the addresses that `cairn cluster nodes` prints, also with large packets (MTU)';
+      const severity = isReplicated() ? refusal : ({ state: 'degraded' } as const);
+      return [{ code: 'heartbeats_fail', ...severity, message: `heartbeats are failing: ${message}`, advice }];
     },
   };
 }

@@ -1,5 +1,8 @@
+import { createRouterTransport } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import { healthLimits } from '../../../src/base/limits/health.js';
+import { AgentClient } from '../../../src/client/services/agent-client.js';
+import { AgentService } from '../../../src/gen/cairn/v1/agent_service_pb.js';
 import {
   silentPollsCount,
   slowReplicaCheck,
@@ -45,6 +48,17 @@ it('refuses writes and names the links while the node reaches no quorum', async 
   blocked.delete('c');
   await poll(1);
   expect(await poll(3 * silentPollsCount.fail)).toEqual([]);
+});
+
+it('a ping does not pass a link that drops jumbo frames', async () => {
+  const pingWith = (readMaxBytes: number) =>
+    new AgentClient(
+      createRouterTransport((router) => router.service(AgentService, { describe: () => ({}) }), {
+        router: { readMaxBytes },
+      }),
+    ).ping();
+  await expect(pingWith(9000)).rejects.toThrow();
+  await pingWith(65_536);
 });
 
 it('stays ready while other partitions have a quorum', async () => {
