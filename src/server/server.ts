@@ -92,8 +92,9 @@ export async function startServer(
     workerDeaths: () => started.workers?.deathsCount ?? 0,
     silentWorkers: () => started.workers?.silentWorkers ?? [],
     lastWorkerDeathAt: () => started.workers?.lastDeathAt,
-    onWaiting(peers) {
+    onWaiting(peers, fault) {
       starting.awaited = peers;
+      starting.fault = fault;
     },
     onDiskChange(state) {
       if (listeners.length === 0) return;

@@ -31,7 +31,7 @@ export function conditionLines(conditions: readonly Condition[], showsNodes: boo
 }
 
 function ofReadiness(
-  { status, reason = status, waiting_for: peers = [] }: Readiness,
+  { status, reason = status, waiting_for: peers = [], ...fault }: Readiness,
   refusal: CairnError,
 ): Condition[] {
   const failing = { part: 'server', code: reason, state: 'failing' } as const;
@@ -41,6 +41,7 @@ function ofReadiness(
     const advice = "read this tier's log, and fix the cause; a new token in --upstream-token-file needs no restart";
     return [{ ...failing, part: 'upstream', message: refusal.message, advice }];
   }
+  if (fault.message && fault.advice) return [{ ...failing, message: fault.message, advice: fault.advice }];
   const what = status === 'starting' ? 'the server is starting' : `the server is not ready (${reason})`;
   if (peers.length === 0) {
     const advice =

@@ -43,6 +43,9 @@ export interface Readiness {
   readonly reason?: string;
   /** The peers that the server is waiting for, while it has no leader. */
   readonly waiting_for?: readonly string[];
+  /** Set with `reason` if a starting server waits through its own fault. */
+  readonly message?: string;
+  readonly advice?: string;
 }
 
 interface Stored {

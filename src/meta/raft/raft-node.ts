@@ -27,6 +27,7 @@ import { type JoinContext, type JoinOptions, requestJoin, requestRole, resolveGr
 import { KvStateMachine } from './kv-state-machine.js';
 import { chooseOwnAddress, followAddresses, MemberAddresses } from './member-addresses.js';
 import { type NodeIdentity, openNodeFile, writeNodeFile } from './node-file.js';
+import { type OwnFault, watchOwnFault } from './own-fault.js';
 import { isOtherGroupAt } from './peer-calls.js';
 import { PeerLinks, type PeerTls } from './peer-links.js';
 import { listenToPeers, type PeerListener } from './peer-listener.js';
@@ -60,8 +61,8 @@ export interface RaftNodeDeps {
   readonly logger: { warn(fields: object, message: string): void; info(fields: object, message: string): void };
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
-  /** While there is no leader, called repeatedly with the unresponsive peers; afterwards once with an empty list. */
-  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+  /** While there is no leader, called repeatedly with the unresponsive peers; afterwards once with an empty list. `fault` explains their silence. */
+  readonly onWaiting?: ((peers: readonly string[], fault?: OwnFault) => void) | undefined;
   /** Called when the node has stopped participating because of `error`. */
   readonly onFailed: (error: CairnError) => void;
   /** Called when the node has stopped because it has taken the place of another group's member; see probation.ts. */
@@ -82,7 +83,8 @@ export class RaftNode implements PeerHost {
   readonly #earlyMembers = new Map<NodeId, Member>();
   /** The senders of messages since the last `#reportWaiting`. */
   readonly #heard = new Set<NodeId>();
-  #isWaiting = false;
+  #awaited: readonly string[] = [];
+  #ownFault: OwnFault | undefined;
   #probation: Probation | undefined;
   /** The address of a mistaken caller that came before the node had started. */
   #earlyCaller: string | undefined;
@@ -258,6 +260,14 @@ export class RaftNode implements PeerHost {
       hasLeader: () => this.#driver!.leader !== noNode,
       change,
     });
+    void watchOwnFault({
+      ...this.#addressContext(),
+      addresses: this.addresses,
+      silentPeers: () => (this.#driver!.leader === noNode ? this.#awaited : []),
+      onResult: (fault) => {
+        this.#ownFault = fault;
+      },
+    });
     void requestRole(this.#joinContext(), () => this.group!, change);
   }
 
@@ -298,8 +308,9 @@ export class RaftNode implements PeerHost {
     const { clock, onWaiting } = this.deps;
     if (this.#closing.signal.aborted) return;
     const awaited = (this.#driver?.leader ?? noNode) === noNode ? this.#silentPeers() : [];
-    if (awaited.length > 0 || this.#isWaiting) onWaiting?.(awaited);
-    this.#isWaiting = awaited.length > 0;
+    if (awaited.length === 0) this.#ownFault = undefined;
+    if (awaited.length > 0 || this.#awaited.length > 0) onWaiting?.(awaited, this.#ownFault);
+    this.#awaited = awaited;
     this.#heard.clear();
     clock.after(metadataLimits.raftSilentPeerMilliseconds, () => this.#reportWaiting());
   }

@@ -34,7 +34,7 @@ import { type OpenedPeerTls, openPeerTls } from '../config/peer-tls.js';
 import { readPasswordFile } from '../config/read-pem.js';
 import { newTaskRunner } from '../config/runtime.js';
 import type { Finding, HealthCheck } from '../health/health-monitor.js';
-import { etcdCheck, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
+import { etcdCheck, ownFaultFinding, postgresCheck, quorumCheck } from '../health/metadata-checks.js';
 import { type RaftThread, type RaftThreadDeps, startRaftThread } from '../threads/raft-thread.js';
 import { type Rollback, rollbackOf, rowKindOf } from './rollback.js';
 
@@ -69,7 +69,7 @@ export interface MetadataDeps extends EngineObserver {
   /** Called with a reason when the local metadata refuses writes, and without one when it accepts them again. */
   readonly setReadOnly?: ((reason: ErrorCode | undefined, message?: string) => void) | undefined;
   /** While a Raft group has no leader, called repeatedly with the unresponsive peers; then with an empty list. */
-  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+  readonly onWaiting?: ((peers: readonly string[], fault?: Finding) => void) | undefined;
 }
 
 export interface OpenedMetadata {
@@ -292,6 +292,7 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
   const onFailed: RaftThreadDeps['onFailed'] = (failure) =>
     failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage');
   let wrongDirectory: Finding | undefined;
+  let ownFault: Finding | undefined;
   const thread = await startRaftThread({
     data: { directory, metadata, options },
     logger,
@@ -309,7 +310,10 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
         advice,
       };
     },
-    onWaiting,
+    onWaiting(peers, fault) {
+      ownFault = fault && ownFaultFinding(fault);
+      onWaiting?.(peers, ownFault);
+    },
     renewals: tls?.renewals,
   });
   atDeadline(deps, () => thread.kv.close());
@@ -321,6 +325,6 @@ async function joinGroup(deps: MetadataDeps, tls: OpenedPeerTls | undefined): Pr
     peerCertificates: tls?.files,
     directories: async () =>
       (await nodeFileSystem.list(state)).filter((name) => /^\d+$/.test(name)).map((name) => join(state, name)),
-    healthChecks: async ({ rows, serving }) => [quorumCheck('raft', rows, serving, () => wrongDirectory)],
+    healthChecks: async ({ rows, serving }) => [quorumCheck('raft', rows, serving, () => wrongDirectory ?? ownFault)],
   };
 }

@@ -36,7 +36,7 @@ import {
   issuersReloadCheck,
   lockoutCheck,
 } from '../health/access-check.js';
-import { HealthMonitor } from '../health/health-monitor.js';
+import { type Finding, HealthMonitor } from '../health/health-monitor.js';
 import { quotaCheck } from '../health/quota-check.js';
 import { followMaintenance, maintenanceGuard } from '../threads/maintenance.js';
 import { newSharedNumbers } from '../threads/shared-numbers.js';
@@ -75,7 +75,7 @@ export interface ComposeDeps extends Runtime {
   lastWorkerDeathAt(): number | undefined;
   /** The numbers of the workers that do not respond. */
   silentWorkers(): readonly number[];
-  onWaiting(peers: readonly string[]): void;
+  onWaiting(peers: readonly string[], fault?: Finding): void;
   onDiskChange(state: DiskState): void;
 }
 
@@ -135,9 +135,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     onEngineRequest: (request) => engines.observe(request),
     setReadOnly: diskReporter(monitor, serving),
     watch,
-    onWaiting(peers) {
+    onWaiting(peers, fault) {
       serving.awaited = peers;
-      deps.onWaiting(peers);
+      deps.onWaiting(peers, fault);
     },
   });
   const writtenKeys = new Listeners<[Uint8Array]>();

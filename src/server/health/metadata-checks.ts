@@ -10,6 +10,7 @@ import type { FollowedRows } from '../../meta/followed-rows.js';
 import { textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { PostgresFailure, PostgresKv } from '../../meta/postgres/postgres-kv.js';
+import type { OwnFault } from '../../meta/raft/own-fault.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 import { diskFailure } from './node-checks.js';
 
@@ -48,9 +49,14 @@ export function diverged(message: string): Finding {
   return { ...refusal, code: 'metadata_diverged', message, advice };
 }
 
+/** For a Raft member that is itself the reason why its peers are silent. */
+export function ownFaultFinding({ kind, message, advice }: OwnFault): Finding {
+  return { ...refusal, code: kind === 'removed' ? 'not_a_member' : 'wrong_address', message, advice };
+}
+
 /**
  * The watch of the cluster's rows ends when this node is cut off, so this check costs no request.
- * `stoppedBy` returns the cause if the node has withdrawn by itself.
+ * `stoppedBy` returns the cause if it lies with this node.
  */
 export function quorumCheck(
   engine: 'raft' | 'etcd',

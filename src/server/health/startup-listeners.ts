@@ -14,6 +14,7 @@ import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { originChecksFor } from '../config/origin-checks.js';
 import { type OpenedTls, openTls } from '../config/tls.js';
+import type { Finding } from './health-monitor.js';
 
 /** If startup takes longer, the server opens its ports early to report what it is waiting for. */
 export const startingListenMilliseconds = 5000;
@@ -27,6 +28,8 @@ export interface StartupListenersDeps {
 export class StartupListeners {
   /** The names or addresses of the peers that this server is waiting for. */
   awaited: readonly string[] = [];
+  /** Set if this server itself is the cause of the wait, as with a wrong address. The peers are then not named. */
+  fault: Pick<Finding, 'code' | 'message' | 'advice'> | undefined;
   readonly #listeners: ProtocolListener[] = [];
   #tls: OpenedTls | undefined;
   #opening: Promise<void> | undefined;
@@ -80,10 +83,12 @@ export class StartupListeners {
   }
 
   #responseTo(url: string | undefined, isTrusted: boolean): [number, object] {
-    const awaited = isTrusted ? this.awaited : [];
+    const fault = isTrusted ? this.fault : undefined;
+    const awaited = isTrusted && fault === undefined ? this.awaited : [];
+    const cause = fault && { reason: fault.code, message: fault.message, advice: fault.advice };
     const path = url?.split('?')[0];
     if (path === '/livez') return [200, { status: 'alive' }];
-    if (path === '/healthz' || path === '/readyz') return [503, { status: 'starting', waiting_for: awaited }];
+    if (path === '/healthz' || path === '/readyz') return [503, { status: 'starting', waiting_for: awaited, ...cause }];
     const waiting = awaited.length > 0 ? `, and waits for ${awaited.join(', ')}` : '';
     return [503, { code: 'unavailable', message: `the server is starting${waiting}` }];
   }

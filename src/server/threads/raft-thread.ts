@@ -5,6 +5,7 @@ import type { Listeners } from '../../base/async/listeners.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { PeerTls } from '../../meta/raft/peer-links.js';
+import type { RaftNodeDeps } from '../../meta/raft/raft-node.js';
 import { startThread } from './channel.js';
 import { kvProxy } from './kv-proxy.js';
 import type { RaftFailure, RaftHostServices, RaftServices, RaftWorkerData } from './raft-worker.js';
@@ -26,8 +27,7 @@ export interface RaftThreadDeps {
   readonly onFailed: (failure?: RaftFailure) => void;
   /** Called once, when a file of the node's log or state is no longer at its path. */
   readonly onDisplaced?: ((path: string) => void) | undefined;
-  /** See `RaftNodeDeps`. */
-  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+  readonly onWaiting?: RaftNodeDeps['onWaiting'];
   /** See `RaftNodeDeps`. */
   readonly onWrongDirectory?: ((message: string, advice: string) => void) | undefined;
   /** Delivers renewed peer certificates, also while the node waits for its group. */
@@ -48,7 +48,7 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
   channel.expose('host', {
     log: (level, fields, message) => logger[level](fields, message),
     makeSpace: async () => makeSpace?.(),
-    waiting: (peers) => onWaiting?.(peers),
+    waiting: (peers, fault) => onWaiting?.(peers, fault),
     displaced: (path) => deps.onDisplaced?.(path),
     wrongDirectory: (message, advice) => deps.onWrongDirectory?.(message, advice),
     failed(failure) {

@@ -3,6 +3,7 @@
 
 import { once } from 'node:events';
 import { workerData } from 'node:worker_threads';
+import { deferred } from '../../base/async/deferred.js';
 import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -10,6 +11,7 @@ import { FileWatch } from '../../base/monitoring/file-watch.js';
 import { systemRandom } from '../../base/random.js';
 import { privateFileSystem } from '../../lib/log/node-file-system.js';
 import { type Members, membersOf } from '../../meta/raft/members.js';
+import type { OwnFault } from '../../meta/raft/own-fault.js';
 import type { PeerTls } from '../../meta/raft/peer-links.js';
 import { RaftKv } from '../../meta/raft/raft-kv.js';
 import { RaftNode, type RaftNodeOptions } from '../../meta/raft/raft-node.js';
@@ -44,7 +46,7 @@ export interface RaftHostServices {
   readonly host: {
     log(level: 'info' | 'warn', fields: object, message: string): void;
     makeSpace(): Promise<void>;
-    waiting(peers: readonly string[]): void;
+    waiting(peers: readonly string[], fault?: OwnFault): void;
     displaced(path: string): void;
     wrongDirectory(message: string, advice: string): void;
     failed(failure: RaftFailure): void;
@@ -59,6 +61,8 @@ let kv: RaftKv | undefined;
 let hasFailed = false;
 let startFailure: CairnError | undefined;
 let awaited: readonly string[] = [];
+let ownFault: OwnFault | undefined;
+const removal = deferred<OwnFault>();
 
 const channel = new Channel<RaftServices, RaftHostServices>(workerData.port);
 const host = channel.notifier('host');
@@ -83,9 +87,11 @@ channel.expose('node', {
           warn: (fields, message) => log('warn', fields, message),
         },
         makeSpace: channel.proxy('host').makeSpace,
-        onWaiting(peers) {
+        onWaiting(peers, fault) {
           awaited = peers;
-          host.waiting(peers);
+          ownFault = fault;
+          if (fault?.kind === 'removed') removal.resolve(fault);
+          host.waiting(peers, fault);
         },
         onWrongDirectory(message, advice) {
           startFailure = new CairnError('failed_precondition', `${message}: ${advice}`);
@@ -99,7 +105,8 @@ channel.expose('node', {
       stop.signal,
     );
     kv = new RaftKv(node);
-    await untilReadable(node);
+    const removed = await Promise.race([untilReadable(node), removal.promise]);
+    if (removed) throw new CairnError('failed_precondition', `${removed.message}: ${removed.advice}`);
     channel.expose('kv', kvService(kv));
     channel.expose('members', membersOf(node));
   },
@@ -121,7 +128,9 @@ async function untilReadable(node: RaftNode): Promise<void> {
       return;
     } catch (err) {
       if (startFailure !== undefined) throw startFailure;
-      log('warn', { err }, `waiting for a leader of the group; no response from: ${awaited.join(', ') || 'none'}`);
+      if (stop.signal.aborted) return;
+      const cause = ownFault?.message ?? `no response from: ${awaited.join(', ') || 'none'}`;
+      log('warn', { err }, `waiting for a leader of the group; ${cause}`);
     }
   }
 }

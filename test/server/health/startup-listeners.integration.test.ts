@@ -1,4 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
+import type { Connection } from '../../../src/cli/command/connection.js';
+import { problemsOf } from '../../../src/cli/status/problems.js';
+import { readServerState } from '../../../src/cli/status/server-state.js';
 import { createLogger } from '../../../src/server/config/logger.js';
 import { StartupListeners, startingListenMilliseconds } from '../../../src/server/health/startup-listeners.js';
 import { freePorts } from '../../support/free-ports.js';
@@ -30,4 +33,20 @@ it('tells a scraper that the server is starting, and refuses the metrics to othe
   const read = (accept: string) => fetch(`http://127.0.0.1:${port}/metrics`, { headers: { accept } });
   await expect.poll(async () => (await read('text/plain;version=0.0.4')).text()).toContain('code="starting"');
   expect((await read('*/*')).status).toBe(503);
+});
+
+it("gives `cairn status` the node's own fault in place of its silent peers", async () => {
+  const [clock, [port]] = [new ManualClock(), await freePorts(1)];
+  const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: port! }];
+  const config = { listen, tls: undefined, allowedHosts: [], corsOrigins: [] };
+  const listeners = new StartupListeners({ config, clock, logger: createLogger('silent') });
+  onTestFinished(() => listeners.close());
+  listeners.awaited = ['n2', 'n3'];
+  listeners.fault = { code: 'wrong_address', message: 'the cause', advice: 'the remedy' };
+  listeners.openLater();
+  clock.advance(startingListenMilliseconds);
+  const connection = { url: `http://127.0.0.1:${port}`, options: {} } as Connection;
+  const read = () => readServerState(connection, new AbortController().signal, false);
+  await expect.poll(async () => problemsOf(await read(), undefined)).toMatchObject([listeners.fault]);
+  expect((await read()).readiness.waiting_for).toEqual([]);
 });
