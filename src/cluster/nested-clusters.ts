@@ -13,9 +13,8 @@ export async function hasClusterAt(kv: Pick<KvStore, 'get'>, prefix: string): Pr
   return row !== undefined && /^cairn-[0-9a-f]{12}$/.test(keyText(row.value));
 }
 
-/** Fails with `failed_precondition` if another cluster is nested in this store. On etcd this scans all keys. */
-export async function refuseInnerCluster(kv: Pick<KvStore, 'get' | 'range' | 'status'>): Promise<void> {
-  if ((await kv.status()).engine !== 'etcd') return;
+/** Fails with `failed_precondition` if another cluster is nested in this etcd prefix. Scans all keys. */
+export async function refuseInnerCluster(kv: Pick<KvStore, 'get' | 'range'>): Promise<void> {
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
     const page = await kv.range(everyKey, { after, keysOnly: true });

@@ -54,7 +54,7 @@ export async function importFile(kv: KvStore, path: string, signal: AbortSignal)
       'cannot import from standard input, because the export is read twice: pass a file name',
     );
   for await (const _pair of readPairs(path)) throwIfCanceled(signal);
-  await refuseInnerCluster(kv);
+  await refuseSharedPrefix(kv);
   const summary: ImportSummary = { put: 0, deleted: 0 };
   const writer = new TxnWriter(kv);
   const present = keysOf(kv);
@@ -78,7 +78,7 @@ export async function importFile(kv: KvStore, path: string, signal: AbortSignal)
 
 /** Makes the names in `to` equal to those in `from`. Returns the number of keys changed. */
 export async function copyNames(from: KvStore, to: KvStore, signal: AbortSignal): Promise<number> {
-  await refuseInnerCluster(to);
+  await refuseSharedPrefix(to);
   const writer = new TxnWriter(to);
   let changed = 0;
   for await (const operation of differencesOf(from, to)) {
@@ -88,6 +88,11 @@ export async function copyNames(from: KvStore, to: KvStore, signal: AbortSignal)
   }
   await writer.end();
   return changed;
+}
+
+/** A command has no configuration of the server, so it asks for the engine. */
+async function refuseSharedPrefix(kv: KvStore): Promise<void> {
+  if ((await kv.status()).engine === 'etcd') await refuseInnerCluster(kv);
 }
 
 /** Whether `kv` has a name that `other` lacks or maps to another value. */

@@ -156,7 +156,7 @@ export class EtcdKv implements KvStore {
   }
 
   status(): Promise<KvStatus> {
-    return etcdStatus(this.#client);
+    return etcdStatus(this.#client, this.#prefix);
   }
 
   async close(): Promise<void> {

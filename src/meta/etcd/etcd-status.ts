@@ -2,6 +2,7 @@
 // so each member is queried directly. A peer's `matchIndex` is its own Raft index, or 0 if it does not respond.
 
 import type { CallOptions } from '@connectrpc/connect';
+import { errorCode } from '../../base/errors.js';
 import type { Member, StatusResponse } from '../../gen/etcd/etcdserverpb_pb.js';
 import type { KvStatus, NodeRole, PeerStatus } from '../kv.js';
 import type { EtcdClient } from './etcd-client.js';
@@ -9,7 +10,34 @@ import type { EtcdClient } from './etcd-client.js';
 /** Timeout of a status request to an etcd member, which blocks other calls. */
 const etcdStatusMillisecondsMax = 2000;
 
-export async function etcdStatus(client: EtcdClient): Promise<KvStatus> {
+/** `prefix` is that of the keys which the user may read. */
+export async function etcdStatus(client: EtcdClient, prefix: Uint8Array): Promise<KvStatus> {
+  try {
+    return await statusWithMembers(client);
+  } catch (error) {
+    // Some releases of etcd, such as 3.6.5, reserve `Status` for root.
+    if (errorCode(error) !== 'permission_denied') throw error;
+    return statusWithoutMembers(client, prefix);
+  }
+}
+
+/** A linearizable read proves that there is a leader, but does not name it, the member's role or any Raft index. */
+async function statusWithoutMembers(client: EtcdClient, prefix: Uint8Array): Promise<KvStatus> {
+  const { header } = await client.read((etcd, call) => etcd.kv.range({ key: prefix, countOnly: true }, call));
+  return {
+    engine: 'etcd',
+    nodeId: idText(header!.memberId),
+    role: 'follower',
+    term: Number(header!.raftTerm),
+    leaderId: 'unknown',
+    commitIndex: 0,
+    appliedIndex: 0,
+    revision: Number(header!.revision),
+    peers: [],
+  };
+}
+
+async function statusWithMembers(client: EtcdClient): Promise<KvStatus> {
   const [own, members] = await client.read(async (etcd, call) => {
     const [status, list] = await Promise.all([etcd.maintenance.status({}, call), etcd.cluster.memberList({}, call)]);
     return [status, list.members] as const;

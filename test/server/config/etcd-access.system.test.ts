@@ -41,7 +41,7 @@ it('refuses incomplete or unusable settings', () => {
   }
 });
 
-describeWith('with etcd', 'etcd', etcdProgram, (program) => {
+describeWith('with etcd', 'etcd', process.env.CAIRN_ETCD ?? etcdProgram, (program) => {
   let directory: string;
   let member: LocalProcess;
   let secureUrl: string;
@@ -105,7 +105,7 @@ describeWith('with etcd', 'etcd', etcdProgram, (program) => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  it('a server stores files with a password and a client certificate', async () => {
+  it('a server stores files and reports its status, with a password and a client certificate', async () => {
     await admin('enable');
     const { cert, key } = authority.issue('not a user');
     const server = await startCairnServer(
@@ -119,6 +119,9 @@ describeWith('with etcd', 'etcd', etcdProgram, (program) => {
     try {
       const store = () => runCairn(['file', 'put', '-', '--name', 'a'], { server: server.url, input: 'hello' });
       await expect.poll(store, { interval: 500 }).toMatchObject({ code: 0 });
+      const status = () => runCairn(['status'], { server: server.url });
+      await expect.poll(status, { interval: 500 }).toMatchObject({ code: 0 });
+      expect((await runCairn(['meta', 'status'], { server: server.url })).stdout).toMatch(/^revision [1-9]/m);
     } finally {
       await server.stop();
     }
