@@ -125,6 +125,11 @@ export class ClaimTracker {
     });
   }
 
+  /** Whether a claim awaits its release. */
+  hasPending(): Promise<boolean> {
+    return this.#releases.run(async () => this.#unchunked.size > 0);
+  }
+
   async #release(hash: BlobHash): Promise<void> {
     let isSettled = false;
     try {

@@ -1,4 +1,4 @@
-// `cairn gc` across all nodes: collects garbage, and then finishes compression and chunk sharing.
+// `cairn gc` across all nodes: collects garbage, erases deleted blobs if asked to, and then finishes compression and chunk sharing.
 
 import { CairnError, errorCode, withMessage } from '../base/errors.js';
 import type { Collected, CollectOptions, Collector } from '../store/gc/collector.js';
@@ -6,7 +6,7 @@ import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult }
 import { savedBytes } from './space-saver.js';
 
 export interface CollectAndSaveDeps {
-  readonly collector: Pick<Collector, 'collectAll' | 'accept'>;
+  readonly collector: Pick<Collector, 'collectAll' | 'accept' | 'countGarbage'>;
   readonly self: NodeSavings;
   readonly backend: Pick<SavingsBackend, 'replicas'>;
   hasClaims(): boolean;
@@ -14,6 +14,12 @@ export interface CollectAndSaveDeps {
 
 export interface CollectAndSaveOptions extends CollectOptions, StepOptions {
   readonly saveSpace?: boolean | undefined;
+  readonly erase?: boolean | undefined;
+}
+
+export interface CollectedAndSaved extends Collected {
+  readonly space?: SpaceReport;
+  readonly erased?: true;
 }
 
 /** Sums over the nodes that responded, so each replica counts. */
@@ -27,9 +33,9 @@ export interface SpaceReport extends Omit<StepResult, 'obstacle'> {
 export async function collectAndSave(
   deps: CollectAndSaveDeps,
   options: CollectAndSaveOptions,
-): Promise<Collected & { readonly space?: SpaceReport }> {
+): Promise<CollectedAndSaved> {
   const { collector, hasClaims } = deps;
-  const { trustMetadata, acceptLoss, saveSpace, signal } = options;
+  const { trustMetadata, acceptLoss, saveSpace, erase, signal } = options;
   const steps = new Steps(deps, options);
   if (acceptLoss) {
     // The last chance for the claims to bring their blobs back. The next check releases the others.
@@ -46,7 +52,9 @@ export async function collectAndSave(
   const before = await steps.run('release-claims');
   // The chunks of a collected blob become garbage only now. Their bytes were counted with the blob.
   if (hadClaims && collected.blobs > 0) await collector.collectAll({ signal });
-  if (!saveSpace) return collected;
+  if (erase) await eraseDeleted(deps, options);
+  const done = { ...collected, ...(erase && { erased: true as const }) };
+  if (!saveSpace) return done;
   const shared = await steps.run('share');
   const after = await steps.run('compress');
   if (steps.failure !== undefined) {
@@ -66,7 +74,26 @@ export async function collectAndSave(
     obstacles: [...steps.obstacles],
     nodeCount: after.size,
   };
-  return { ...collected, space };
+  return { ...done, space };
+}
+
+/**
+ * Erases what was deleted or unreferenced before the call, as far as possible. Fails with `failed_precondition` if a node
+ * may have some of it left. Each check comes before the work that relies on it, since an obstacle may end at any time.
+ */
+async function eraseDeleted(deps: CollectAndSaveDeps, { signal }: StepOptions): Promise<void> {
+  const steps = new Steps(deps, { signal });
+  await steps.run('finish-deletes');
+  await deps.collector.collectAll({ signal });
+  const heldCount = await deps.collector.countGarbage(signal);
+  if (heldCount > 0) {
+    steps.obstacles.add(`a backup, a transfer or a lease still holds unreferenced blobs (${heldCount})`);
+  }
+  await steps.run('erase');
+  const causes = [...steps.obstacles, ...(steps.failure === undefined ? [] : [steps.failure])];
+  if (causes.length > 0) {
+    throw new CairnError('failed_precondition', `deleted content may still be on a disk: ${causes.join('; ')}`);
+  }
 }
 
 /** Runs each step on all nodes concurrently. */
@@ -88,12 +115,18 @@ class Steps {
   /** Unless `isVital`, a node's failure is only recorded, because collecting garbage does not depend on it. */
   async run(step: SavingStep, isVital = false): Promise<Map<NodeSavings, StepResult>> {
     const results = new Map<NodeSavings, StepResult>();
+    const erases = step === 'finish-deletes' || step === 'erase';
     const runOn = async (node: NodeSavings, label: string) => {
       try {
         const result = await node.runStep(step, this.options);
         results.set(node, result);
-        if (result.obstacle !== undefined) this.obstacles.add(result.obstacle);
+        if (result.obstacle !== undefined) this.obstacles.add((erases ? label : '') + result.obstacle);
       } catch (error) {
+        // An older release rejects a step that it does not know.
+        if (erases && ['unimplemented', 'invalid_argument'].includes(errorCode(error))) {
+          this.obstacles.add(`${label}its release cannot erase`);
+          return;
+        }
         // A node of an older release has nothing to convert, and the other nodes report it.
         if (errorCode(error) === 'unimplemented') return;
         if (isVital || this.options.signal?.aborted) throw error;

@@ -37,6 +37,8 @@ export interface SavingsBackend {
   readonly onCaughtUp?: ((listener: () => void) => () => void) | undefined;
   /** For a replica: the store awaits `confirm` before it drops an upload as a duplicate of a chunked blob, or expands one. */
   readonly confirmClaimsWith?: ((confirm: (hash: BlobHash) => Promise<void>) => void) | undefined;
+  /** For a replica: whether it may still have blobs that the cluster has deleted. */
+  readonly mayHaveMissedDeletes?: (() => boolean) | undefined;
   writerStatus(writer: string): WriterStatus;
   /** Whether this server does the background work. Of the servers that share a bucket, only one does. */
   worksInBackground(): boolean;
@@ -75,7 +77,7 @@ export function allTakeChunked(backend: Pick<SavingsBackend, 'replicas'>): boole
 }
 
 /** The steps of `cairn gc`. In a cluster every node finishes one before any begins the next. */
-export const savingSteps = ['check-claims', 'release-claims', 'share', 'compress'] as const;
+export const savingSteps = ['check-claims', 'release-claims', 'finish-deletes', 'erase', 'share', 'compress'] as const;
 export type SavingStep = (typeof savingSteps)[number];
 
 export interface StepOptions {

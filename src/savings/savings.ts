@@ -13,6 +13,7 @@ import type { Manifest } from '../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../format/chunk/manifest-reader.js';
 import type { KvStore } from '../meta/kv.js';
 import { ChunkedBlob } from '../store/cas/encoding/chunked-blob.js';
+import type { Pause } from '../store/cas/encoding/encodable-store.js';
 import type { StoreChunked } from '../store/copy/copy-target.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
 import type { StoreTrust } from '../store/trust/store-trust.js';
@@ -168,6 +169,8 @@ export class Savings implements NodeSavings {
         : undefined;
       const { store } = this.deps.backend;
       const obstacles = pass?.obstacle === undefined ? [] : [pass.obstacle];
+      if (step === 'finish-deletes') obstacles.push(...(await this.#finishDeletes()));
+      if (step === 'erase') obstacles.push(...(await this.#erase(pause)));
       if (step === 'compress' && store.logCompression) {
         await unlessCanceled(store.reclaim(true), signal);
         obstacles.push(...(await store.logCompression.obstacles()));
@@ -175,6 +178,25 @@ export class Savings implements NodeSavings {
       return { ...store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: obstacles.join('; ') || undefined };
     };
     return this.#saver.task.hurry(() => this.tracker.hurry(run));
+  }
+
+  /** Returns why the chunks of a deleted blob may still count as referenced, or the blob itself may still be here. */
+  async #finishDeletes(): Promise<string[]> {
+    const missed = this.#missedDeletes();
+    await this.tracker.releasePending();
+    return (await this.tracker.hasPending()) ? [...missed, 'a deleted blob is still being read'] : missed;
+  }
+
+  async #erase(pause: Pause): Promise<string[]> {
+    const { store } = this.deps.backend;
+    if (store.erase === undefined) return ['the blobs are in a bucket: use `cairn rebuild --purge`'];
+    // The mark of a missed delete may end during the rewrite, or only then reach this node.
+    const before = this.#missedDeletes();
+    return [...new Set([...before, ...(await store.erase(pause)), ...this.#missedDeletes()])];
+  }
+
+  #missedDeletes(): string[] {
+    return this.deps.backend.mayHaveMissedDeletes?.() ? ['its replicas are stale or being moved'] : [];
   }
 
   async shareBlob(hash: BlobHash, { lengths, relative, signal }: ShareOptions) {

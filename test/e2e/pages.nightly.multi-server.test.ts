@@ -520,6 +520,8 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     exampleWith('npm ci && npm start', 'README.md');
     exampleWith('npm ci && npm test', 'README.md');
     exampleWith('tar -xzf', 'docs/operating/deploy.md');
+    // erase.nightly.multi-server.test.ts runs this one.
+    exampleWith('cairn gc --erase', 'docs/operating/erase.md');
     const commands = examples.filter(({ language }) => language === '');
     expect(commands.filter((each) => !tried.has(each)).map(({ page, code }) => `${page}: ${code}`)).toEqual([]);
   });

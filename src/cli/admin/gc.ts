@@ -10,6 +10,7 @@ interface GcFlags {
   readonly acceptLoss?: boolean;
   readonly evictUnclassified?: boolean;
   readonly forgetPaths?: boolean;
+  readonly erase?: boolean;
 }
 
 export function addGcCommand(program: Command): void {
@@ -37,18 +38,23 @@ export function addGcCommand(program: Command): void {
       '--forget-paths',
       'also convert large blobs that `cairn path` has named, or may have named before an upgrade; their paths become invalid',
     )
+    .option(
+      '--erase',
+      'also rewrite the whole log of every node, so that no deleted blob stays in a data directory; fails if one may be left',
+    )
     .action(withContext(gc));
 }
 
 async function gc({ client, signal, json, output }: CommandContext, flags: GcFlags): Promise<void> {
-  const { trustMetadata, acceptLoss, evictUnclassified, forgetPaths } = flags;
-  const options = { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, saveSpace: true, signal };
+  const { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, erase } = flags;
+  const options = { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, erase, saveSpace: true, signal };
   let collected: CollectedBlobs = { blobs: 0, bytes: 0 };
   for await (const step of (await client.retention()).collect(options)) collected = step;
   if (json) return output.line(JSON.stringify(collected));
-  const { blobs, bytes, space } = collected;
+  const { blobs, bytes, space, erased } = collected;
   if (evictUnclassified) output.line('a cache may now evict the blobs of Cairn 0.2.0, once their leases have expired');
   output.line(`deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`);
+  if (erased) output.line('erased the content of all deleted blobs from the data directories');
   for (const line of space === undefined ? [] : describeSpace(space)) output.line(line);
 }
 

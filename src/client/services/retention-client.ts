@@ -35,6 +35,8 @@ export interface CollectedBlobs {
   readonly bytes: number;
   /** Only in the final result with `saveSpace`, and not from a server before 0.3.0. */
   readonly space?: SavedSpace;
+  /** Only in the final result with `erase`. */
+  readonly erased?: true;
 }
 
 /** In a cluster, these are sums over the nodes, so every replica counts. */
@@ -57,6 +59,8 @@ export interface CollectPartsOptions {
   readonly saveSpace?: boolean | undefined;
   /** With `saveSpace`: also converts blobs whose paths were handed out, or that a release before 0.3.0 wrote. */
   readonly forgetPaths?: boolean | undefined;
+  /** After collecting, erases deleted blobs from the disks of all nodes. The call fails if one may be left. */
+  readonly erase?: boolean | undefined;
   /** Trusts the current metadata even if it was replaced or rolled back since the store last saw it. */
   readonly trustMetadata?: boolean | undefined;
   /** Accepts that the server's log has lost records, which has suspended garbage collection. */
@@ -216,16 +220,23 @@ export class RetentionClient {
     evictUnclassified = false,
     saveSpace = false,
     forgetPaths = false,
+    erase = false,
     signal,
     ...others
   }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
     refuseRestrictions('collect', others);
     const collecting = streamed(
       (options) =>
-        this.#service.collectParts({ trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths }, options),
+        this.#service.collectParts(
+          { trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths, erase },
+          options,
+        ),
       signal,
     );
-    for await (const { blobCount, blobBytes, space } of collecting) {
+    for await (const { blobCount, blobBytes, space, done, erased } of collecting) {
+      if (erase && done && !erased) {
+        throw new CairnError('unimplemented', 'nothing was erased: the server is a tier, or its release cannot erase');
+      }
       const saved = space && {
         savedBytes: Number(space.savedBytes),
         logicalBytes: Number(space.logicalBytes),
@@ -234,7 +245,12 @@ export class RetentionClient {
         obstacles: space.obstacles,
         nodeCount: space.nodeCount,
       };
-      yield { blobs: Number(blobCount), bytes: Number(blobBytes), ...(saved && { space: saved }) };
+      yield {
+        blobs: Number(blobCount),
+        bytes: Number(blobBytes),
+        ...(saved && { space: saved }),
+        ...(erased && { erased }),
+      };
     }
   }
 

@@ -2,6 +2,7 @@
 
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { Semaphore } from '../../base/async/semaphore.js';
+import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { clusterLimits } from '../../base/limits/cluster.js';
 import type { Task } from '../../base/tasks/task.js';
@@ -91,6 +92,11 @@ export function replicaMoves(deps: ReplicaMovesDeps): ReplicaMoves {
     transfers: new Semaphore(clusterLimits.copiesConcurrencyMax),
     readMany: (nodeId, digests) => stores.call(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
     isExpected,
+    onKeptDespiteTombstone: (hash) =>
+      deps.logger.warn(
+        { blob: formatHash(hash) },
+        'keeping a deleted blob that seems to have been stored again: if no client has stored it, delete it again',
+      ),
     sharesAddress(nodeId) {
       const url = nodes.find(nodeId)?.url;
       const expected = nodes.list().filter((node) => node.url === url && isExpected(node.nodeId));

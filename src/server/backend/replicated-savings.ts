@@ -36,6 +36,11 @@ export function replicatedSavings(
       if (hasStoreDeparted(rows, map, writer)) return 'departed';
       return isStoreOffline(rows, map, writer) ? 'offline' : 'replica';
     },
+    mayHaveMissedDeletes: () =>
+      !map.isCurrent ||
+      map.placement.partitions.some(
+        ({ joining, leaving }, index) => map.isStale(map.self, index) || [...joining, ...leaving].includes(map.self),
+      ),
     onCaughtUp(listener) {
       const isStale = () =>
         replication.isReplicated && map.placement.partitions.some((_, index) => map.isStale(map.self, index));

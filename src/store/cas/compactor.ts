@@ -18,6 +18,7 @@ import {
   type SpaceNeed,
   usualCopiedFraction,
 } from './compaction-plan.js';
+import type { Pause } from './encoding/encodable-store.js';
 import { type Recoding, SegmentPass, type SegmentPassDeps } from './segment-pass.js';
 
 /** Copies may use at most this fraction of the free space, which leaves some for other writes. */
@@ -28,6 +29,8 @@ const tombstoneFractionMax = 0.25;
 const settledGainFactor = 64;
 /** The smallest segment that is sealed for its cold records, which bounds the number of segments. */
 const coldSegmentBytesMin = 16 * mib;
+/** The passes that `compactAll` tries on one segment. A concurrent delete can make a pass keep its segment. */
+const passesCountMax = 3;
 
 /** Beyond what the store compacts by itself: the segments that are a quarter dead, or all dead space. */
 export type Effort = Extract<SpaceNeed, 'thorough' | 'all'>;
@@ -149,6 +152,32 @@ export class Compactor {
     // Compression would only delay a caller that needs the space.
     const recoding = effort === undefined && !space.isScarce ? this.usualRecoding() : undefined;
     return (await this.compact(segment.id, recoding)) ? segment.id : undefined;
+  }
+
+  /**
+   * Compacts every segment that has records now, and returns why some remain. It disregards the gain, because the counts
+   * of live bytes do not prove that a segment has no deleted bytes.
+   */
+  async compactAll(pause: Pause): Promise<string[]> {
+    const { log } = this.deps;
+    const ids = log
+      .segments()
+      .flatMap(({ id, bytes, sealed }) => (sealed || bytes > segmentHeaderAreaBytes ? [id] : []));
+    // Otherwise the first copies would land in a segment that is about to be copied.
+    log.roll();
+    for (const id of ids) {
+      for (let passes = 0; passes < passesCountMax && log.segment(id) !== undefined; passes++) {
+        await pause();
+        await this.compact(id);
+        if (this.#damaged.has(id)) break;
+      }
+    }
+    const left = ids.filter((id) => log.segment(id) !== undefined);
+    if (left.length === 0) return [];
+    const cause = left.some((id) => this.#damaged.has(id))
+      ? 'store or delete the damaged blobs that `cairn scrub` lists'
+      : 'check the free space, and `cairn status`';
+    return [`compaction has left segments of the log (${left.length}): ${cause}`];
   }
 
   get activeSegment(): number {

@@ -220,4 +220,14 @@ export class LocalEncodings implements EncodableStore {
   reclaim(freesAll = false): Promise<void> {
     return this.deps.keepUp(freesAll ? 'all' : 'thorough');
   }
+
+  async erase(pause: Pause): Promise<string[]> {
+    const { compactor, catalog, files } = this.deps;
+    const obstacles = await compactor.compactAll(pause);
+    // In `memory` durability, the file of a deleted blob stays until its tombstone is durable.
+    await catalog.makeDurable();
+    if (files.hasOrphans) obstacles.push('the file of a deleted blob is still being read, or stays until a restart');
+    await files.syncRemovals();
+    return obstacles;
+  }
 }

@@ -39,7 +39,7 @@ export interface CollectorDeps {
   readonly store: Pick<BlobStore, 'list' | 'stat'>;
   /** Lists the collectable blobs. By default `store.list`; a cluster also lists what failed writes left on single nodes. */
   readonly listCandidates?: BlobStore['list'] | undefined;
-  readonly retaining: Pick<RetainingStore, 'sweep'>;
+  readonly retaining: Pick<RetainingStore, 'sweep' | 'findGarbage'>;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly trust: Pick<StoreTrust, 'state' | 'check' | 'acceptMetadata' | 'acceptLoss'>;
   /** Called when an operator accepts other metadata or a loss, which outdates the marks. */
@@ -142,6 +142,18 @@ export class Collector {
       this.#failures.clear();
       return collected;
     });
+  }
+
+  /** Counts the collectable blobs that no root references. After `collectAll`, these are the ones that something holds. */
+  async countGarbage(signal?: AbortSignal): Promise<number> {
+    const pause = this.#pauser('now', signal);
+    let count = 0;
+    for await (const candidates of this.#candidates()) {
+      if (candidates.length > 0)
+        count += (await this.deps.retaining.findGarbage(candidates.map(({ hash }) => hash))).length;
+      await pause(false);
+    }
+    return count;
   }
 
   /** Like `collectAll`, without the scan. */
@@ -255,22 +267,30 @@ export class Collector {
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
-    const { store, trust, listCandidates = (options) => store.list(options) } = this.deps;
+    const { trust } = this.deps;
     const pause = this.#pauser(urgency, signal);
     await trust.check(() => pause(false));
     let collected = nothing;
-    let after: BlobHash | undefined;
-    for (let more = true; more; ) {
-      const limit = gcLimits.gcBatchCountMax;
-      const candidates = await listCandidates({ collectableOnly: true, after, limit });
+    for await (const candidates of this.#candidates()) {
       collected = sum(collected, await this.#sweep(candidates, pause));
       // A full scan of a large store is slow, and must not delay freeing the space of fresh deletes.
       if (this.#released.length > 0) collected = sum(collected, await this.#collectReleased(true, signal));
       onProgress(collected);
+    }
+    return this.#report(collected);
+  }
+
+  /** Yields all collectable blobs, in batches. */
+  async *#candidates(): AsyncGenerator<readonly Digest[]> {
+    const { store, listCandidates = (options) => store.list(options) } = this.deps;
+    let after: BlobHash | undefined;
+    for (let more = true; more; ) {
+      const limit = gcLimits.gcBatchCountMax;
+      const candidates = await listCandidates({ collectableOnly: true, after, limit });
+      yield candidates;
       after = candidates.at(-1)?.hash;
       more = candidates.length === limit;
     }
-    return this.#report(collected);
   }
 
   async #collect(hashes: readonly BlobHash[], pause: Pause): Promise<Collected> {

@@ -205,6 +205,14 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.#deletions.runExclusive(() => this.#findCandidates(blobs, when ?? true, () => nextTurn()));
   }
 
+  /** Returns the blobs that GC would delete if nothing held them. */
+  findGarbage(blobs: readonly BlobHash[]): Promise<BlobHash[]> {
+    return this.#deletions.runExclusive(async () => {
+      const unreachable = await this.#reachability.findUnreachable(blobs, () => nextTurn());
+      return withoutReferenced(unreachable, [referrerOf(await this.#findReferenced(unreachable))]);
+    });
+  }
+
   /** Runs work that must not overlap with a reachability query. Deletes wait meanwhile. */
   runExclusive(work: () => Promise<void>): Promise<void> {
     return this.#deletions.runExclusive(work);

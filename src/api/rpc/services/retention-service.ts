@@ -13,7 +13,7 @@ import {
 } from '../../../gen/cairn/v1/retention_service_pb.js';
 import type { UnclassifiedBlobs } from '../../../names/cache-key/unclassified-blobs.js';
 import type { Pins } from '../../../names/pin/pins.js';
-import type { CollectAndSaveOptions, SpaceReport } from '../../../savings/collect-and-save.js';
+import type { CollectAndSaveOptions, CollectedAndSaved, SpaceReport } from '../../../savings/collect-and-save.js';
 import type { Collected } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
 import { allows, allowsAnywhere, namespacesOf } from '../../auth/grants.js';
@@ -41,7 +41,7 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
   /** Stays the same only while those listings do. Undefined if the server cannot track changes. */
   changeToken(): Promise<string | undefined>;
   readonly usage: Pick<UsageMeter, 'measure' | 'referrerWithin'>;
-  collect(options: CollectAndSaveOptions): Promise<Collected & { readonly space?: SpaceReport }>;
+  collect(options: CollectAndSaveOptions): Promise<CollectedAndSaved>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
   /** Describes what references the blob; undefined if nothing does. */
   referrersOf(blob: BlobHash): Promise<RootLabel | undefined>;
@@ -76,17 +76,17 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     },
     extendLease: (request, context) =>
       findMissing(deps, { ...request, protection: protectionOf(context) }, context.signal),
-    async *collectParts({ trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths }, { signal }) {
+    async *collectParts({ trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths, erase }, { signal }) {
       if (evictUnclassified) await deps.unclassified.allowEviction();
       let latest: Collected = { blobs: 0, bytes: 0 };
       const onProgress = (collected: Collected) => {
         latest = collected;
       };
-      const collecting = deps.collect({ trustMetadata, acceptLoss, saveSpace, forgetPaths, signal, onProgress });
+      const collecting = deps.collect({ trustMetadata, acceptLoss, saveSpace, forgetPaths, erase, signal, onProgress });
       const counts = ({ blobs, bytes }: Collected) => ({ blobCount: BigInt(blobs), blobBytes: BigInt(bytes) });
       for await (const done of untilDone(collecting, clock)) if (!done) yield counts(latest);
-      const { space, ...collected } = await collecting;
-      yield { ...counts(collected), done: true, ...(space && { space: spaceMessage(space) }) };
+      const { space, erased = false, ...collected } = await collecting;
+      yield { ...counts(collected), done: true, erased, ...(space && { space: spaceMessage(space) }) };
     },
     async explainBlob(request, context) {
       const hash = toHash(request.hash);

@@ -749,7 +749,7 @@ export const TakeBlobResponseSchema: GenMessage<TakeBlobResponse> = /*@__PURE__*
  */
 export type RunSavingStepRequest = Message<"cairn.v1.RunSavingStepRequest"> & {
   /**
-   * `check-claims`, `release-claims`, `share` or `compress`.
+   * `check-claims`, `release-claims`, `finish-deletes`, `erase`, `share` or `compress`.
    *
    * @generated from field: string step = 1;
    */

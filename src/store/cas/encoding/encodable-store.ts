@@ -94,6 +94,8 @@ export interface EncodableStore {
   markChunksLost(hash: BlobHash, manifest: BlobHash, cause: unknown): Promise<void>;
   /** Frees the space of the records that conversions have replaced, or with `freesAll` all dead space of a log. */
   reclaim(freesAll?: boolean): Promise<void>;
+  /** Removes the bytes of the blobs that were deleted before the call. Returns why some may be left. Absent in a bucket. */
+  erase?(pause: Pause): Promise<string[]>;
   /** Calls back for each blob that a write stores as a file. Absent if other servers write to the store too. */
   watchNewFiles?(onStored: (hash: BlobHash) => void): () => void;
   /** Returns a function that unsubscribes. */

@@ -29,6 +29,8 @@ export interface DeletedBlobsDeps extends ReplicaSurveyDeps {
   readonly tombstones: Pick<Tombstones, 'find'>;
   /** Whether this node's copy shows that a blob was stored again, after a tombstone of this revision. */
   readonly trustsCopy?: (revision: number) => boolean;
+  /** Called for a blob that counts as stored again after its tombstone. A write that outlasted the delete looks the same. */
+  readonly onKeptDespiteTombstone?: (hash: BlobHash) => void;
   /** Whether an unresponsive node is likely to return with its blobs. */
   isExpected(nodeId: string): boolean;
   /**
@@ -90,7 +92,9 @@ export async function classifyBlobs(
     } else if (verdict === 'deleted' || verdict === 'probably deleted') {
       assert(revision !== undefined, 'only a blob with a tombstone counts as deleted');
       found.gone.add(key);
-    } else if (responses.some(({ hasCopy }) => !hasCopy)) {
+    } else {
+      if (revision !== undefined) deps.onKeptDespiteTombstone?.(hash);
+      if (responses.every(({ hasCopy }) => hasCopy)) return;
       const lacking = responses
         .filter((response) => isCurrent(response) && !response.hasCopy)
         .map(({ nodeId }) => nodeId);

@@ -288,6 +288,24 @@ it('fetches a blob that was deleted and stored again, although one of its two ho
   await cluster.close();
 });
 
+it('reports a blob that it keeps despite a tombstone, and no other', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const [late, other] = [Buffer.from('stalled write'), Buffer.from('never deleted')];
+  const { hash } = digestBlob(late);
+  await cluster.storeAt('b').delete([hash]);
+  for (const bytes of [late, other]) await cluster.stores.get('a')!.write(bytes);
+  const kept: string[] = [];
+  const deps: MoveDeps = {
+    ...cluster.moveDepsAt('a'),
+    trustsCopy: () => true,
+    onKeptDespiteTombstone: (each) => kept.push(hashHex(each)),
+  };
+  for await (const _ of backfillPartition(deps, 0));
+  expect(await deps.local.stat([hash])).toEqual([{ size: late.length }]);
+  expect(kept).toEqual([hashHex(hash)]);
+  await cluster.close();
+});
+
 it('stays stale while its sources share an address, so that the only holder of a blob that was stored again keeps it', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const bytes = Buffer.from('stored twice');

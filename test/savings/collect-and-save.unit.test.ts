@@ -1,0 +1,71 @@
+// `cairn gc --erase` succeeds only if nothing of a deleted blob is left.
+
+import { expect, it } from 'vitest';
+import { CairnError } from '../../src/base/errors.js';
+import { collectAndSave } from '../../src/savings/collect-and-save.js';
+import type { OtherNode, SavingsBackend } from '../../src/savings/savings-backend.js';
+import { referrerOf } from '../../src/store/gc/retaining-store.js';
+import { seededRandom } from '../support/random.js';
+import { noEdits } from '../support/saving-server.js';
+import { blobOfParts, type RunningServer, runServer } from './running-server.js';
+
+function erase({ savings, collector, backend }: RunningServer) {
+  const deps = { collector, backend, self: savings, hasClaims: () => savings.claims.count > 0 };
+  return collectAndSave(deps, { erase: true }).catch((error: unknown) => error);
+}
+
+const refusal = (cause: string) => ({ code: 'failed_precondition', message: expect.stringContaining(cause) });
+
+it('compacts a segment however little of it is dead', async () => {
+  const server = await runServer();
+  const { store, local } = server;
+  const kept = await store.write(Buffer.from('kept'));
+  const { digest } = await store.write(Buffer.alloc(2000, 'secret'));
+  await store.delete([digest.hash]);
+  await local.encodings.reclaim(true);
+  const deadBytes = local.deadBytes();
+  expect(await erase(server)).toMatchObject({ erased: true });
+  expect(local.deadBytes()).toBeLessThanOrEqual(deadBytes - digest.size);
+  expect(await store.list({ limit: 10 })).toEqual([kept.digest]);
+});
+
+it('fails while an unreferenced blob is held', async () => {
+  const server = await runServer();
+  const { digest } = await server.store.write(Buffer.from('secret'), { collectable: true });
+  const release = server.store.hold(referrerOf([digest.hash]));
+  expect(await erase(server)).toMatchObject(refusal('still holds'));
+  release();
+  expect(await erase(server)).toMatchObject({ erased: true, blobs: 1 });
+});
+
+it.each(['a file', 'chunks'])('fails while a deleted blob is read from %s', async (form) => {
+  const server = await runServer();
+  const chunked = blobOfParts(0, 1, 2, 3, 4, 5, 6, 7, 8, 9);
+  if (form === 'chunks') await server.share(chunked);
+  const { digest } = form === 'chunks' ? chunked : await server.store.write(seededRandom(1).bytes(3 * 2 ** 20));
+  const handle = await server.store.open(digest.hash);
+  await server.store.delete([digest.hash]);
+  expect(await erase(server)).toMatchObject(refusal('being read'));
+  await handle!.close();
+  expect(await erase(server)).toMatchObject({ erased: true });
+  expect(await server.store.list({ limit: 10 })).toEqual([]);
+});
+
+const withNode = (node: Partial<OtherNode>): Partial<SavingsBackend> => {
+  const others = [{ nodeId: 'b', isOnline: true, ...node } as OtherNode];
+  return { replicas: () => ({ required: 1, others, ...noEdits, holdersOf: () => ['a'], drop: async () => {} }) };
+};
+const failing = (code: CairnError['code']) =>
+  withNode({ runStep: () => Promise.reject(new CairnError(code, 'no good')) });
+
+it.each([
+  { name: 'this replica is stale', adapted: { mayHaveMissedDeletes: () => true }, want: 'stale' },
+  { name: 'a node is offline', adapted: withNode({ isOnline: false }), want: 'b is offline' },
+  { name: 'a node does not respond', adapted: failing('unavailable'), want: 'b: no good' },
+  { name: 'a node fails', adapted: failing('internal'), want: 'b: no good' },
+  { name: 'a node lacks the step', adapted: failing('invalid_argument'), want: 'b: its release' },
+  { name: 'a node lacks all steps', adapted: failing('unimplemented'), want: 'b: its release' },
+])('fails if $name', async ({ adapted, want }) => {
+  const server = await runServer({ adaptBackend: (backend) => ({ ...backend, ...adapted }) });
+  expect(await erase(server)).toMatchObject(refusal(want));
+});
