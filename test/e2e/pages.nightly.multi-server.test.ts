@@ -366,8 +366,8 @@ describeWith('the examples of the manual', 'curl', curl, () => {
       const workstation = join(directory, 'workstation');
       const machines = [1, 2, 3];
       /** A step as machine `n` runs it. Each machine has its own loopback address and its own directories. */
-      const step = (text: string, n = 0) =>
-        exampleWith(text, 'docs/operating/cluster-with-tls.md')
+      const step = (text: string, n = 0, page = 'docs/operating/cluster-with-tls.md') =>
+        exampleWith(text, page)
           .replaceAll('10.0.0.', '127.0.0.')
           .replace(/:(9000|9100)\b/g, (_, port) => `:${port === '9000' ? clientPort : peerPort}`)
           .replaceAll('/etc/cairn', `../etc-${n}`)
@@ -400,6 +400,22 @@ describeWith('the examples of the manual', 'curl', curl, () => {
         nodes.push(await startMachine(1));
         await client('until cairn status; do sleep 1; done');
         expect((await client(`cairn cluster locate ${digest}`)).match(/\bpresent$/gm)).toHaveLength(3);
+
+        // The only admin's password is lost. Changing it has ended the saved login.
+        const recovery = (text: string) => step(text, 1, 'docs/operating/accounts.md');
+        const setPassword = recovery('user passwd root');
+        await client(`CAIRN_PASSWORD='${password}' command cairn user passwd root <<< 'a forgotten password'`);
+        await expect(client('cairn login --user root')).rejects.toMatchObject({ code: 1 });
+        await nodes.pop()!.stop();
+        await expect(shell('cairn user passwd root --data ../data-1')).rejects.toMatchObject({
+          stderr: expect.stringMatching(/--tls-client-account.*without those flags.*#a-lost-admin-password/s),
+        });
+        nodes.push(await start(`cd workstation\n${recovery('--tls-client-account')}`));
+        await shell(setPassword);
+        await nodes.pop()!.stop();
+        nodes.push(await startMachine(1));
+        await expect(shell(setPassword)).rejects.toMatchObject({ code: 1 });
+        await client('cairn login --user root\nuntil cairn status; do sleep 1; done');
 
         nodes.push(...(await Promise.all([4, 5].map(startMachine))));
         await expect.poll(async () => (await client('cairn cluster members')).match(/\tvoter$/gm)).toHaveLength(5);

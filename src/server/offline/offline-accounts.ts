@@ -41,7 +41,10 @@ export async function withOfflineAccounts<T>(
   if (await isRaftDirectory(data)) {
     throw new CairnError(
       'failed_precondition',
-      `the accounts of ${data} belong to a Raft group: an admin must change them through a running server`,
+      `the accounts of ${data} belong to a Raft group: an admin must change them through a running server. ` +
+        'If no admin can log in, restart one node with `--tls-client-ca CA --tls-client-account ADMIN`, ' +
+        'run `cairn user passwd ADMIN --cert FILE --key FILE` with a certificate of that CA, ' +
+        'and restart the node without those flags: see docs/operating/accounts.md#a-lost-admin-password',
     );
   }
   const hasMetadata = (await nodeFileSystem.list(data)).includes('meta');
