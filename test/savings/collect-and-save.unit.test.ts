@@ -5,6 +5,8 @@ import { CairnError } from '../../src/base/errors.js';
 import { collectAndSave } from '../../src/savings/collect-and-save.js';
 import type { OtherNode, SavingsBackend } from '../../src/savings/savings-backend.js';
 import { referrerOf } from '../../src/store/gc/retaining-store.js';
+import { damage } from '../fault/damage.js';
+import { emptyDisk } from '../fault/machine.js';
 import { seededRandom } from '../support/random.js';
 import { noEdits } from '../support/saving-server.js';
 import { blobOfParts, type RunningServer, runServer } from './running-server.js';
@@ -27,6 +29,17 @@ it('compacts a segment however little of it is dead', async () => {
   expect(await erase(server)).toMatchObject({ erased: true });
   expect(local.deadBytes()).toBeLessThanOrEqual(deadBytes - digest.size);
   expect(await store.list({ limit: 10 })).toEqual([kept.digest]);
+});
+
+it('fails while a damaged blob keeps its segment', async () => {
+  const disk = emptyDisk(1);
+  const server = await runServer({ disk });
+  const bytes = seededRandom(2).bytes(2000);
+  const { digest } = await server.store.write(bytes);
+  damage(disk, bytes);
+  expect(await erase(server)).toMatchObject(refusal('cairn scrub'));
+  await server.store.delete([digest.hash]);
+  expect(await erase(server)).toMatchObject({ erased: true });
 });
 
 it('fails while an unreferenced blob is held', async () => {

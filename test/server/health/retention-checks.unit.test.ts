@@ -18,7 +18,7 @@ function openCollector() {
   const collector = new Collector({
     clock,
     store: new MemoryStore(),
-    retaining: { sweep: async () => [] },
+    retaining: { findGarbage: async () => [], sweep: async () => [] },
     trust: {
       get state() {
         return state.isSuspended ? 'metadata-distrusted' : 'trusted';
