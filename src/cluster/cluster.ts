@@ -29,10 +29,20 @@ export interface ClusterInfo {
   readonly nodes: readonly NodeInfo[];
 }
 
+/** An address of another node that a node does not reach. */
+export interface BrokenLink {
+  readonly to: string;
+  readonly address: string;
+  /** Whether it is that node's Raft port. */
+  readonly isPeerPort: boolean;
+}
+
 /** The health of the deployment. Each call runs the checks again, and takes a few seconds at most. */
 export interface ClusterHealthSource {
   report(): Promise<HealthReport>;
   localConditions(): Promise<Condition[]>;
+  /** Tries the links from this node to the other online nodes. */
+  localBrokenLinks(): Promise<BrokenLink[]>;
   /** What would fail if the node were stopped now; empty if nothing would. `not_found` for an unknown node. */
   stopObstacles(nodeId: string): Promise<string[]>;
 }

@@ -71,7 +71,7 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
           ? { partitionsLeft: 1, waitsBecause: 'this server shares its blobs with no other node' }
           : drainProgress(node, { placement: map.placement, nodes: dataNodes(nodes.list(), clock.now()), replicas });
       const fields = { nodeId, partitionsLeft, waitsBecause };
-      if (partitionsLeft === 0) return log(`${nodeId} is empty, and can be stopped`, fields);
+      if (partitionsLeft === 0) return reportEmpty(context, nodeId, fields);
       if (waitsBecause !== undefined) {
         const message = `the drain of ${nodeId} waits: ${waitsBecause}`;
         if (wait) throw new CairnError('failed_precondition', message);
@@ -83,6 +83,18 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
       reported = partitionsLeft;
     }
   });
+}
+
+/** An empty node may still be needed for its vote. The drain has succeeded all the same. */
+async function reportEmpty({ client, signal, log }: CommandContext, nodeId: string, fields: object): Promise<void> {
+  const { obstacles } = await (await client.cluster()).checkStop(nodeId, signal).catch((error: unknown) => {
+    throwIfCanceled(signal);
+    return {
+      obstacles: [`the check has failed (${(error as Error).message}): run \`cairn cluster ok-to-stop ${nodeId}\``],
+    };
+  });
+  const verdict = obstacles.length === 0 ? 'and can be stopped' : `but do not stop it yet: ${obstacles.join('; ')}`;
+  log(`${nodeId} is empty, ${verdict}`, { ...fields, obstacles });
 }
 
 /** Throws `failed_precondition` if the node is online or may hold the last replica of a blob. */

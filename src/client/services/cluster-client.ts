@@ -4,6 +4,7 @@ import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Condition, HealthReport } from '../../base/monitoring/health.js';
+import type { BrokenLink } from '../../cluster/cluster.js';
 import {
   ClusterService,
   type Condition as ConditionMessage,
@@ -113,12 +114,19 @@ export class ClusterClient {
   /** Returns the responding node's health conditions and clock time. Servers before 0.3.0 report only readiness. */
   async nodeHealth(
     signal?: AbortSignal,
-    { withoutConditions = false } = {},
-  ): Promise<{ conditions: Condition[]; time?: number; nodeId?: string }> {
+    { withoutConditions = false, withLinks = false } = {},
+  ): Promise<{ conditions: Condition[]; time?: number; nodeId?: string; brokenLinks?: BrokenLink[] }> {
     const options = signal && { signal };
     try {
-      const { conditions, timeMs, nodeId } = await called(this.#service.getNodeHealth({ withoutConditions }, options));
-      return { conditions: conditions.map(decodeCondition), time: Number(timeMs), nodeId };
+      const request = { withoutConditions, withLinks };
+      const { conditions, timeMs, nodeId, links } = await called(this.#service.getNodeHealth(request, options));
+      const brokenLinks = links?.broken.map(({ to, address, isPeerPort }) => ({ to, address, isPeerPort }));
+      return {
+        conditions: conditions.map(decodeCondition),
+        time: Number(timeMs),
+        nodeId,
+        ...(brokenLinks && { brokenLinks }),
+      };
     } catch (error) {
       if (errorCode(error) !== 'unimplemented') throw error;
       const { status } = await called(this.#health.check({}, options));

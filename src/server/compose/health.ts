@@ -22,6 +22,7 @@ import { idleSecondsBounds } from '../../store/eviction/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { Cache } from '../backend/open-cache.js';
 import { engineOf, isStateless } from '../config/config.js';
+import { acceptsConnections } from '../health/broken-links.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import { DiskWatch } from '../health/disk-watch.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
@@ -79,6 +80,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
     nodes,
     members,
     isInOtherGroup,
+    acceptsConnections,
     isOnBucket,
     areStateless: isStateless(config),
     map: () => (replication?.isReplicated ? replication.map : undefined),

@@ -1,9 +1,10 @@
 // The health of a whole deployment, as any one of its nodes reports it. The metadata records a dead node only after
-// many missed heartbeats, and never a full disk, so a report queries every node for its own conditions. While this node
-// is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
+// many missed heartbeats, and never a full disk, so a report queries every node for its own conditions and links. While
+// this node is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import { resultWithin } from '../../base/async/result-within.js';
+import { SingleFlight } from '../../base/async/single-flight.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCode, errorReason } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
@@ -11,7 +12,7 @@ import { type Condition, type HealthPart, type HealthReport, healthReport } from
 import { wrongNode } from '../../base/network/recipient.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import { peerCertificateProblem } from '../../client/transport/connection-failure.js';
-import type { ClusterHealthSource } from '../../cluster/cluster.js';
+import type { BrokenLink, ClusterHealthSource } from '../../cluster/cluster.js';
 import { coordinatorIn } from '../../cluster/coordinator-election.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import { type Nodes, noNode } from '../../cluster/nodes.js';
@@ -20,6 +21,7 @@ import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Members } from '../../meta/raft/members.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
 import { hasSizeLimit } from '../config/shared-settings.js';
+import { brokenLinks, type LinkReports, linkConditions } from './broken-links.js';
 import type { HealthMonitor } from './health-monitor.js';
 import {
   addressAdvice,
@@ -30,11 +32,13 @@ import {
   voterConditions,
 } from './replica-conditions.js';
 import { settingConditions } from './setting-conditions.js';
-import { stopObstacles } from './stop-obstacles.js';
+import { type StopView, stopObstacles } from './stop-obstacles.js';
 
 const healthPeersConcurrencyMax = 32;
 /** The timeout for a node that is offline, and so will probably not respond. One that runs may wait for its checks. */
 const healthOfflinePeerMillisecondsMax = healthLimits.healthWaitMillisecondsMax + 500;
+/** The timeout of a node's own links. It must respond to a report before that has timed out. */
+const linkMillisecondsMax = healthLimits.healthPeerMillisecondsMax - 1000;
 /** The shortest pause between two rounds of calls for the metrics. */
 const linkCheckMilliseconds = 10_000;
 
@@ -47,20 +51,43 @@ export interface ClusterHealthDeps {
   readonly members: Pick<Members, 'list'> | undefined;
   /** See `OpenedMetadata`. */
   readonly isInOtherGroup?: ((nodeId: string) => Promise<boolean>) | undefined;
+  /** Tries the peer port of a Raft member. */
+  acceptsConnections(address: string, signal: AbortSignal): Promise<boolean>;
   readonly isOnBucket: boolean;
   readonly areStateless?: ClusterView['areStateless'];
   /** Undefined unless blobs are replicated over the nodes' disks. */
   map(): ClusterView['map'];
   /** Fetches a node's conditions and current time, and the id of the responder. Rejects if the node does not respond. */
-  healthOf(
-    nodeId: string,
-    signal: AbortSignal,
-    options: { readonly withoutConditions: boolean },
-  ): Promise<{ readonly conditions: readonly Condition[]; readonly time?: number; readonly nodeId?: string }>;
+  healthOf(nodeId: string, signal: AbortSignal, options: HealthQuery): Promise<NodeHealth>;
+}
+
+interface HealthQuery {
+  readonly withoutConditions?: boolean;
+  readonly withLinks?: boolean;
+}
+
+interface NodeHealth {
+  readonly conditions: readonly Condition[];
+  readonly time?: number;
+  readonly nodeId?: string;
+  readonly brokenLinks?: readonly BrokenLink[];
 }
 
 /** Each node's own conditions; a node that does not respond has no entry. */
 type Responses = ReadonlyMap<string, readonly Condition[]>;
+
+interface NodeResponse {
+  readonly own?: readonly Condition[];
+  readonly brokenLinks?: readonly BrokenLink[] | undefined;
+  /** What the call itself has shown. */
+  readonly ofLink: readonly Condition[];
+}
+
+/** The result of calling several nodes. */
+interface Round {
+  readonly responses: Responses;
+  readonly links: LinkReports;
+}
 
 const staleView: Omit<Condition, 'part'> = {
   code: 'cut_off',
@@ -98,8 +125,15 @@ function hasResponded(responses: Responses, nodeId: string): boolean {
   return responses.get(nodeId)?.every(({ code }) => !unansweredCodes.has(code)) === true;
 }
 
+function preventsVoting({ part, state, code }: Condition): boolean {
+  return state === 'failing' && (part === 'metadata' || part === 'server' || code === 'disk_stalled');
+}
+
 export class ClusterHealth implements ClusterHealthSource {
-  #round: Promise<Responses> | undefined;
+  #round: Promise<Round> | undefined;
+  readonly #linkTrial = new SingleFlight<BrokenLink[]>();
+  /** The result of the last trial. */
+  #brokenLinks: readonly BrokenLink[] = [];
   /** By node: what the last call to it has shown, apart from its own conditions. Undefined if it did not respond. */
   readonly #links = new Map<string, readonly Condition[] | undefined>();
   #linkCheck: { readonly at: number; readonly done: Promise<unknown> } | undefined;
@@ -110,8 +144,49 @@ export class ClusterHealth implements ClusterHealthSource {
     return (await this.deps.monitor.conditions(true)).filter(({ node }) => node !== undefined);
   }
 
+  localBrokenLinks(): Promise<BrokenLink[]> {
+    return this.#linkTrial.run('', () =>
+      this.#tryLinks(this.#others().filter((node) => node.isOnline && this.#isCheapToAsk(node))),
+    );
+  }
+
+  async #tryLinks(nodes: readonly ClusterNode[]): Promise<BrokenLink[]> {
+    const [{ responses }, toPeerPorts] = await Promise.all([
+      this.#queryNodes(nodes, linkMillisecondsMax, { withoutConditions: true }),
+      this.#tryPeerPorts(new Set(nodes.map(({ nodeId }) => nodeId))),
+    ]);
+    const silent = nodes.filter(({ nodeId }) => !hasResponded(responses, nodeId));
+    const broken = [
+      ...silent.map(({ nodeId, url }) => ({ to: nodeId, address: url, isPeerPort: false })),
+      ...toPeerPorts,
+    ];
+    this.#brokenLinks = broken;
+    return broken;
+  }
+
+  async #tryPeerPorts(names: ReadonlySet<string>): Promise<BrokenLink[]> {
+    const { nodeId, clock, acceptsConnections } = this.deps;
+    const members = await this.#members();
+    const isVoter = members?.some((member) => member.name === nodeId && member.isVoter);
+    // Two learners never call each other.
+    const peers = members?.filter((member) => names.has(member.name) && (isVoter || member.isVoter)) ?? [];
+    const timeouts = peers.map(() => new AbortController());
+    const cancel = clock.after(linkMillisecondsMax, () => {
+      for (const timeout of timeouts) timeout.abort();
+    });
+    const isOpen = await Promise.all(peers.map(({ address }, at) => acceptsConnections(address, timeouts[at]!.signal)));
+    cancel();
+    return peers.filter((_, at) => !isOpen[at]).map(({ name, address }) => ({ to: name, address, isPeerPort: true }));
+  }
+
+  /** A server before 0.9.0 would probe the bucket for each call. */
+  #isCheapToAsk(node: ClusterNode): boolean {
+    return !this.deps.isOnBucket || hasSizeLimit(node) !== undefined;
+  }
+
   async report(): Promise<HealthReport> {
-    return this.#reportOf(...(await Promise.all([this.#query(), this.#diagnoseOffline()])));
+    const [round, ofOffline] = await Promise.all([this.#query(), this.#diagnoseOffline()]);
+    return this.#reportOf(round, ofOffline.responses);
   }
 
   /**
@@ -119,12 +194,15 @@ export class ClusterHealth implements ClusterHealthSource {
    * probes no bucket, and does not wait for a node that is silent.
    */
   async localReport(): Promise<HealthReport> {
-    const { nodeId, nodes, monitor, clock, isOnBucket } = this.deps;
-    // A server before 0.9.0 would probe the bucket for each call.
-    const isAsked = (node: ClusterNode) => !isOnBucket || hasSizeLimit(node) !== undefined;
+    const { nodeId, nodes, monitor, clock } = this.deps;
+    const isAsked = (node: ClusterNode) => this.#isCheapToAsk(node);
     if (this.#linkCheck === undefined || clock.monotonic() - this.#linkCheck.at >= linkCheckMilliseconds) {
       for (const known of this.#links.keys()) if (nodes.find(known) === undefined) this.#links.delete(known);
-      const done = this.#queryNodes(this.#others().filter(isAsked), healthLimits.healthPeerMillisecondsMax, true);
+      const offline = this.#others().filter((node) => !node.isOnline && isAsked(node));
+      const done = Promise.all([
+        this.localBrokenLinks(),
+        this.#queryNodes(offline, healthLimits.healthPeerMillisecondsMax, { withoutConditions: true }),
+      ]);
       this.#linkCheck = { at: clock.monotonic(), done };
     }
     const checked = resultWithin(clock, healthLimits.healthWaitMillisecondsMax, this.#linkCheck.done);
@@ -139,7 +217,7 @@ export class ClusterHealth implements ClusterHealthSource {
       const found = isAsked(node) && this.#links.has(other) ? this.#links.get(other) : presumed;
       if (found !== undefined) (isOnline ? ofOnline : ofOffline).set(other, found);
     }
-    return this.#reportOf(ofOnline, ofOffline);
+    return this.#reportOf({ responses: ofOnline, links: new Map([[nodeId, this.#brokenLinks]]) }, ofOffline);
   }
 
   #others(): ClusterNode[] {
@@ -147,37 +225,31 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async stopObstacles(nodeId: string): Promise<string[]> {
-    const { nodes, rows, isOnBucket } = this.deps;
+    const { nodes, rows } = this.deps;
     if (nodes.find(nodeId) === undefined) throw noNode(nodeId);
     // A round that began before the call may have seen a node that the caller has stopped since.
     await this.#round;
-    const [responses, voters] = await Promise.all([this.#query(), this.#voters()]);
-    if (!rows.isCurrent) return [staleView.message];
-    const votes = (name: string) =>
-      hasResponded(responses, name) &&
-      !responses
-        .get(name)!
-        .some(
-          ({ part, state, code }) =>
-            state === 'failing' && (part === 'metadata' || part === 'server' || code === 'disk_stalled'),
-        );
-    return stopObstacles({ ...this.#viewOf(responses), voters, isOnBucket, votes }, nodeId);
+    const view = await this.#viewOf(await this.#query());
+    return rows.isCurrent ? stopObstacles(view, nodeId) : [staleView.message];
   }
 
   /** Undefined without a Raft group, or if its thread has failed. */
-  async #voters(): Promise<string[] | undefined> {
-    const members = await this.deps.members?.list().catch(() => undefined);
-    return members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
+  async #members() {
+    return this.deps.members?.list().catch(() => undefined);
   }
 
-  async #reportOf(responses: Responses, ofOffline: Responses = new Map()): Promise<HealthReport> {
-    const voters = (await this.#voters()) ?? [];
+  async #reportOf(round: Round, ofOffline: Responses): Promise<HealthReport> {
     const { monitor, rows } = this.deps;
+    const { responses } = round;
+    const forStops = await this.#viewOf(round);
     const view = {
-      ...this.#viewOf(responses),
+      ...forStops,
       runs: (name: string) => hasResponded(ofOffline, name),
       coordinatorId: coordinatorIn(rows)?.nodeId,
+      stopObstacles: (name: string) => stopObstacles(forStops, name),
     };
+    // Another condition has the cause if the wrong server has responded.
+    const links = linkConditions(view.brokenLinks.filter(({ to }) => !responses.has(to) || view.responds(to)));
     const parts: HealthPart[] = view.map === undefined ? ['nodes'] : ['nodes', 'replicas'];
     const silent = nodeConditions(view).filter(({ node }) => !view.responds(node!));
     const ofCluster = rows.isCurrent
@@ -185,23 +257,30 @@ export class ClusterHealth implements ClusterHealthSource {
           ...addressConditions(view),
           ...settingConditions(view.nodes),
           ...nodeConditions(view),
-          ...voterConditions(view, voters),
+          ...voterConditions(view, view.voters ?? []),
           ...replicaConditions(view),
         ]
       : [{ ...staleView, part: parts.at(-1)! }, ...silent];
     const ofNodes = [...new Map([...ofOffline, ...responses]).values()].flat();
-    return healthReport([...monitor.parts, ...parts], [...ofNodes, ...ofCluster]);
+    return healthReport([...monitor.parts, ...parts], [...ofNodes, ...links, ...ofCluster]);
   }
 
-  #viewOf(responses: Responses): ClusterView {
-    const { nodes, rows } = this.deps;
+  async #viewOf({ responses, links }: Round): Promise<StopView> {
+    const { nodes, rows, isOnBucket } = this.deps;
+    const voters = (await this.#members())?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
+    const responds = (name: string) => hasResponded(responses, name);
+    const tried = nodes.list().filter((node) => node.isOnline && this.#isCheapToAsk(node));
     const hasAlwaysBeenAlone = nodes.list().length <= 1 && (rows.get(placementKey)?.version ?? 0) <= 1;
     return {
       nodes: nodes.list(),
       map: this.deps.map(),
       areStateless: this.deps.areStateless,
       replicationFactor: hasAlwaysBeenAlone ? 1 : (settingsIn(rows)?.replicas ?? 1),
-      responds: (name) => hasResponded(responses, name),
+      voters,
+      isOnBucket,
+      brokenLinks: brokenLinks(links, new Set(tried.map(({ nodeId }) => nodeId)), responds),
+      responds,
+      votes: (name) => responds(name) && !responses.get(name)!.some(preventsVoting),
       acceptsWrites: (name) =>
         nodes.find(name)?.state !== 'maintenance' &&
         responses.get(name)?.some(({ refusesWrites, code }) => refusesWrites || code === 'draining') === false,
@@ -209,35 +288,33 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   /** Concurrent callers share one round. */
-  #query(): Promise<Responses> {
+  #query(): Promise<Round> {
     this.#round ??= this.#queryAll().finally(() => {
       this.#round = undefined;
     });
     return this.#round;
   }
 
-  async #queryAll(): Promise<Responses> {
+  async #queryAll(): Promise<Round> {
     const { nodeId, rows, monitor } = this.deps;
     // An offline node would only make every report wait for the timeout.
     const asked = this.#others().filter(({ isOnline }) => isOnline || !rows.isCurrent);
-    const [own, others] = await Promise.all([
+    const [own, ownLinks, { responses, links }] = await Promise.all([
       monitor.conditions(true),
-      this.#queryNodes(asked, healthLimits.healthPeerMillisecondsMax),
+      this.localBrokenLinks(),
+      this.#queryNodes(asked, healthLimits.healthPeerMillisecondsMax, { withLinks: true }),
     ]);
-    return new Map([[nodeId, own], ...others]);
+    return { responses: new Map([[nodeId, own], ...responses]), links: new Map([[nodeId, ownLinks], ...links]) };
   }
 
   /** A running server counts as offline if its disk, link or clock fails, or if it is in another cluster. The operator must learn which. */
-  #diagnoseOffline(): Promise<Responses> {
+  #diagnoseOffline(): Promise<Round> {
     const offline = this.#others().filter(({ isOnline }) => !isOnline);
     return this.#queryNodes(offline, healthOfflinePeerMillisecondsMax);
   }
 
-  async #queryNodes(
-    nodes: readonly ClusterNode[],
-    milliseconds: number,
-    withoutConditions = false,
-  ): Promise<Responses> {
+  async #queryNodes(nodes: readonly ClusterNode[], milliseconds: number, query: HealthQuery = {}): Promise<Round> {
+    const links = new Map<string, readonly BrokenLink[]>();
     const [waiting, responses] = [[...nodes], new Map<string, readonly Condition[]>()];
     const timeout = new AbortController();
     const cancel = this.deps.clock.after(milliseconds, () => timeout.abort());
@@ -245,34 +322,35 @@ export class ClusterHealth implements ClusterHealthSource {
       for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
         const { nodeId } = node;
         const about = (conditions: readonly Condition[]) => conditions.map((each) => ({ ...each, node: nodeId }));
-        const found = await this.#queryNode(node, timeout.signal, withoutConditions);
+        const found = await this.#queryNode(node, timeout.signal, query);
         this.#links.set(nodeId, found && about(found.ofLink));
         if (found !== undefined) responses.set(nodeId, about([...(found.own ?? []), ...found.ofLink]));
+        if (found?.brokenLinks !== undefined) links.set(nodeId, found.brokenLinks);
       }
     };
     await Promise.all(Array.from({ length: Math.min(waiting.length, healthPeersConcurrencyMax) }, queryEach));
     cancel();
-    return responses;
+    return { responses, links };
   }
 
   /** Undefined if the node does not respond. */
   async #queryNode(
     node: Pick<ClusterNode, 'nodeId' | 'url'>,
     signal: AbortSignal,
-    withoutConditions: boolean,
-  ): Promise<{ readonly own?: readonly Condition[]; readonly ofLink: readonly Condition[] } | undefined> {
+    query: HealthQuery,
+  ): Promise<NodeResponse | undefined> {
     const { nodeId, clock, healthOf, isInOtherGroup } = this.deps;
     const degraded = { part: 'nodes', state: 'degraded' } as const;
     const skew = { ...degraded, code: 'clock_skew', advice: 'synchronize the clocks, for example with NTP' };
     try {
-      const response = await healthOf(node.nodeId, signal, { withoutConditions });
-      const { conditions: own, time = clock.now(), nodeId: responder } = response;
+      const response = await healthOf(node.nodeId, signal, query);
+      const { conditions: own, time = clock.now(), nodeId: responder, brokenLinks } = response;
       // A node of release 0.8.0 or earlier responds to a call for any recipient.
       if (responder && responder !== node.nodeId) throw wrongNode(node.nodeId, responder);
       const difference = Math.abs(time - clock.now());
-      if (difference <= healthLimits.clockSkewMillisecondsMax) return { own, ofLink: [] };
+      if (difference <= healthLimits.clockSkewMillisecondsMax) return { own, brokenLinks, ofLink: [] };
       const message = `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}`;
-      return { own, ofLink: [{ ...skew, message }] };
+      return { own, brokenLinks, ofLink: [{ ...skew, message }] };
     } catch (error) {
       if (errorReason(error) === 'wrong_node') return { ofLink: [otherNode(node.url, error as Error)] };
       const problem = peerCertificateProblem(error);

@@ -10,6 +10,7 @@ import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
 import { lostPartitions } from '../../store/replicated/placement/lost-partitions.js';
 import { majority } from '../../store/replicated/placement/placement.js';
+import type { LinkBetween } from './broken-links.js';
 
 /** One node's current view of its cluster. */
 export interface ClusterView {
@@ -23,7 +24,10 @@ export interface ClusterView {
   /** Whether a node that has stopped leaves the list by itself. */
   readonly areStateless?: boolean | undefined;
   readonly coordinatorId?: string | undefined;
+  readonly brokenLinks: readonly LinkBetween[];
   responds(nodeId: string): boolean;
+  /** What would fail without the node. */
+  stopObstacles?(nodeId: string): readonly string[];
   /** Whether a node that is offline has responded nevertheless. */
   runs?(nodeId: string): boolean;
   /** Whether the node responds, has a writable disk, and is not in maintenance. */
@@ -92,7 +96,11 @@ export function nodeConditions(view: ClusterView): Condition[] {
         advice: obstacle === undefined ? advice : `the drain is blocked: ${obstacle}`,
       });
     } else if (state === 'draining' && responds(nodeId)) {
-      const advice = `stop it and run \`cairn cluster replace ${name}\`, or keep it with \`cairn cluster drain ${name} off\``;
+      const obstacles = view.stopObstacles?.(nodeId) ?? [];
+      const advice =
+        obstacles.length > 0
+          ? `do not stop it yet: ${obstacles.join('; ')}`
+          : `stop it and run \`cairn cluster replace ${name}\`, or keep it with \`cairn cluster drain ${name} off\``;
       found.push({ ...about, code: 'node_drained', message: 'the node is drained, and holds no replicas', advice });
     }
     return found;
@@ -117,6 +125,7 @@ export function replicaConditions({
   nodes,
   map,
   replicationFactor,
+  brokenLinks,
   responds,
   acceptsWrites,
 }: ClusterView): Condition[] {
@@ -158,8 +167,10 @@ export function replicaConditions({
   );
   if (repairing.length > 0 || map.withPreexistingBlobs.length > 0) {
     const message = `${repairing.length > 0 ? share(repairing.length) : 'some partitions'} have a replica that lacks blobs`;
-    const advice =
-      full.length > 0 ? makeSpace : 'wait: a running, writable node fetches its missing blobs automatically';
+    const withSpace = brokenLinks.some(({ isPeerPort }) => !isPeerPort)
+      ? 'repair the links that this report names; the replicas then recover automatically'
+      : 'wait: a running, writable node fetches its missing blobs automatically';
+    const advice = full.length > 0 ? makeSpace : withSpace;
     add({ code: 'stale_replicas', state: 'degraded', message, advice });
   }
   const fewest = Math.min(...new Set(partitions.map(({ replicas }) => replicas.filter(isKnown).length)));
@@ -185,7 +196,7 @@ function drainObstacle({ nodes, map, replicationFactor, responds }: ClusterView,
   return drainProgress({ nodeId, isOnline: responds(nodeId) }, facts).waitsBecause;
 }
 
-function partitionsOf(map: ClusterView['map'], nodeId: string): number {
+export function partitionsOf(map: ClusterView['map'], nodeId: string): number {
   const partitions = map?.placement.partitions ?? [];
   return partitions.filter(({ replicas, leaving }) => replicas.includes(nodeId) || leaving.includes(nodeId)).length;
 }

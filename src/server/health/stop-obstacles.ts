@@ -1,10 +1,11 @@
 // Decides whether a node can be stopped safely: afterwards every blob must still be readable, and every write must
-// still reach a quorum.
+// still reach a quorum. `ok-to-stop`, the end of a drain and `status` all give this answer.
 
 import { count } from '../../base/text/quantities.js';
+import { shellWord } from '../../base/text/shell-word.js';
 import { sharedAddresses } from '../../cluster/shared-addresses.js';
 import { majority } from '../../store/replicated/placement/placement.js';
-import type { ClusterView } from './replica-conditions.js';
+import { type ClusterView, partitionsOf } from './replica-conditions.js';
 
 export interface StopView extends ClusterView {
   /** The voters of the Raft group; undefined with other engines. */
@@ -22,11 +23,20 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
   const names = (nodeIds: Iterable<string>) => [...new Set(nodeIds)].sort().join(', ');
   if (nodes.length === 1) return [`${nodeId} is the only server`];
   const obstacles: string[] = [];
+  const hasReplicas = partitionsOf(map, nodeId) > 0;
 
   if (voters?.includes(nodeId) && new Set(voters.filter(isOther).filter(votes)).size <= voters.length / 2) {
     const unavailable = voters.filter(isOther).filter((name) => !votes(name));
     const cause = unavailable.length > 0 ? `unavailable: ${names(unavailable)}` : `it has only ${voters.length} voters`;
-    obstacles.push(`the Raft group would lose its majority (${cause})`);
+    const isDrained = nodes.some((node) => node.nodeId === nodeId && node.state === 'draining') && !hasReplicas;
+    const remedy =
+      isDrained && unavailable.length === 0 ? `: first run \`cairn cluster leave ${shellWord(nodeId)}\`` : '';
+    obstacles.push(`the Raft group would lose its majority (${cause})${remedy}`);
+  }
+  // The node may be what connects the others. On a bucket, only Raft needs their links.
+  if (hasReplicas || voters?.includes(nodeId)) {
+    const cut = view.brokenLinks.filter(({ from, to }) => isOther(from) && isOther(to));
+    obstacles.push(...new Set(cut.map(({ from, to }) => `${from} cannot reach ${to}`)));
   }
   if (isOnBucket) {
     if (!nodes.some((node) => isOther(node.nodeId) && acceptsWrites(node.nodeId))) {

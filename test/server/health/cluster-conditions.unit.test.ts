@@ -18,6 +18,8 @@ interface Situation {
   readonly full?: string;
   /** The nodes that have a load balancer's address. */
   readonly balanced?: string;
+  /** Each names the two ends of a broken link. */
+  readonly cut?: readonly string[];
   readonly states?: Readonly<Record<string, NodeState>>;
   readonly view?: Partial<StopView>;
 }
@@ -45,6 +47,7 @@ function viewOf(situation: Situation): StopView {
       onChange: () => () => {},
     },
     replicationFactor: 3,
+    brokenLinks: (situation.cut ?? []).map(([from, to]) => ({ from: from!, to: to!, address: '', isPeerPort: false })),
     responds,
     acceptsWrites: (name) => responds(name) && !full.includes(name) && states[name] !== 'maintenance',
     votes: responds,
@@ -116,6 +119,16 @@ it.each<Situation & { name: string; want: RegExp[] }>([
   { name: 'a node without replicas or a vote', replicas: 'bc', view: { voters: ['b', 'c'] }, silent: 'c', want: [] },
   { name: 'a group with two voters of one name', view: { voters: ['a', 'b', 'c', 'c'] }, want: [/majority/] },
   { name: 'five voters, one down', nodes: 'abcde', silent: 'e', want: [] },
+  { name: 'a broken link between the others', cut: ['bc'], want: [/^b cannot reach c$/] },
+  { name: 'broken links of its own', cut: ['ab', 'ca'], want: [] },
+  { name: 'a broken link that it has no part in', replicas: 'bc', view: { voters: ['b', 'c'] }, cut: ['bc'], want: [] },
+  {
+    name: 'a group of two, after its drain',
+    nodes: 'ab',
+    replicas: 'b',
+    states: { a: 'draining' },
+    want: [/only 2 voters\): first run `cairn cluster leave a`/],
+  },
   { name: 'two nodes with one address', balanced: 'bc', want: [/b, c have the same address/] },
   { name: 'a node at the address of a dead one', nodes: 'abcde', balanced: 'de', states: { e: 'offline' }, want: [] },
   { name: 'two nodes', nodes: 'ab', replicas: 'ab', want: [/only 2 voters/, /too few replicas/] },

@@ -48,6 +48,9 @@ const ofCluster: Readonly<Record<string, Situation>> = {
   orphaned_voter: {
     deps: { members: { list: async () => [{ id: 3, name: 'c', address: '', isVoter: true }] } },
   },
+  link_broken: {
+    deps: { members: { list: async () => [{ id: 2, name: 'b', address: 'b:9100', isVoter: true }] } },
+  },
   cut_off: { deps: { rows: { get: () => undefined, isCurrent: false } } },
   no_placement: { map: { placementRevision: 0 } },
   partitions_lost: { replicas: ['x', 'y'] },
@@ -77,6 +80,7 @@ async function exportedIn({ other, healthOf, replicas = ['a', 'b'], deps, map }:
     rows: { get: (key) => (key === 'cluster/settings' ? settings : undefined), isCurrent: true },
     nodes: { list: () => nodes, find: (nodeId) => nodes.find((each) => each.nodeId === nodeId) },
     members: undefined,
+    acceptsConnections: async () => false,
     isOnBucket: false,
     map: () => ({
       placement: { bits: 0, partitions: [{ replicas, joining: [], leaving: [] }] },

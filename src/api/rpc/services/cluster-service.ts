@@ -102,9 +102,17 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
         health: toHealthMessage(health),
       };
     },
-    async getNodeHealth({ withoutConditions }) {
-      const conditions = withoutConditions ? [] : (await deps.health.localConditions()).map(toConditionMessage);
-      return { conditions, nodeId: deps.nodeId, timeMs: BigInt(deps.clock.now()) };
+    async getNodeHealth({ withoutConditions, withLinks }) {
+      const [conditions, broken] = await Promise.all([
+        withoutConditions ? [] : deps.health.localConditions(),
+        withLinks ? deps.health.localBrokenLinks() : undefined,
+      ]);
+      return {
+        conditions: conditions.map(toConditionMessage),
+        nodeId: deps.nodeId,
+        timeMs: BigInt(deps.clock.now()),
+        ...(broken && { links: { broken } }),
+      };
     },
     getTime: () => ({ timeMs: BigInt(deps.clock.now()) }),
     async checkStop(request) {

@@ -36,6 +36,7 @@ beforeEach(async () => {
   const health = {
     report: async () => healthReport(['nodes'], []),
     localConditions: async () => [],
+    localBrokenLinks: async () => [],
     stopObstacles: async () => [],
   };
   const deps = {

@@ -1,0 +1,176 @@
+// Chaos test of the cluster's advice. Links break in one direction or on one port, and nodes freeze. If `status` says that all
+// is well, every node must accept writes. If `ok-to-stop` agrees, the test stops that node, and writes must continue.
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { expect } from 'vitest';
+import { runCairn } from '../support/cairn-process.js';
+import { type Chaos, itChaos } from '../support/it-random.js';
+import { withDirectory } from '../support/local-store.js';
+import {
+  type Host,
+  isInOwnNetwork,
+  losePackets,
+  makeHosts,
+  ownNetworks,
+  runInOwnNetwork,
+} from '../support/own-network.js';
+import { RaftProcesses } from '../support/raft-processes.js';
+import { type SeededRandom, seededRandom } from '../support/random.js';
+import { describeWith } from '../support/shared.js';
+
+interface Fault {
+  readonly what: string;
+  /** The two ends of a broken link. */
+  readonly pair?: readonly [string, string];
+  readonly frozen?: string;
+  /** Returns a function that heals the fault. */
+  begin(): () => void;
+}
+
+/** Long enough for a node without heartbeats to count as offline, in some turns. */
+const showMillisecondsMax = 15_000;
+const patiently = { interval: 500, timeout: 90_000 };
+/** Files in many partitions. */
+const writesCount = 8;
+const log = (event: string) => process.stderr.write(`${new Date().toISOString()} ${event}\n`);
+
+class Trial {
+  /** The content of each file whose write was acknowledged. */
+  readonly stored = new Map<string, string>();
+  #serial = 0;
+
+  constructor(
+    readonly group: RaftProcesses,
+    readonly hosts: readonly Host[],
+    readonly random: SeededRandom,
+  ) {}
+
+  /** Two followers of which neither coordinates, so that no heartbeat and no Raft message shows the fault. */
+  async quietPair(): Promise<[string, string]> {
+    const { group } = this;
+    const { stdout } = await runCairn(['meta', 'get', 'cluster/steward'], { server: group.urls[0] });
+    const [coordinator, leader] = [/"node":"(.*?)"/.exec(stdout)![1]!, (await group.leader())!];
+    if (leader !== coordinator) await runCairn(['cluster', 'transfer', coordinator], { server: group.urlOf(leader)! });
+    await group.settled();
+    return group.names.filter((name) => name !== coordinator).slice(0, 2) as [string, string];
+  }
+
+  cut(pair: readonly [string, string], port: number | undefined, isMutual: boolean): Fault {
+    const [from, to] = pair.map((name) => this.hosts[this.group.names.indexOf(name)]!) as [Host, Host];
+    return {
+      what: `${pair.join(isMutual ? ' <-> ' : ' -> ')} loses its packets to ${port ?? 'any port'}`,
+      pair,
+      begin() {
+        const ends = [losePackets(from, to, port), ...(isMutual ? [losePackets(to, from, port)] : [])];
+        return () => {
+          for (const end of ends) end();
+        };
+      },
+    };
+  }
+
+  randomFault(): Fault {
+    const { group, random } = this;
+    const name = random.pick(group.names);
+    const pair = [name, random.pick(group.names.filter((other) => other !== name))] as const;
+    if (random.chance(0.75)) return this.cut(pair, random.pick([undefined, 9000, 9100]), random.chance(0.5));
+    return {
+      what: `${name} freezes`,
+      frozen: name,
+      begin() {
+        group.signal(name, 'SIGSTOP');
+        return () => group.signal(name, 'SIGCONT');
+      },
+    };
+  }
+
+  async acceptsWrites(name: string): Promise<boolean> {
+    const write = async () => {
+      const [file, body] = [`file-${++this.#serial}`, `content ${this.#serial}`];
+      const request = { method: 'PUT', body, signal: AbortSignal.timeout(15_000) };
+      const isStored = (await fetch(`${this.group.urlOf(name)}/files/${file}`, request).catch(() => undefined))?.ok;
+      if (isStored) this.stored.set(file, body);
+      return isStored === true;
+    };
+    return (await Promise.all(Array.from({ length: writesCount }, write))).every(Boolean);
+  }
+
+  async expectWrites(names: readonly string[], why: string): Promise<void> {
+    for (const name of names) {
+      await expect
+        .poll(() => this.acceptsWrites(name), { message: `${name} accepts writes ${why}`, ...patiently })
+        .toBe(true);
+    }
+  }
+
+  async turn({ what, pair, frozen, begin }: Fault, preferred?: string): Promise<void> {
+    const { group, random } = this;
+    const awake = group.names.filter((name) => name !== frozen);
+    const asked = preferred ?? random.pick(awake);
+    const server = group.urlOf(asked)!;
+    log(`${what}; the leader is ${await group.leader()}, and the test asks ${asked}`);
+    const heal = begin();
+    let stopped: string | undefined;
+    try {
+      await pause(random.between(0, showMillisecondsMax));
+      const status = await runCairn(['status'], { server });
+      log(status.stdout);
+      if (status.code === 0) await this.expectWrites(group.names, 'while all is well');
+      const checks = await Promise.all(awake.map((name) => runCairn(['cluster', 'ok-to-stop', name], { server })));
+      log(checks.map(({ stdout, stderr }) => stdout + stderr).join(''));
+      const stoppable = awake.filter((_, at) => checks[at]!.code === 0);
+      if (stoppable.length > 0) {
+        stopped = stoppable.includes(preferred!) ? preferred! : random.pick(stoppable);
+        await group.kill(stopped, 'SIGTERM');
+        await this.expectWrites(
+          awake.filter((name) => name !== stopped),
+          `after the stop of ${stopped}`,
+        );
+      }
+      // A node that is cut off from the metadata rightly speaks only of itself.
+      if (!status.stdout.includes('is cut off from the metadata')) {
+        for (const name of pair ?? [frozen!]) expect(status.stdout, 'the report').toContain(name);
+      }
+      expect(status.code).not.toBe(0);
+    } finally {
+      heal();
+    }
+    if (stopped !== undefined) await group.start(stopped);
+    await group.settled();
+    await expect.poll(async () => (await runCairn(['status'], { server })).stdout, patiently).toContain('all is well');
+    await this.expectWrites(group.names, 'after the fault');
+  }
+}
+
+async function run(directory: string, { seed, seconds }: Chaos): Promise<void> {
+  const hosts = await makeHosts(3 + ((seed + 2) % 3));
+  const group = await RaftProcesses.startOn(hosts, directory);
+  const trial = new Trial(group, hosts, seededRandom(seed));
+  try {
+    const pair = await trial.quietPair();
+    await trial.turn(trial.cut(pair, undefined, true), await group.leader());
+    const until = Date.now() + 1000 * seconds;
+    for (let turn = 0; turn < 2 || Date.now() < until; turn++) await trial.turn(trial.randomFault());
+    for (const [file, content] of trial.stored) {
+      expect(await (await fetch(`${trial.random.pick(group.urls)}/files/${file}`)).text()).toBe(content);
+    }
+  } catch (error) {
+    log(group.names.map((name) => `${name}:\n${group.log(name)}`).join('\n'));
+    throw error;
+  } finally {
+    await group.stop();
+  }
+}
+
+const title = 'gives advice that is safe to follow while links are broken or a node is frozen';
+const defaultSeconds = 20;
+
+if (isInOwnNetwork) {
+  itChaos(title, defaultSeconds, (chaos) => withDirectory((directory) => run(directory, chaos)));
+} else {
+  describeWith('in a network namespace', 'root, unshare and ip', ownNetworks, () => {
+    itChaos(title, defaultSeconds, async (chaos) => {
+      expect(await runInOwnNetwork(import.meta.filename, chaos)).toBe(0);
+    });
+  });
+}
