@@ -1,5 +1,5 @@
-// Chaos test of the cluster's advice. Links break in one direction or on one port, and nodes freeze. If `status` says that all
-// is well, every node must accept writes. If `ok-to-stop` agrees, the test stops that node, and writes must continue.
+// Chaos test of the cluster's advice. Links break in one direction or on one port, and nodes freeze. `status` must say that all
+// is well only after the fault, and every node must then accept writes. If `ok-to-stop` agrees, the test stops that node, and writes must continue.
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'vitest';
@@ -31,12 +31,12 @@ interface Fault {
 const showMillisecondsMax = 15_000;
 const patiently = { interval: 500, timeout: 90_000 };
 /** Files in many partitions. */
-const writesCount = 8;
+const writesCount = 16;
 const log = (event: string) => process.stderr.write(`${new Date().toISOString()} ${event}\n`);
 
 class Trial {
-  /** The content of each file whose write was acknowledged. */
-  readonly stored = new Map<string, string>();
+  /** The files whose writes were acknowledged. Each has its name as its content. */
+  readonly stored: string[] = [];
   #serial = 0;
 
   constructor(
@@ -84,25 +84,21 @@ class Trial {
     };
   }
 
-  async acceptsWrites(name: string): Promise<boolean> {
-    const write = async () => {
-      const [file, body] = [`file-${++this.#serial}`, `content ${this.#serial}`];
-      const request = { method: 'PUT', body, signal: AbortSignal.timeout(15_000) };
-      const isStored = (await fetch(`${this.group.urlOf(name)}/files/${file}`, request).catch(() => undefined))?.ok;
-      if (isStored) this.stored.set(file, body);
-      return isStored === true;
-    };
-    return (await Promise.all(Array.from({ length: writesCount }, write))).every(Boolean);
-  }
-
+  /** A retry repeats the files that have failed, since other content could avoid a partition without a quorum. */
   async expectWrites(names: readonly string[], why: string): Promise<void> {
     for (const name of names) {
-      await expect
-        .poll(() => this.acceptsWrites(name), { message: `${name} accepts writes ${why}`, ...patiently })
-        .toBe(true);
+      const left = new Set(Array.from({ length: writesCount }, () => `file-${++this.#serial}`));
+      const write = async (file: string) => {
+        const request = { method: 'PUT', body: file, signal: AbortSignal.timeout(15_000) };
+        const response = await fetch(`${this.group.urlOf(name)}/files/${file}`, request).catch(() => undefined);
+        if (response?.ok && left.delete(file)) this.stored.push(file);
+      };
+      const writeRest = () => Promise.all([...left].map(write)).then(() => [...left]);
+      await expect.poll(writeRest, { message: `what ${name} has not stored ${why}`, ...patiently }).toEqual([]);
     }
   }
 
+  /** `preferred` is the node to ask, and to stop if possible. */
   async turn({ what, pair, frozen, begin }: Fault, preferred?: string): Promise<void> {
     const { group, random } = this;
     const awake = group.names.filter((name) => name !== frozen);
@@ -115,7 +111,6 @@ class Trial {
       await pause(random.between(0, showMillisecondsMax));
       const status = await runCairn(['status'], { server });
       log(status.stdout);
-      if (status.code === 0) await this.expectWrites(group.names, 'while all is well');
       const checks = await Promise.all(awake.map((name) => runCairn(['cluster', 'ok-to-stop', name], { server })));
       log(checks.map(({ stdout, stderr }) => stdout + stderr).join(''));
       const stoppable = awake.filter((_, at) => checks[at]!.code === 0);
@@ -131,14 +126,15 @@ class Trial {
       if (!status.stdout.includes('is cut off from the metadata')) {
         for (const name of pair ?? [frozen!]) expect(status.stdout, 'the report').toContain(name);
       }
-      expect(status.code).not.toBe(0);
+      expect(status.code, 'the exit code of status').not.toBe(0);
+      if (preferred !== undefined) expect(stoppable).toEqual(pair);
     } finally {
       heal();
     }
     if (stopped !== undefined) await group.start(stopped);
     await group.settled();
     await expect.poll(async () => (await runCairn(['status'], { server })).stdout, patiently).toContain('all is well');
-    await this.expectWrites(group.names, 'after the fault');
+    await this.expectWrites(group.names, 'while all is well');
   }
 }
 
@@ -151,8 +147,8 @@ async function run(directory: string, { seed, seconds }: Chaos): Promise<void> {
     await trial.turn(trial.cut(pair, undefined, true), await group.leader());
     const until = Date.now() + 1000 * seconds;
     for (let turn = 0; turn < 2 || Date.now() < until; turn++) await trial.turn(trial.randomFault());
-    for (const [file, content] of trial.stored) {
-      expect(await (await fetch(`${trial.random.pick(group.urls)}/files/${file}`)).text()).toBe(content);
+    for (const file of trial.stored) {
+      expect(await (await fetch(`${trial.random.pick(group.urls)}/files/${file}`)).text()).toBe(file);
     }
   } catch (error) {
     log(group.names.map((name) => `${name}:\n${group.log(name)}`).join('\n'));

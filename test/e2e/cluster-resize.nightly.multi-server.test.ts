@@ -35,6 +35,9 @@ it('keeps its files and accepts writes at every size', { timeout: 900_000 }, asy
       stderr: expect.stringContaining(verdict),
     });
     if (remaining === 1) {
+      // The harder case: the leader leaves.
+      if ((await group.leader()) !== name) await cluster('transfer', name);
+      await expect.poll(() => group.leader(), patiently).toBe(name);
       expect((await runCairn(['status'], { server })).stdout).toContain(verdict);
       expect((await cluster('ok-to-stop', name)).stdout).toContain(verdict);
       expect(await cluster('leave', name)).toMatchObject({ code: 0 });

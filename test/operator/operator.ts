@@ -176,15 +176,13 @@ export class Operator<S extends Setup = Setup> {
 
   /** Waits until status reports one of the conditions, and returns the arguments of the advised command that matches. */
   async advice(codes: readonly string[], command: RegExp): Promise<string[]> {
-    let advice: string | undefined;
-    await this.until(`status reports ${codes.join(' or ')}`, async () => {
-      advice = (await this.problems()).find(({ code }) => codes.includes(code))?.advice;
-      return advice !== undefined;
+    let found: string | undefined;
+    await this.until(`status reports ${codes.join(' or ')}, and advises a command like ${command}`, async () => {
+      const advice = (await this.problems()).find(({ code }) => codes.includes(code))?.advice ?? '';
+      found = [...advice.matchAll(/`cairn ([^`]+)`/g)].map(([, args]) => args!).find((args) => command.test(args));
+      return found !== undefined;
     });
-    const commands = [...advice!.matchAll(/`cairn ([^`]+)`/g)].map(([, args]) => args!);
-    const found = commands.find((args) => command.test(args));
-    if (found === undefined) throw new Error(`status advises no command like ${command}: ${advice}`);
-    return found.split(' ');
+    return found!.split(' ');
   }
 
   /** Runs the advised command. */

@@ -26,6 +26,7 @@ import { possibleReplicas } from '../../store/replicated/placement/placement-tar
 import type { CommandContext } from '../command/command-context.js';
 import { blobsOf } from '../command/digest-argument.js';
 import { withFileClient } from '../command/with-service.js';
+import { checkStop } from '../status/cluster-status.js';
 import { count, formatBytes } from '../terminal/format.js';
 
 /** How often a command polls a drain that it waits for. */
@@ -86,12 +87,11 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
 }
 
 /** An empty node may still be needed for its vote. The drain has succeeded all the same. */
-async function reportEmpty({ client, signal, log }: CommandContext, nodeId: string, fields: object): Promise<void> {
-  const { obstacles } = await (await client.cluster()).checkStop(nodeId, signal).catch((error: unknown) => {
+async function reportEmpty(context: CommandContext, nodeId: string, fields: object): Promise<void> {
+  const { signal, log } = context;
+  const { obstacles } = await checkStop(context, nodeId).catch((error: unknown) => {
     throwIfCanceled(signal);
-    return {
-      obstacles: [`the check has failed (${(error as Error).message}): run \`cairn cluster ok-to-stop ${nodeId}\``],
-    };
+    return { obstacles: [`the check has failed: ${(error as Error).message}`] };
   });
   const verdict = obstacles.length === 0 ? 'and can be stopped' : `but do not stop it yet: ${obstacles.join('; ')}`;
   log(`${nodeId} is empty, ${verdict}`, { ...fields, obstacles });

@@ -67,20 +67,12 @@ export async function okToStop(
   nodeId: string | undefined,
   waitMilliseconds: number,
 ): Promise<void> {
-  const { client, clock, signal, output, json, endWith } = context;
-  const cluster = await client.cluster();
+  const { clock, signal, output, json, endWith } = context;
   const deadline = clock.monotonic() + waitMilliseconds;
-  const check = async () => (await ask()) ?? { nodeId: nodeId ?? 'the server', obstacles: [silence] };
-  const ask = () =>
-    inTime(context, (timeout) => cluster.checkStop(nodeId, timeout)).catch((cause: unknown) => {
-      if (errorCode(cause) !== 'unimplemented') throw cause;
-      const message = 'this server does not support ok-to-stop: use --server with a node that runs 0.3.0 or later';
-      throw new CairnError('unimplemented', message, { cause });
-    });
-  let result = await check();
+  let result = await checkStop(context, nodeId);
   while (result.obstacles.length > 0 && clock.monotonic() < deadline) {
     await sleep(clock, healthLimits.healthCheckMilliseconds, signal);
-    result = await check();
+    result = await checkStop(context, nodeId);
   }
   const { obstacles } = result;
   const name = formatPath(result.nodeId);
@@ -88,4 +80,18 @@ export async function okToStop(
   else if (obstacles.length === 0) output.line(`${name} can be stopped`);
   else output.line(escapeControls(`do not stop ${name}: ${obstacles.join('; ')}`));
   if (obstacles.length > 0) endWith(exitCodes.unwell);
+}
+
+/** A server that does not respond in time is an obstacle too. */
+export async function checkStop(
+  context: CommandContext,
+  nodeId: string | undefined,
+): Promise<{ nodeId: string; obstacles: string[] }> {
+  const cluster = await context.client.cluster();
+  const result = await inTime(context, (timeout) => cluster.checkStop(nodeId, timeout)).catch((cause: unknown) => {
+    if (errorCode(cause) !== 'unimplemented') throw cause;
+    const message = 'this server does not support ok-to-stop: use --server with a node that runs 0.3.0 or later';
+    throw new CairnError('unimplemented', message, { cause });
+  });
+  return result ?? { nodeId: nodeId ?? 'the server', obstacles: [silence] };
 }

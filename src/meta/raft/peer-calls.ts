@@ -147,6 +147,18 @@ export async function isOtherGroupAt({ links, signal, secret = '' }: PeerContext
   }
 }
 
+/** Whether a new connection to the address reaches this member in time. Never rejects. */
+export async function isMemberAt(
+  { links, signal, secret = '' }: PeerContext,
+  { id }: Member,
+  address: string,
+  timeoutMs: number,
+): Promise<boolean> {
+  const options = { signal, headers: { [secretHeader]: secret }, timeoutMs };
+  const response = await links.callAnew(address, (client) => client.hello({}, options)).catch(() => undefined);
+  return response?.member?.id === BigInt(id);
+}
+
 /** Requests a membership change from each address in turn, until one succeeds. */
 export async function requestChange(
   { links, signal }: PeerContext,

@@ -90,6 +90,12 @@ export class PeerLinks {
     return this.#connectionTo(address).client;
   }
 
+  /** Calls over a connection of its own. An idle one would fail for minutes after its link has returned. */
+  async callAnew<T>(address: string, call: (client: Client<typeof PeerService>) => Promise<T>): Promise<T> {
+    const { client, sessions } = connect(address, this.deps.tls);
+    return call(client).finally(() => sessions.abort());
+  }
+
   #connectionTo(address: string): Connection {
     let connection = this.#connections.get(address);
     if (connection === undefined) {

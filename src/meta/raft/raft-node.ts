@@ -28,7 +28,7 @@ import { KvStateMachine } from './kv-state-machine.js';
 import { chooseOwnAddress, followAddresses, MemberAddresses } from './member-addresses.js';
 import { type NodeIdentity, openNodeFile, writeNodeFile } from './node-file.js';
 import { type OwnFault, watchOwnFault } from './own-fault.js';
-import { isOtherGroupAt } from './peer-calls.js';
+import { isMemberAt, isOtherGroupAt } from './peer-calls.js';
 import { PeerLinks, type PeerTls } from './peer-links.js';
 import { listenToPeers, type PeerListener } from './peer-listener.js';
 import type { MemberRequest, PeerHost } from './peer-service.js';
@@ -302,6 +302,20 @@ export class RaftNode implements PeerHost {
   async isInOtherGroup(name: string): Promise<boolean> {
     const member = this.group!.members.find((each) => each.name === name);
     return member !== undefined && isOtherGroupAt(this.#joinContext().context, this.#addressOf(member.id)!);
+  }
+
+  /** Calls those of the named members that this node may need, and returns the ones that do not respond in time. */
+  async unreachedPeers(names: readonly string[], milliseconds: number): Promise<{ name: string; address: string }[]> {
+    const { members, configuration } = this.group!;
+    const votes = ({ id }: Member) => configuration.voters.includes(id);
+    // Two learners never call each other.
+    const peers = members.filter((member) => names.includes(member.name) && (votes(this.self) || votes(member)));
+    const { context } = this.#joinContext();
+    const unreached = peers.map(async (member) => {
+      const address = this.#addressOf(member.id)!;
+      return (await isMemberAt(context, member, address, milliseconds)) ? [] : [{ name: member.name, address }];
+    });
+    return (await Promise.all(unreached)).flat();
   }
 
   #reportWaiting(): void {

@@ -79,6 +79,8 @@ export interface OpenedMetadata {
   /** Set for a Raft group. Whether a node of another group responds at the peer address of this member. */
   readonly isInOtherGroup?: ((name: string) => Promise<boolean>) | undefined;
   /** Set for a Raft group. */
+  readonly unreachedPeers?: RaftThread['unreachedPeers'] | undefined;
+  /** Set for a Raft group. */
   readonly changedKeys?: RaftThread['changedKeys'] | undefined;
   /** Set for a Raft group with mutual TLS. */
   readonly peerCertificates?: Pick<CertificateFiles, 'validity' | 'reload'> | undefined;

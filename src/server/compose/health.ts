@@ -22,7 +22,6 @@ import { idleSecondsBounds } from '../../store/eviction/eviction-counts.js';
 import type { Scrubbing } from '../backend/backend.js';
 import type { Cache } from '../backend/open-cache.js';
 import { engineOf, isStateless } from '../config/config.js';
-import { acceptsConnections } from '../health/broken-links.js';
 import { ClusterHealth } from '../health/cluster-health.js';
 import { DiskWatch } from '../health/disk-watch.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
@@ -51,7 +50,7 @@ export interface HealthDeps extends Foundation {
 export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const { config, clock, monitor, backend, cache, scrub } = deps;
   const { replication } = backend;
-  const { members, isInOtherGroup, healthChecks } = deps.metadata;
+  const { members, isInOtherGroup, unreachedPeers, healthChecks } = deps.metadata;
   const { rows, nodes, peers } = deps.nodeView;
   const isOnBucket = config.bucket !== undefined;
   const isReplicated = () => replication?.isReplicated === true && nodes.list().length > 1;
@@ -80,7 +79,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
     nodes,
     members,
     isInOtherGroup,
-    acceptsConnections,
+    unreachedPeers,
     isOnBucket,
     areStateless: isStateless(config),
     map: () => (replication?.isReplicated ? replication.map : undefined),

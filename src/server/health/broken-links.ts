@@ -1,7 +1,6 @@
 // Links between two running nodes that do not work. Each node tries its own links when a report asks for them, because two
 // followers may not use theirs until one of them leads.
 
-import { connect } from 'node:net';
 import type { Condition } from '../../base/monitoring/health.js';
 import type { BrokenLink } from '../../cluster/cluster.js';
 
@@ -10,19 +9,6 @@ export type LinkReports = ReadonlyMap<string, readonly BrokenLink[]>;
 
 export interface LinkBetween extends BrokenLink {
   readonly from: string;
-}
-
-/** Whether a connection to `HOST:PORT` opens before the signal aborts. */
-export function acceptsConnections(address: string, signal: AbortSignal): Promise<boolean> {
-  const colon = address.lastIndexOf(':');
-  const [host, port] = [address.slice(0, colon).replace(/[[\]]/g, ''), Number(address.slice(colon + 1))];
-  return new Promise((resolve) => {
-    const socket = connect({ host, port, signal }, () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.on('error', () => resolve(false));
-  });
 }
 
 /**
@@ -55,7 +41,8 @@ export function linkConditions(links: readonly LinkBetween[]): Condition[] {
       state: 'degraded',
       node: from,
       message: `${from} cannot reach ${targets.join(' or ')}`,
-      advice: `check the network and the firewall between these nodes, and stop no other node until then`,
+      advice:
+        'check the network and the firewall between these nodes, and their certificates; stop no other node until then',
     };
   });
 }

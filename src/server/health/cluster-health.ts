@@ -2,6 +2,7 @@
 // many missed heartbeats, and never a full disk, so a report queries every node for its own conditions and links. While
 // this node is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
+import { setMaxListeners } from 'node:events';
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
@@ -19,6 +20,7 @@ import { type Nodes, noNode } from '../../cluster/nodes.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Members } from '../../meta/raft/members.js';
+import type { RaftNode } from '../../meta/raft/raft-node.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
 import { hasSizeLimit } from '../config/shared-settings.js';
 import { brokenLinks, type LinkReports, linkConditions } from './broken-links.js';
@@ -34,11 +36,11 @@ import {
 import { settingConditions } from './setting-conditions.js';
 import { type StopView, stopObstacles } from './stop-obstacles.js';
 
-const healthPeersConcurrencyMax = 32;
 /** The timeout for a node that is offline, and so will probably not respond. One that runs may wait for its checks. */
 const healthOfflinePeerMillisecondsMax = healthLimits.healthWaitMillisecondsMax + 500;
-/** The timeout of a node's own links. It must respond to a report before that has timed out. */
-const linkMillisecondsMax = healthLimits.healthPeerMillisecondsMax - 1000;
+/** The timeout of a node's own links, and that of a call which waits for them. */
+const linkMillisecondsMax = 3000;
+const withLinksMillisecondsMax = healthLimits.healthPeerMillisecondsMax + 1000;
 /** The shortest pause between two rounds of calls for the metrics. */
 const linkCheckMilliseconds = 10_000;
 
@@ -51,8 +53,7 @@ export interface ClusterHealthDeps {
   readonly members: Pick<Members, 'list'> | undefined;
   /** See `OpenedMetadata`. */
   readonly isInOtherGroup?: ((nodeId: string) => Promise<boolean>) | undefined;
-  /** Tries the peer port of a Raft member. */
-  acceptsConnections(address: string, signal: AbortSignal): Promise<boolean>;
+  readonly unreachedPeers?: RaftNode['unreachedPeers'] | undefined;
   readonly isOnBucket: boolean;
   readonly areStateless?: ClusterView['areStateless'];
   /** Undefined unless blobs are replicated over the nodes' disks. */
@@ -151,32 +152,19 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async #tryLinks(nodes: readonly ClusterNode[]): Promise<BrokenLink[]> {
-    const [{ responses }, toPeerPorts] = await Promise.all([
+    const names = nodes.map(({ nodeId }) => nodeId);
+    const [{ responses }, peers = []] = await Promise.all([
       this.#queryNodes(nodes, linkMillisecondsMax, { withoutConditions: true }),
-      this.#tryPeerPorts(new Set(nodes.map(({ nodeId }) => nodeId))),
+      // Another condition reports a Raft thread that has failed.
+      this.deps.unreachedPeers?.(names, linkMillisecondsMax).catch(() => []),
     ]);
     const silent = nodes.filter(({ nodeId }) => !hasResponded(responses, nodeId));
     const broken = [
       ...silent.map(({ nodeId, url }) => ({ to: nodeId, address: url, isPeerPort: false })),
-      ...toPeerPorts,
+      ...peers.map(({ name, address }) => ({ to: name, address, isPeerPort: true })),
     ];
     this.#brokenLinks = broken;
     return broken;
-  }
-
-  async #tryPeerPorts(names: ReadonlySet<string>): Promise<BrokenLink[]> {
-    const { nodeId, clock, acceptsConnections } = this.deps;
-    const members = await this.#members();
-    const isVoter = members?.some((member) => member.name === nodeId && member.isVoter);
-    // Two learners never call each other.
-    const peers = members?.filter((member) => names.has(member.name) && (isVoter || member.isVoter)) ?? [];
-    const timeouts = peers.map(() => new AbortController());
-    const cancel = clock.after(linkMillisecondsMax, () => {
-      for (const timeout of timeouts) timeout.abort();
-    });
-    const isOpen = await Promise.all(peers.map(({ address }, at) => acceptsConnections(address, timeouts[at]!.signal)));
-    cancel();
-    return peers.filter((_, at) => !isOpen[at]).map(({ name, address }) => ({ to: name, address, isPeerPort: true }));
   }
 
   /** A server before 0.9.0 would probe the bucket for each call. */
@@ -233,11 +221,6 @@ export class ClusterHealth implements ClusterHealthSource {
     return rows.isCurrent ? stopObstacles(view, nodeId) : [staleView.message];
   }
 
-  /** Undefined without a Raft group, or if its thread has failed. */
-  async #members() {
-    return this.deps.members?.list().catch(() => undefined);
-  }
-
   async #reportOf(round: Round, ofOffline: Responses): Promise<HealthReport> {
     const { monitor, rows } = this.deps;
     const { responses } = round;
@@ -267,9 +250,12 @@ export class ClusterHealth implements ClusterHealthSource {
 
   async #viewOf({ responses, links }: Round): Promise<StopView> {
     const { nodes, rows, isOnBucket } = this.deps;
-    const voters = (await this.#members())?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
+    // Undefined without a Raft group, or if its thread has failed.
+    const members = await this.deps.members?.list().catch(() => undefined);
+    const voters = members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
     const responds = (name: string) => hasResponded(responses, name);
-    const tried = nodes.list().filter((node) => node.isOnline && this.#isCheapToAsk(node));
+    // The others try the nodes that are online, which a stale list does not tell.
+    const tried = nodes.list().filter((node) => rows.isCurrent && node.isOnline && this.#isCheapToAsk(node));
     const hasAlwaysBeenAlone = nodes.list().length <= 1 && (rows.get(placementKey)?.version ?? 0) <= 1;
     return {
       nodes: nodes.list(),
@@ -302,7 +288,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const [own, ownLinks, { responses, links }] = await Promise.all([
       monitor.conditions(true),
       this.localBrokenLinks(),
-      this.#queryNodes(asked, healthLimits.healthPeerMillisecondsMax, { withLinks: true }),
+      this.#queryNodes(asked, withLinksMillisecondsMax, { withLinks: true }),
     ]);
     return { responses: new Map([[nodeId, own], ...responses]), links: new Map([[nodeId, ownLinks], ...links]) };
   }
@@ -315,20 +301,21 @@ export class ClusterHealth implements ClusterHealthSource {
 
   async #queryNodes(nodes: readonly ClusterNode[], milliseconds: number, query: HealthQuery = {}): Promise<Round> {
     const links = new Map<string, readonly BrokenLink[]>();
-    const [waiting, responses] = [[...nodes], new Map<string, readonly Condition[]>()];
+    const responses = new Map<string, readonly Condition[]>();
     const timeout = new AbortController();
+    setMaxListeners(0, timeout.signal);
     const cancel = this.deps.clock.after(milliseconds, () => timeout.abort());
-    const queryEach = async () => {
-      for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
+    // All at once, because a single silent node makes each call with links wait.
+    await Promise.all(
+      nodes.map(async (node) => {
         const { nodeId } = node;
         const about = (conditions: readonly Condition[]) => conditions.map((each) => ({ ...each, node: nodeId }));
         const found = await this.#queryNode(node, timeout.signal, query);
         this.#links.set(nodeId, found && about(found.ofLink));
         if (found !== undefined) responses.set(nodeId, about([...(found.own ?? []), ...found.ofLink]));
         if (found?.brokenLinks !== undefined) links.set(nodeId, found.brokenLinks);
-      }
-    };
-    await Promise.all(Array.from({ length: Math.min(waiting.length, healthPeersConcurrencyMax) }, queryEach));
+      }),
+    );
     cancel();
     return { responses, links };
   }

@@ -23,18 +23,18 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
   const names = (nodeIds: Iterable<string>) => [...new Set(nodeIds)].sort().join(', ');
   if (nodes.length === 1) return [`${nodeId} is the only server`];
   const obstacles: string[] = [];
-  const hasReplicas = partitionsOf(map, nodeId) > 0;
 
   if (voters?.includes(nodeId) && new Set(voters.filter(isOther).filter(votes)).size <= voters.length / 2) {
     const unavailable = voters.filter(isOther).filter((name) => !votes(name));
     const cause = unavailable.length > 0 ? `unavailable: ${names(unavailable)}` : `it has only ${voters.length} voters`;
-    const isDrained = nodes.some((node) => node.nodeId === nodeId && node.state === 'draining') && !hasReplicas;
+    const isDrained =
+      nodes.some((node) => node.nodeId === nodeId && node.state === 'draining') && partitionsOf(map, nodeId) === 0;
     const remedy =
       isDrained && unavailable.length === 0 ? `: first run \`cairn cluster leave ${shellWord(nodeId)}\`` : '';
     obstacles.push(`the Raft group would lose its majority (${cause})${remedy}`);
   }
   // The node may be what connects the others. On a bucket, only Raft needs their links.
-  if (hasReplicas || voters?.includes(nodeId)) {
+  if (!isOnBucket || voters?.includes(nodeId)) {
     const cut = view.brokenLinks.filter(({ from, to }) => isOther(from) && isOther(to));
     obstacles.push(...new Set(cut.map(({ from, to }) => `${from} cannot reach ${to}`)));
   }

@@ -15,6 +15,7 @@ export interface RaftThread {
   readonly members: Members;
   /** See `RaftNode`. */
   isInOtherGroup(name: string): Promise<boolean>;
+  readonly unreachedPeers: RaftServices['node']['unreachedPeers'];
   readonly changedKeys: RaftServices['node']['changedKeys'];
 }
 
@@ -84,6 +85,7 @@ export async function startRaftThread(deps: RaftThreadDeps): Promise<RaftThread>
     kv: { ...kvProxy(channel.proxy('kv')), close },
     members: channel.proxy('members'),
     isInOtherGroup: node.isInOtherGroup,
+    unreachedPeers: node.unreachedPeers,
     changedKeys: node.changedKeys,
   };
 }

@@ -34,6 +34,7 @@ export interface RaftServices {
     open(): Promise<void>;
     renew(tls: PeerTls): void;
     isInOtherGroup(name: string): Promise<boolean>;
+    unreachedPeers: RaftNode['unreachedPeers'];
     changedKeys: RaftKv['changedKeys'];
     close(): Promise<void>;
   };
@@ -112,6 +113,7 @@ channel.expose('node', {
   },
   renew: (tls) => renewals.emit(tls),
   isInOtherGroup: (name) => node!.isInOtherGroup(name),
+  unreachedPeers: (...query) => node!.unreachedPeers(...query),
   changedKeys: (after) => kv!.changedKeys(after),
   async close() {
     stop.abort();

@@ -1,8 +1,5 @@
-import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
 import { expect, it } from 'vitest';
 import type { ClusterNode } from '../../../src/cluster/node-rows.js';
-import { acceptsConnections } from '../../../src/server/health/broken-links.js';
 import { ClusterHealth } from '../../../src/server/health/cluster-health.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
@@ -12,12 +9,11 @@ interface Network {
   readonly down?: string;
   /** The nodes that ignore the request for their links. */
   readonly old?: string;
-  readonly learners?: string;
   readonly draining?: string;
 }
 
 /** The nodes a, b and c, which call each other. */
-function clusterOf({ cut = [], down = '', old = '', learners = '', draining = '' }: Network, names = 'abc') {
+function clusterOf({ cut = [], down = '', old = '', draining = '' }: Network, names = 'abc') {
   const nodes = [...names].map((nodeId): ClusterNode => {
     const state = nodeId === draining ? 'draining' : 'online';
     const common = { zone: '', capacityBytes: 1, since: 0, isOnline: true, capabilities: [] };
@@ -27,7 +23,7 @@ function clusterOf({ cut = [], down = '', old = '', learners = '', draining = ''
     id,
     name,
     address: `${name}:9100`,
-    isVoter: !learners.includes(name),
+    isVoter: true,
   }));
   const replicas = [...names].filter((name) => name !== draining);
   const placement = { bits: 0, partitions: [{ replicas, joining: [], leaving: [] }] };
@@ -47,7 +43,10 @@ function clusterOf({ cut = [], down = '', old = '', learners = '', draining = ''
         isStale: () => false,
         onChange: () => () => {},
       }),
-      acceptsConnections: async ([to]) => to !== down && !cut.some((link) => link.startsWith(from + to)),
+      unreachedPeers: async (tried) =>
+        members.filter(
+          ({ name }) => tried.includes(name) && (name === down || cut.some((link) => link.startsWith(from + name))),
+        ),
       async healthOf(to, _, { withLinks }) {
         if (to === down || cut.includes(from + to)) throw new Error('no response');
         return {
@@ -71,7 +70,6 @@ it.each<[string, Network]>([
   ['a healthy cluster', {}],
   ['a node that is down', { down: 'c' }],
   ['a node that is down, beside one that cannot report its links', { down: 'c', old: 'b' }],
-  ['the Raft ports of two learners', { cut: ['bcr', 'cbr'], learners: 'bc' }],
 ])('names no link for %s', async (_, network) => {
   expect(await linksIn(clusterOf(network)('a'))).toEqual([]);
 });
@@ -95,14 +93,4 @@ it.each([
 ])('advises on a drained node of %s as ok-to-stop does', async (names, advice) => {
   const { conditions } = await clusterOf({ draining: 'b' }, names)('a').report();
   expect(conditions.find(({ code }) => code === 'node_drained')?.advice).toMatch(advice);
-});
-
-it('tells an open port from a closed one', async () => {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const [address, { signal }] = [`127.0.0.1:${(server.address() as AddressInfo).port}`, new AbortController()];
-  expect(await acceptsConnections(address, signal)).toBe(true);
-  expect(await acceptsConnections(address, AbortSignal.abort())).toBe(false);
-  await once(server.close(), 'close');
-  expect(await acceptsConnections(address, signal)).toBe(false);
 });

@@ -121,7 +121,14 @@ it.each<Situation & { name: string; want: RegExp[] }>([
   { name: 'five voters, one down', nodes: 'abcde', silent: 'e', want: [] },
   { name: 'a broken link between the others', cut: ['bc'], want: [/^b cannot reach c$/] },
   { name: 'broken links of its own', cut: ['ab', 'ca'], want: [] },
-  { name: 'a broken link that it has no part in', replicas: 'bc', view: { voters: ['b', 'c'] }, cut: ['bc'], want: [] },
+  {
+    name: 'a broken link, without replicas or a vote',
+    replicas: 'bc',
+    view: { voters: ['b', 'c'] },
+    cut: ['bc'],
+    want: [/b cannot reach c/],
+  },
+  { name: 'a broken link on a bucket', view: { isOnBucket: true, voters: undefined }, cut: ['bc'], want: [] },
   {
     name: 'a group of two, after its drain',
     nodes: 'ab',

@@ -13,7 +13,6 @@ function withOfflineNode(healthOf: ClusterHealthDeps['healthOf'], isForeign = fa
     rows: { get: () => undefined, isCurrent: true },
     nodes: { list: () => nodes as unknown as ReturnType<ClusterHealthDeps['nodes']['list']>, find: () => undefined },
     members: undefined,
-    acceptsConnections: async () => true,
     isInOtherGroup: async () => isForeign,
     isOnBucket: true,
     map: () => undefined,

@@ -49,7 +49,7 @@ const ofCluster: Readonly<Record<string, Situation>> = {
     deps: { members: { list: async () => [{ id: 3, name: 'c', address: '', isVoter: true }] } },
   },
   link_broken: {
-    deps: { members: { list: async () => [{ id: 2, name: 'b', address: 'b:9100', isVoter: true }] } },
+    deps: { unreachedPeers: async () => [{ name: 'b', address: 'b:9100' }] },
   },
   cut_off: { deps: { rows: { get: () => undefined, isCurrent: false } } },
   no_placement: { map: { placementRevision: 0 } },
@@ -80,7 +80,6 @@ async function exportedIn({ other, healthOf, replicas = ['a', 'b'], deps, map }:
     rows: { get: (key) => (key === 'cluster/settings' ? settings : undefined), isCurrent: true },
     nodes: { list: () => nodes, find: (nodeId) => nodes.find((each) => each.nodeId === nodeId) },
     members: undefined,
-    acceptsConnections: async () => false,
     isOnBucket: false,
     map: () => ({
       placement: { bits: 0, partitions: [{ replicas, joining: [], leaving: [] }] },
