@@ -94,7 +94,7 @@ const staleView: Omit<Condition, 'part'> = {
   code: 'cut_off',
   state: 'unknown',
   message: 'this node is cut off from the metadata, so it does not know the state of the cluster',
-  advice: 'restore the metadata first, or query another node',
+  advice: "fix this node's other problems first, or query another node",
 };
 
 function otherCluster(nodeId: string): Condition {
