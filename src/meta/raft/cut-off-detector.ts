@@ -15,8 +15,6 @@ export class CutOffDetector {
   readonly #listeners = new Listeners();
   #leaderlessTicks = 0;
   #stalledTicks = 0;
-  /** Ticks since the last message of a peer. A stalled node does not campaign, so it can expect none. */
-  #silentTicks = 0;
   #isPermanent = false;
 
   /** Calls back each time the node becomes cut off, and immediately if it is. Returns an unsubscribe function. */
@@ -25,22 +23,13 @@ export class CutOffDetector {
     return this.#listeners.add(listener);
   }
 
-  /**
-   * Whether waiting for a leader is pointless: the node is cut off and hears from no peer, or has been without a leader for as long
-   * as a request would wait. An election that is merely slow has messages.
-   */
+  /** Whether the node has been without a leader for as long as a request would wait. A shorter outage costs no request. */
   get isIsolated(): boolean {
-    const isAlone = Math.min(this.#leaderlessTicks, this.#silentTicks) >= raftCutOffTicks;
-    return isAlone || this.#leaderlessTicks >= metadataLimits.raftRequestTicks;
-  }
-
-  heard(): void {
-    this.#silentTicks = 0;
+    return this.#leaderlessTicks >= metadataLimits.raftRequestTicks;
   }
 
   tick({ leader, isDiskStalled }: Pick<RaftStatus, 'leader' | 'isDiskStalled'>): void {
     this.#stalledTicks = isDiskStalled ? this.#stalledTicks + 1 : 0;
-    this.#silentTicks = isDiskStalled ? 0 : this.#silentTicks + 1;
     const isLeaderless = leader === noNode || this.#stalledTicks >= raftStalledTicks;
     this.#leaderlessTicks = isLeaderless ? this.#leaderlessTicks + 1 : 0;
     if (this.#leaderlessTicks === raftCutOffTicks) this.#listeners.emit();

@@ -452,7 +452,6 @@ export class RaftNode implements PeerHost {
   }
 
   receive(message: Message): void {
-    this.#cutOff.heard();
     this.#links.heard(message.from);
     this.#heard.add(message.from);
     this.#driver?.receive(message);

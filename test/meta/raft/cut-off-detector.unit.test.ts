@@ -2,19 +2,15 @@ import { expect, it } from 'vitest';
 import { noNode } from '../../../src/lib/raft/node-id.js';
 import { CutOffDetector } from '../../../src/meta/raft/cut-off-detector.js';
 
-it.each([
-  { name: 'during an ordinary election', ticks: 59, want: false },
-  { name: 'without a leader or any message', ticks: 60, want: true },
-  { name: 'during a slow election', ticks: 199, hears: true, want: false },
-  { name: 'while its own disk is slow', ticks: 199, isDiskStalled: true, want: false },
-  { name: 'in a minority, once requests time out', ticks: 200, hears: true, want: true },
-])('a node $name is isolated: $want', ({ ticks, hears, isDiskStalled = false, want }) => {
+it('a node is isolated from the time when its first requests have timed out, until it has a leader', () => {
   const detector = new CutOffDetector();
-  for (let tick = 0; tick < ticks; tick++) {
-    if (hears) detector.heard();
-    detector.tick({ leader: noNode, isDiskStalled });
-  }
-  expect(detector.isIsolated).toBe(want);
-  detector.tick({ leader: 1, isDiskStalled });
-  expect(detector.isIsolated).toBe(false);
+  const isIsolatedAfter = (ticks: number, leader: number) => {
+    for (let tick = 0; tick < ticks; tick++) detector.tick({ leader, isDiskStalled: false });
+    return detector.isIsolated;
+  };
+  expect([isIsolatedAfter(199, noNode), isIsolatedAfter(1, noNode), isIsolatedAfter(1, 1)]).toEqual([
+    false,
+    true,
+    false,
+  ]);
 });

@@ -39,7 +39,7 @@ async function cacheOn({ kv, name: self }: StartedNode, clock: ManualClock) {
 }
 
 it.each(['leader', 'follower'])(
-  'a %s that is cut off hits for as long as an election may take, and misses and refuses after five seconds',
+  'a %s that is cut off hits for as long as an election may take, misses after five seconds, and later refuses',
   async (role) => {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-cut-off-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
@@ -75,6 +75,7 @@ it.each(['leader', 'follower'])(
     await advance(2100);
     await expect.poll(lookups[at]!).toBe('miss');
 
+    await advance(8000);
     // The clock stands still, so a call that waited for a leader would never end.
     const { kv } = nodes[at]!;
     const key = Buffer.from('key');
