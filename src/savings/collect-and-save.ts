@@ -5,6 +5,8 @@ import type { Collected, CollectOptions, Collector } from '../store/gc/collector
 import type { NodeSavings, SavingStep, SavingsBackend, StepOptions, StepResult } from './savings-backend.js';
 import { savedBytes } from './space-saver.js';
 
+const eraseRoundsCountMax = 4;
+
 export interface CollectAndSaveDeps {
   readonly collector: Pick<Collector, 'collectAll' | 'accept' | 'countGarbage'>;
   readonly self: NodeSavings;
@@ -83,8 +85,15 @@ export async function collectAndSave(
  */
 async function eraseDeleted(deps: CollectAndSaveDeps, { signal }: StepOptions): Promise<void> {
   const steps = new Steps(deps, { signal });
-  await steps.run('finish-deletes');
-  await deps.collector.collectAll({ signal });
+  // The chunks of a deleted blob become garbage only when its claim is gone, so each collection may call for another.
+  for (let rounds = 1; ; rounds++) {
+    await steps.run('check-claims');
+    await steps.run('finish-deletes');
+    if ((await deps.collector.collectAll({ signal })).blobs === 0) break;
+    if (rounds < eraseRoundsCountMax) continue;
+    steps.obstacles.add('each collection has found more garbage');
+    break;
+  }
   const heldCount = await deps.collector.countGarbage(signal);
   if (heldCount > 0) {
     steps.obstacles.add(`a backup, a transfer or a lease still holds unreferenced blobs (${heldCount})`);

@@ -75,6 +75,16 @@ it.each([
   { name: 'this replica is stale', adapted: { mayHaveMissedDeletes: () => true }, want: 'stale' },
   { name: 'a node is offline', adapted: withNode({ isOnline: false }), want: 'b is offline' },
   { name: 'a node does not respond', adapted: failing('unavailable'), want: 'b: no good' },
+  {
+    name: 'a node cannot check its claims',
+    adapted: withNode({
+      async runStep(step) {
+        if (step === 'check-claims') throw new CairnError('unavailable', 'no check');
+        return { logicalBytes: 0, storedBytes: 0, keptPathBytes: 0, obstacle: undefined };
+      },
+    }),
+    want: 'b: no check',
+  },
   { name: 'a node fails', adapted: failing('internal'), want: 'b: no good' },
   { name: 'a node lacks the step', adapted: failing('invalid_argument'), want: 'b: its release' },
   { name: 'a node lacks all steps', adapted: failing('unimplemented'), want: 'b: its release' },

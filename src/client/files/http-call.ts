@@ -51,7 +51,7 @@ export async function keyedCall<T>(calls: FileCalls, call: Omit<HttpCall, 'isIde
   try {
     return await calls.data<T>({ ...call, isIdempotent: false });
   } catch (first) {
-    if (!(first instanceof CairnError) || wasNeverSent(first)) throw first;
+    if (!(first instanceof CairnError) || wasNeverSent(first) || first.reason === 'not_started') throw first;
     const isLost = isBrokenConnection(first);
     if (!isLost && first.code !== 'conflict') throw first;
     return calls.data<T>({ ...call, isIdempotent: true }).catch((error: unknown) => {

@@ -1,6 +1,7 @@
 // The leader: starts its term, replicates its log, runs CheckQuorum and transfers leadership. It steps down if no
 // quorum has responded for an election timeout, or if its own disk has stalled that long: a leader that sends
-// heartbeats while its disk hangs would block the whole group. So would one that cannot apply entries.
+// heartbeats while its disk hangs would block the whole group. One that cannot apply entries hands over instead, since it
+// may be the only node that can lead.
 
 import { encodeConfigChange } from './config-change.js';
 import { isJoint, isVoter } from './configuration.js';
@@ -31,6 +32,7 @@ export function becomeLeader(state: RaftState): void {
     waitingReads: [],
     round: undefined,
     roundsBegun: 0,
+    successorsTried: 0,
     needsBroadcast: false,
     snapshot: undefined,
   };
@@ -50,7 +52,6 @@ export function becomeLeader(state: RaftState): void {
 export function tickLeader(state: RaftState, leader: LeaderRole): void {
   const { electionTicks, heartbeatTicks } = state.options;
   if (state.isDiskStalled) {
-    if (state.isApplyBlocked) nameSuccessor(state, leader);
     state.becomeFollower(state.term, noNode);
     return;
   }
@@ -62,6 +63,8 @@ export function tickLeader(state: RaftState, leader: LeaderRole): void {
     }
   }
   if (leader.transfer !== undefined && ++leader.transfer.ticks >= electionTicks) leader.transfer = undefined;
+  if (state.isApplyBlocked && leader.transfer === undefined) trySuccessor(state, leader);
+  if (!state.isApplyBlocked) leader.successorsTried = 0;
   tickSnapshots(state, leader);
   if (++state.heartbeatElapsed >= heartbeatTicks) {
     state.heartbeatElapsed = 0;
@@ -69,11 +72,12 @@ export function tickLeader(state: RaftState, leader: LeaderRole): void {
   }
 }
 
-/** Spares the group an election timeout, if a voter has the whole log. */
-function nameSuccessor(state: RaftState, leader: LeaderRole): void {
-  for (const [id, { match }] of leader.progress) {
-    if (match === state.log.lastIndex && transferLeadership(state, leader, id)) return;
-  }
+/** Tries the other voters in turn, those with the longest logs first. One that is down or blocked too lets its transfer expire. */
+function trySuccessor(state: RaftState, leader: LeaderRole): void {
+  const voters = [...leader.progress]
+    .filter(([id]) => id !== state.id && isVoter(state.configuration, id))
+    .sort(([, a], [, b]) => b.match - a.match);
+  if (voters.length > 0) transferLeadership(state, leader, voters[leader.successorsTried++ % voters.length]![0]);
 }
 
 /** CheckQuorum: whether a quorum has responded since the last call. */

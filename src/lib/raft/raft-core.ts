@@ -196,7 +196,7 @@ export class RaftCore {
         handleSnapshot(state, message);
         break;
       case 'timeout-now':
-        if (state.role.name !== 'leader') campaign(state, 'transfer');
+        if (state.role.name !== 'leader' && !state.isApplyBlocked) campaign(state, 'transfer');
         break;
       case 'read-index-response':
         state.reads.push({ context: message.context, index: message.index === 0 ? undefined : message.index });
@@ -412,7 +412,8 @@ export class RaftCore {
       lastIndex: log.lastIndex,
       stableIndex: log.stable,
       group,
-      isDiskStalled,
+      // A leader that cannot apply entries misses no change, because no other node makes any.
+      isDiskStalled: isDiskStalled || (this.#state.isApplyBlocked && role.name !== 'leader'),
       peers,
     };
   }

@@ -34,6 +34,8 @@ export interface LeaderRole {
   pendingConfigIndex: number;
   /** The target of a leadership transfer, and the ticks since it began. */
   transfer: { readonly to: NodeId; ticks: number } | undefined;
+  /** The transfers that it has begun since it became unable to apply entries. */
+  successorsTried: number;
   /** Reads waiting for the next ReadIndex round, and the round in flight with the reads that it serves. */
   waitingReads: WaitingRead[];
   round: { readonly number: number; readonly index: number; readonly reads: readonly WaitingRead[] } | undefined;
@@ -109,9 +111,8 @@ export class RaftState {
     return isVoter(this.configuration, this.id);
   }
 
-  /** Whether entries cannot be applied, or a write has been in flight for an election timeout. The node then must not lead. */
+  /** Whether a write has been in flight for an election timeout. The node then cannot vote or acknowledge entries. */
   get isDiskStalled(): boolean {
-    if (this.isApplyBlocked) return true;
     const oldest = this.#writing[0];
     return oldest !== undefined && this.#tick - oldest.tick >= this.options.electionTicks;
   }

@@ -74,9 +74,9 @@ export function quorumCheck(
       if (engine === 'etcd') return [etcdUnreachable];
       // The group may be healthy, and `disk_stalled` has the remedy.
       if (serving.disk === 'stalled') return [];
-      if (serving.isDiskFull) return [fullMember];
       const silent = serving.awaited.length > 0 ? `; no response from ${serving.awaited.join(', ')}` : '';
-      return [{ ...noLeader, message: noLeader.message + silent }];
+      const finding = serving.isDiskFull ? fullMember : noLeader;
+      return [{ ...finding, message: finding.message + silent }];
     },
   };
 }

@@ -69,21 +69,15 @@ function leading() {
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 describe('a driver', () => {
-  it('keeps the lead while an apply is slow, but not while it is blocked', () => {
-    const { deps, driver, writes, tick, work } = leading();
-    driver.propose(bytes('a'), 0, () => {});
-    while (writes.length > 0) writes.shift()!.done();
-    tick(100);
-    expect(driver.status().role).toBe('leader');
+  it('tells the core of a blocked apply, with which a single voter keeps the lead', () => {
+    const { deps, driver, tick } = leading();
     Object.assign(deps.stateMachine, { isBlocked: true });
-    tick(1);
-    expect(driver.status().role).toBe('follower');
     tick(100);
-    expect(driver.status().role).toBe('follower');
-    Object.assign(deps.stateMachine, { isBlocked: false });
-    tick(11);
-    work();
-    expect(driver.status().role).toBe('leader');
+    expect(driver.status()).toMatchObject({ role: 'leader', isDiskStalled: false });
+    const follower = driverOf([1, 2, 3]);
+    Object.assign(follower.deps.stateMachine, { isBlocked: true });
+    follower.tick(1);
+    expect(follower.driver.status().isDiskStalled).toBe(true);
   });
 
   it('reports the outcome of a proposal when it is applied', () => {

@@ -248,6 +248,18 @@ describe('a disk', () => {
     expect(leaders(group)).toEqual([2]);
   });
 
+  it('that is full on the next voter too makes the leader try the third, and keep the lead until then', () => {
+    const group = new RaftGroup(three);
+    group.elect(1);
+    const seen = new Set<string>();
+    for (let tick = 0; tick < 30; tick++) {
+      for (const id of [2, 1, 3]) group.core(id).tick(id !== 3);
+      group.settle();
+      seen.add(leaders(group).join());
+    }
+    expect([...seen]).toEqual(['1', '3']);
+  });
+
   it('of a single voter is waited for before anything is committed', () => {
     const group = new RaftGroup({ voters: [1] });
     group.elect(1);
