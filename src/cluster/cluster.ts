@@ -1,7 +1,7 @@
 // The cluster as protocol handlers see it: status queries and operator commands. `member-cluster.ts` implements it.
 
 import type { BlobHash } from '../base/digest.js';
-import type { Condition, HealthReport } from '../base/monitoring/health.js';
+import type { BrokenLink, Condition, HealthReport } from '../base/monitoring/health.js';
 
 export const nodeRoles = ['master', 'datanode'] as const;
 export type NodeRole = (typeof nodeRoles)[number];
@@ -27,14 +27,6 @@ export interface NodeInfo {
 export interface ClusterInfo {
   readonly clusterId: string;
   readonly nodes: readonly NodeInfo[];
-}
-
-/** An address of another node that a node does not reach. */
-export interface BrokenLink {
-  readonly to: string;
-  readonly address: string;
-  /** Whether it is that node's Raft port. */
-  readonly isPeerPort: boolean;
 }
 
 /** The health of the deployment. Each call runs the checks again, and takes a few seconds at most. */

@@ -38,6 +38,14 @@ export interface Condition {
   readonly refusesWrites?: boolean | undefined;
 }
 
+/** An address of another node that a node does not reach. */
+export interface BrokenLink {
+  readonly to: string;
+  readonly address: string;
+  /** Whether it is that node's Raft port. */
+  readonly isPeerPort: boolean;
+}
+
 export interface HealthReport {
   /** The worst state of any component. */
   readonly state: HealthState;

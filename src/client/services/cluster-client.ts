@@ -3,8 +3,7 @@
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import type { Condition, HealthReport } from '../../base/monitoring/health.js';
-import type { BrokenLink } from '../../cluster/cluster.js';
+import type { BrokenLink, Condition, HealthReport } from '../../base/monitoring/health.js';
 import {
   ClusterService,
   type Condition as ConditionMessage,

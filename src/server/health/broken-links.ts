@@ -1,8 +1,7 @@
 // Links between two running nodes that do not work. Each node tries its own links when a report asks for them, because two
 // followers may not use theirs until one of them leads.
 
-import type { Condition } from '../../base/monitoring/health.js';
-import type { BrokenLink } from '../../cluster/cluster.js';
+import type { BrokenLink, Condition } from '../../base/monitoring/health.js';
 
 /** By node: the links from it that have failed. A node of release 0.9.0 or earlier has no entry. */
 export type LinkReports = ReadonlyMap<string, readonly BrokenLink[]>;

@@ -9,11 +9,17 @@ import { SingleFlight } from '../../base/async/single-flight.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCode, errorReason } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
-import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/monitoring/health.js';
+import {
+  type BrokenLink,
+  type Condition,
+  type HealthPart,
+  type HealthReport,
+  healthReport,
+} from '../../base/monitoring/health.js';
 import { wrongNode } from '../../base/network/recipient.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import { peerCertificateProblem } from '../../client/transport/connection-failure.js';
-import type { BrokenLink, ClusterHealthSource } from '../../cluster/cluster.js';
+import type { ClusterHealthSource } from '../../cluster/cluster.js';
 import { coordinatorIn } from '../../cluster/coordinator-election.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import { type Nodes, noNode } from '../../cluster/nodes.js';
