@@ -55,3 +55,11 @@ it('a node that announces its old address names that, until its peers are really
   await Promise.all(nodes.slice(0, 2).map(({ kv }) => kv.close()));
   await expect.poll(() => onWaiting.mock.lastCall).toEqual([peers, undefined]);
 });
+
+it('a node names those of the asked peers that do not respond', async () => {
+  const [{ node }, , stopped] = nodes as [StartedNode, StartedNode, StartedNode];
+  expect(await node.unreachedPeers(['node-2', 'node-3'], 60_000)).toEqual([
+    { name: 'node-3', address: stopped.node.self.address },
+  ]);
+  expect(await node.unreachedPeers(['node-2'], 60_000)).toEqual([]);
+});
