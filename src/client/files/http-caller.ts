@@ -8,7 +8,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { TLSSocket } from 'node:tls';
 import { createGunzip } from 'node:zlib';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { Route } from '../../base/node/route.js';
 import type { Random } from '../../base/random.js';
@@ -64,7 +64,6 @@ export class HttpCaller implements FileCalls {
   /** One for all addresses, because the size of a part is chosen before its server. */
   readonly link: Link;
   readonly #options: HttpCallerOptions;
-  readonly #clock: Clock;
   readonly #attempts: Attempts<Address>;
   readonly #authorization: string | undefined;
   readonly #tokens: TokenSource | undefined;
@@ -74,7 +73,6 @@ export class HttpCaller implements FileCalls {
   /** Throws `invalid_argument` for an invalid address. */
   constructor(options: HttpCallerOptions, clock: Clock, random: Random) {
     this.#options = options;
-    this.#clock = clock;
     this.link = new Link(options.compression);
     const hasClientCertificate = options.cert !== undefined;
     const addresses = options.addresses.map((url) => withProxy({ ...addressOf(url), hasClientCertificate }));
@@ -140,7 +138,7 @@ export class HttpCaller implements FileCalls {
     // If the event loop was blocked, the socket's event may still be queued. As for a socket, 0 disables the timeout.
     const cancel =
       connectTimeoutMilliseconds > 0
-        ? this.#clock.after(connectTimeoutMilliseconds, () => setImmediate(giveUp))
+        ? systemClock.after(connectTimeoutMilliseconds, () => setImmediate(giveUp))
         : () => {};
     request.once('close', cancel);
     socket.once(connectEventOf(socket), () => {

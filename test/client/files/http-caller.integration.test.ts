@@ -5,7 +5,7 @@ import { createServer as createTlsServer } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer, type Server as TcpServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -141,6 +141,8 @@ describe('a GET', () => {
 describe('a server that accepts connections but never finishes the TLS handshake', () => {
   it('is left after the connect timeout, even by a stream that can be sent only once', async () => {
     const clock = new ManualClock();
+    const timers = vi.spyOn(systemClock, 'after').mockImplementation((delay, callback) => clock.after(delay, callback));
+    onTestFinished(() => timers.mockRestore());
     const frozen = createTcpServer((socket) => socket.on('error', () => {}).once('data', () => clock.advance(5000)));
     const good = await addressOf((request, response) => request.pipe(response));
     const caller = new HttpCaller(
