@@ -18,8 +18,8 @@ export class WatchedStore extends MemoryStore {
   writesBegun = 0;
   /** Reads that were still in flight when their handle was closed. */
   misuses = 0;
-  /** Called with the range of each read. */
-  onRead: (range: ByteRange) => void = () => {};
+  /** Called with the range and the blob of each read. */
+  onRead: (range: ByteRange, hash: BlobHash) => void = () => {};
   /** Called before each read. */
   beforeRead: () => Promise<void> | void = () => {};
 
@@ -37,7 +37,7 @@ export class WatchedStore extends MemoryStore {
       digest: handle.digest,
       localPath: handle.localPath,
       read: async (range) => {
-        this.onRead(range);
+        this.onRead(range, hash);
         await this.beforeRead();
         if (!open) this.misuses++;
         return handle.read(range);

@@ -495,9 +495,11 @@ it('resolves a path once for all its ranges, until the tree is deleted', async (
     return { status: response.status, bytes: new Uint8Array(await response.arrayBuffer()) };
   };
   await read();
-  let reads = 0;
-  store.onRead = () => void reads++;
-  expect([await read(), reads]).toEqual([{ status: 206, bytes: large.slice(5, 10) }, 1]);
+  const [content, reads] = [hashHex(digestBlob(large).hash), [] as string[]];
+  store.onRead = (_, hash) => void reads.push(hashHex(hash));
+  expect(await read()).toEqual({ status: 206, bytes: large.slice(5, 10) });
+  // The collector may still be reading the trees of earlier tests.
+  expect(reads.filter((hash) => hash === root || hash === content)).toEqual([content]);
   await store.delete([parseHash(root)]);
   expect((await read()).status).toBe(404);
 });
