@@ -37,6 +37,8 @@ export interface ClusterHealthSource {
   localBrokenLinks(): Promise<BrokenLink[]>;
   /** What would fail if the node were stopped now; empty if nothing would. `not_found` for an unknown node. */
   stopObstacles(nodeId: string): Promise<string[]>;
+  /** Why the node must not be removed from the Raft group now, if there is a reason. */
+  removalObstacle(nodeId: string): Promise<string | undefined>;
 }
 
 export const recoveryPriorities = ['low', 'normal', 'high'] as const;

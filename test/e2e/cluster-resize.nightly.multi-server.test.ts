@@ -29,6 +29,12 @@ it('keeps its files and accepts writes at every size', { timeout: 900_000 }, asy
   }
   for (const [remaining, name] of [...others.entries()].reverse().map(([at, each]) => [at + 1, each] as const)) {
     if (remaining < 3) expect(await cluster('replicas', `${remaining}`)).toMatchObject({ code: 0 });
+    if (remaining === 1) {
+      await expect
+        .poll(async () => (await runCairn(['status'], { server })).stdout, patiently)
+        .toContain('all is well');
+      expect(await cluster('leave', name)).toMatchObject({ stderr: expect.stringContaining('has the only replica') });
+    }
     const verdict = remaining > 1 ? 'and can be stopped' : `first run \`cairn cluster leave ${name}\``;
     expect(await cluster('drain', name, 'on', '--wait')).toMatchObject({
       code: 0,

@@ -166,7 +166,9 @@ export function addClusterCommand(program: Command): void {
   );
   add('leave', {
     summary: 'permanently remove a member from the Raft group',
-    details: ['Prints the remaining members.'],
+    details: [
+      'Prints the remaining members. The node can return only with an empty directory. Fails if the remaining voters would have no running majority, or if the node runs and has the only replica of a blob.',
+    ],
     examples: ['cairn cluster leave node-3'],
   })
     .argument('<node>', nodeHelp)

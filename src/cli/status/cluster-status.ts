@@ -12,16 +12,16 @@ import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines } from './problems.js';
 
 const silence =
-  'the server did not respond in time, possibly because it has accounts and no quorum: run `cairn status` for the cause';
+  'the server did not respond in time, possibly because it is frozen, or has accounts and no quorum: run `cairn status` for the cause';
 
-/** Returns undefined on timeout. The client's own retries would take minutes. */
+/** Returns undefined on timeout, which leaves time to fail over to each address. The client's own retries would take minutes. */
 async function inTime<T>(
-  { clock, signal }: CommandContext,
+  { clock, signal, connection }: CommandContext,
   call: (signal: AbortSignal) => Promise<T>,
 ): Promise<T | undefined> {
   const timeout = new AbortController();
   const abort = () => timeout.abort();
-  const cancel = clock.after(commandLimits.statusMillisecondsMax, abort);
+  const cancel = clock.after(connection.urls.length * commandLimits.statusMillisecondsMax, abort);
   signal.addEventListener('abort', abort);
   try {
     return await call(timeout.signal);

@@ -80,7 +80,8 @@ export function credentialsCheck(accounts: Pick<Accounts, 'exist' | 'authenticat
     read() {
       if (!accounts.exist() || !accounts.authenticator.isCutOff) return [];
       const message = 'the metadata is unavailable, and the server cannot authenticate callers without it';
-      return [{ code: 'no_metadata', state: 'failing', message, advice: 'restore the metadata', refusesReads: true }];
+      const advice = "fix this node's other conditions, or its connection to the metadata";
+      return [{ code: 'no_metadata', state: 'failing', message, advice, refusesReads: true }];
     },
   };
 }

@@ -40,7 +40,7 @@ import {
   voterConditions,
 } from './replica-conditions.js';
 import { settingConditions } from './setting-conditions.js';
-import { type StopView, stopObstacles } from './stop-obstacles.js';
+import { removalObstacle, type StopView, stopObstacles } from './stop-obstacles.js';
 
 /** The timeout for a node that is offline, and so will probably not respond. One that runs may wait for its checks. */
 const healthOfflinePeerMillisecondsMax = healthLimits.healthWaitMillisecondsMax + 500;
@@ -121,6 +121,20 @@ function otherNode(url: string, { message }: Error): Condition {
     state: 'degraded',
     message: `another node responds at its address ${url}: ${message}`,
     advice: addressAdvice,
+    refusesWrites: true,
+  };
+}
+
+const leaderlessCodes = new Set(['no_leader', 'no_metadata', 'not_a_member']);
+
+function removedMember(node: string): Condition {
+  return {
+    part: 'metadata',
+    code: 'not_a_member',
+    state: 'failing',
+    node,
+    message: 'the node was removed from the Raft group',
+    advice: `stop it, and run \`cairn cluster replace ${shellWord(node)}\``,
     refusesWrites: true,
   };
 }
@@ -221,10 +235,18 @@ export class ClusterHealth implements ClusterHealthSource {
   async stopObstacles(nodeId: string): Promise<string[]> {
     const { nodes, rows } = this.deps;
     if (nodes.find(nodeId) === undefined) throw noNode(nodeId);
+    const view = await this.#freshView();
+    return rows.isCurrent ? stopObstacles(view, nodeId) : [staleView.message];
+  }
+
+  async removalObstacle(nodeId: string): Promise<string | undefined> {
+    return removalObstacle(await this.#freshView(), nodeId);
+  }
+
+  async #freshView(): Promise<StopView> {
     // A round that began before the call may have seen a node that the caller has stopped since.
     await this.#round;
-    const view = await this.#viewOf(await this.#query());
-    return rows.isCurrent ? stopObstacles(view, nodeId) : [staleView.message];
+    return this.#viewOf(await this.#query());
   }
 
   async #reportOf(round: Round, ofOffline: Responses): Promise<HealthReport> {
@@ -251,7 +273,17 @@ export class ClusterHealth implements ClusterHealthSource {
         ]
       : [{ ...staleView, part: parts.at(-1)! }, ...silent];
     const ofNodes = [...new Map([...ofOffline, ...responses]).values()].flat();
-    return healthReport([...monitor.parts, ...parts], [...ofNodes, ...links, ...ofCluster]);
+    const conditions = await this.#explainRemovals([...ofNodes, ...links, ...ofCluster]);
+    return healthReport([...monitor.parts, ...parts], conditions);
+  }
+
+  /** A node that has left the Raft group blames the group. This node knows better, and reports only the cause. */
+  async #explainRemovals(conditions: readonly Condition[]): Promise<readonly Condition[]> {
+    const { rows, members } = this.deps;
+    const leaderless = conditions.flatMap(({ code, node }) => (leaderlessCodes.has(code) && node) || []);
+    const listed = leaderless.length > 0 && rows.isCurrent ? await members?.list().catch(() => undefined) : undefined;
+    const removed = [...new Set(leaderless)].filter((node) => listed?.every(({ name }) => name !== node));
+    return [...removed.map(removedMember), ...conditions.filter(({ node }) => !removed.includes(node!))];
   }
 
   async #viewOf({ responses, links }: Round): Promise<StopView> {

@@ -1,5 +1,6 @@
 // Decides whether a node can be stopped safely: afterwards every blob must still be readable, and every write must
-// still reach a quorum. `ok-to-stop`, the end of a drain and `status` all give this answer.
+// still reach a quorum. `ok-to-stop`, the end of a drain and `status` all give this answer. A removal from the Raft
+// group is permanent, and has the narrower check below.
 
 import { count } from '../../base/text/quantities.js';
 import { shellWord } from '../../base/text/shell-word.js';
@@ -67,4 +68,23 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
     );
   }
   return obstacles;
+}
+
+/**
+ * Describes why a running member must not be removed from the Raft group: the group would stop, or blobs would be lost. Removing a
+ * member that has already failed makes nothing worse.
+ */
+export function removalObstacle({ map, voters = [], responds, votes }: StopView, nodeId: string): string | undefined {
+  // The group itself refuses to remove its last voter.
+  if (!responds(nodeId) || `${voters}` === nodeId) return undefined;
+  const remaining = voters.includes(nodeId) ? voters.toSpliced(voters.indexOf(nodeId), 1) : voters;
+  const unavailable = remaining.filter((name) => !votes(name));
+  if (remaining !== voters && 2 * unavailable.length >= remaining.length)
+    return `the remaining voters would have no majority: first start or replace ${unavailable.join(', ')}`;
+  const hasOnlyReplicas = map?.placement.partitions.some(
+    ({ replicas, leaving }) => replicas.includes(nodeId) && replicas.length + leaving.length === 1,
+  );
+  // A duplicate of its name stays a member.
+  if (!hasOnlyReplicas || remaining.includes(nodeId)) return undefined;
+  return `it has the only replica of some blobs: first run \`cairn cluster drain ${shellWord(nodeId)} on --wait\``;
 }

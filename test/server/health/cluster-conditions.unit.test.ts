@@ -6,7 +6,7 @@ import {
   replicaConditions,
   voterConditions,
 } from '../../../src/server/health/replica-conditions.js';
-import { type StopView, stopObstacles } from '../../../src/server/health/stop-obstacles.js';
+import { removalObstacle, type StopView, stopObstacles } from '../../../src/server/health/stop-obstacles.js';
 
 interface Situation {
   /** Each letter is a node. */
@@ -150,4 +150,17 @@ it.each<Situation & { name: string; want: RegExp[] }>([
   },
 ])('decides whether a node can stop in $name', ({ want, ...situation }) => {
   expect(stopObstacles(viewOf(situation), 'a')).toEqual(want.map((text) => expect.stringMatching(text)));
+});
+
+it.each<Situation & { name: string; want?: RegExp }>([
+  { name: 'a healthy cluster' },
+  { name: 'a group of two', nodes: 'ab', replicas: 'ab' },
+  { name: 'five voters, one down', nodes: 'abcde', silent: 'e' },
+  { name: 'a cluster in which it has failed', silent: 'a', replicas: 'a' },
+  { name: 'a group that has its name twice', replicas: 'a', view: { voters: ['a', 'a', 'b', 'c'] } },
+  { name: 'a group in which it has no vote', silent: 'c', view: { voters: ['b', 'c'] } },
+  { name: 'three voters, another down', silent: 'c', want: /no majority: first start or replace c$/ },
+  { name: 'a cluster that has no other replica', replicas: 'a', want: /only replica.*cluster drain a on/ },
+])('decides whether a member can be removed from $name', ({ want, ...situation }) => {
+  expect(removalObstacle(viewOf(situation), 'a')).toEqual(want && expect.stringMatching(want));
 });

@@ -4,7 +4,7 @@ import { wrongNode } from '../../../src/base/network/recipient.js';
 import { ClusterHealth, type ClusterHealthDeps } from '../../../src/server/health/cluster-health.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-function withOfflineNode(healthOf: ClusterHealthDeps['healthOf'], isForeign = false): ClusterHealth {
+function withOfflineNode(healthOf: ClusterHealthDeps['healthOf'], isForeign = false, members?: string): ClusterHealth {
   const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, url: nodeId, isOnline: nodeId === 'a', capabilities: [] }));
   return new ClusterHealth({
     nodeId: 'a',
@@ -12,7 +12,10 @@ function withOfflineNode(healthOf: ClusterHealthDeps['healthOf'], isForeign = fa
     clock: new ManualClock(),
     rows: { get: () => undefined, isCurrent: true },
     nodes: { list: () => nodes as unknown as ReturnType<ClusterHealthDeps['nodes']['list']>, find: () => undefined },
-    members: undefined,
+    members:
+      members === undefined
+        ? undefined
+        : { list: async () => [...members].map((name, id) => ({ name, id, address: name, isVoter: true })) },
     isInOtherGroup: async () => isForeign,
     isOnBucket: true,
     map: () => undefined,
@@ -28,6 +31,15 @@ it('reports that an offline node is running, with its own conditions', async () 
     message: expect.stringContaining('is running'),
     advice: expect.not.stringContaining('replace'),
   });
+});
+
+it.each([
+  { members: 'a', want: ['not_a_member'] },
+  { members: 'ab', want: ['no_leader', 'node_offline'] },
+])('reports $want for a node without a leader if the members are $members', async ({ members, want }) => {
+  const own = { part: 'metadata', code: 'no_leader', state: 'failing', message: '', advice: '' } as const;
+  const { conditions } = await withOfflineNode(async () => ({ conditions: [own] }), false, members).report();
+  expect(conditions.map(({ code }) => code)).toEqual(want);
 });
 
 it.each([

@@ -1,5 +1,6 @@
 // The progress of a draining node, and what blocks it.
 
+import { count } from '../../../base/text/quantities.js';
 import type { ClusterNode } from '../../../cluster/node-rows.js';
 import type { Placement } from './placement.js';
 import type { DataNode } from './placement-target.js';
@@ -30,10 +31,16 @@ export function drainProgress(
   const staying = others.filter(({ use }) => use !== 'draining');
   const wanted = Math.min(replicas, others.length + 1);
   const kept = left.filter((partition) => partition.replicas.includes(nodeId));
+  const unavailable = staying.filter(({ use }) => use !== 'open').map((node) => node.nodeId);
   if (kept.length > 0 && staying.length < wanted) {
-    const lower = staying.length === 0 ? '' : `, or accept fewer with \`cairn cluster replicas ${staying.length}\``;
+    // With fewer replicas, a node that is away would stop the writes of its partitions.
+    const first = unavailable.length > 0 ? `bring back ${unavailable.join(', ')} and only then ` : '';
+    const lower =
+      staying.length === 0 ? '' : `, or ${first}accept fewer with \`cairn cluster replicas ${staying.length}\``;
+    const room =
+      staying.length === 0 ? 'no other node can keep any' : `the other nodes can keep only ${staying.length}`;
     return progress(
-      `each blob has ${wanted} replicas, and the other nodes can keep only ${staying.length}. Add a node, ` +
+      `each blob has ${count(wanted, 'replica', 'replicas')}, and ${room}. Add a node, ` +
         `or cancel with \`cairn cluster drain ${nodeId} off\`${lower}`,
     );
   }
@@ -42,8 +49,7 @@ export function drainProgress(
       ({ nodeId: other, use }) => use === 'open' || (use === 'kept' && partition.replicas.includes(other)),
     );
   if (kept.some((partition) => countsFor(partition).length < wanted)) {
-    const names = staying.filter(({ use }) => use !== 'open').map((node) => node.nodeId);
-    return progress(`the nodes that have to take its blobs are offline or in maintenance: ${names.join(', ')}`);
+    return progress(`the nodes that have to take its blobs are offline or in maintenance: ${unavailable.join(', ')}`);
   }
   if (isOnline || kept.length > 0) return progress();
   return progress(`${nodeId} is offline: start it, or give it up with \`cairn cluster replace ${nodeId}\``);

@@ -37,6 +37,7 @@ beforeEach(async () => {
     report: async () => healthReport(['nodes'], []),
     localConditions: async () => [],
     localBrokenLinks: async () => [],
+    removalObstacle: async () => undefined,
     stopObstacles: async () => [],
   };
   const deps = {

@@ -13,7 +13,18 @@ it.each<{ name: string; uses: Uses; replicas: string; leaving?: string; isOnline
       replicas: 'abc',
       want: undefined,
     },
-    { name: 'waits for a node to be added', uses: three, replicas: 'abc', want: /cairn cluster replicas 2/ },
+    {
+      name: 'waits for a node to be added',
+      uses: three,
+      replicas: 'abc',
+      want: /, or accept fewer with `cairn cluster replicas 2/,
+    },
+    {
+      name: 'advises fewer replicas only after the return of a node',
+      uses: { ...three, c: 'kept' },
+      replicas: 'abc',
+      want: /bring back c and only then accept fewer/,
+    },
     {
       name: 'waits for an extra node that is offline',
       uses: { ...three, d: 'kept' },
