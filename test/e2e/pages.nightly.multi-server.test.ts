@@ -243,6 +243,21 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(output).toMatch(/^blake3:ea8f163d\w+ hello\nit begins\n$/);
   });
 
+  it('follow the changes of files with the library', async () => {
+    const code = `import { connect } from 'cairn';
+      import { setTimeout as sleep } from 'node:timers/promises';
+      ${exampleWith('mirrorNames', 'docs/guides/typescript.md')}
+      const [client, names] = [connect('${url}'), new Map()];
+      const { file_id } = await (await client.files()).upload('listed', 'x');
+      const mirroring = mirrorNames(client, names).catch((error) => console.log(error.code));
+      while (!names.has(file_id)) await sleep(10);
+      await (await client.files()).delete(file_id);
+      while (names.has(file_id)) await sleep(10);
+      client.close();
+      await mirroring;`;
+    expect(await runModule(code)).toBe('canceled\n');
+  });
+
   it('embed a server', async () => {
     expect(await runModule(exampleWith('startServer', 'docs/guides/testing.md'))).toBe('false\n');
   });

@@ -37,7 +37,9 @@ export interface ChangedFile {
 export type ServerEvent = EventPayload & {
   /** Pass this as `after` to resume a watch. */
   readonly id: string;
-  /** In Unix milliseconds. */
+  /** Pass this with `after`. It lets the server notice that it was restored, or that your namespaces have changed. */
+  readonly resumeTag?: string;
+  /** In Unix milliseconds. It is the time of delivery if the server does not record when the change happened. */
   readonly time: number;
 };
 
@@ -46,6 +48,10 @@ export interface WatchOptions {
   readonly kinds?: readonly EventPayload['kind'][] | undefined;
   /** Starts after the event with this id. By default the watch starts with the next new event. */
   readonly after?: string | undefined;
+  /** The `resumeTag` of that event. */
+  readonly resumeTag?: string | undefined;
+  /** Runs once, when the watch has begun, and before its first event. The watch reports every change that a listing in it misses. */
+  readonly onStart?: (() => unknown) | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -64,34 +70,44 @@ export class EventClient {
   }
 
   /**
-   * Streams events. After a lost connection it resumes on any server, without a gap. Throws `out_of_range` if the
-   * position is too old (events are kept for at least nine minutes); reload the current state and start a new watch.
+   * Streams events. After a lost connection it resumes on any server, without a gap. Throws `out_of_range` if that is
+   * impossible: the position is too old (events are kept for at least nine minutes), the server was restored, or the caller's
+   * namespaces have changed. Then start a new watch, and reload the current state in its `onStart`.
    */
-  async *watch({ kinds = [], after = '', signal }: WatchOptions = {}): AsyncGenerator<ServerEvent> {
-    const wanted = kinds.map((kind) => EventKind[kind.toUpperCase() as Uppercase<EventPayload['kind']>]);
+  async *watch({ signal, onStart, ...options }: WatchOptions = {}): AsyncGenerator<ServerEvent> {
     const reconnection = new Reconnection(this.#deps, signal, Number.POSITIVE_INFINITY);
+    let hasStarted = false;
     try {
-      yield* this.#watch(wanted, after, reconnection);
+      for await (const event of this.#watch(options, reconnection)) {
+        if (!hasStarted) await onStart?.();
+        hasStarted = true;
+        if (event !== undefined) yield event;
+      }
     } finally {
       reconnection.end();
     }
   }
 
-  async *#watch(wanted: EventKind[], after: string, reconnection: Reconnection): AsyncGenerator<ServerEvent> {
+  /** Yields undefined for a response without a known event. */
+  async *#watch(
+    { kinds = [], after = '', resumeTag = '' }: WatchOptions,
+    reconnection: Reconnection,
+  ): AsyncGenerator<ServerEvent | undefined> {
     const { signal } = reconnection;
-    let afterEventId = after;
+    const wanted = kinds.map((kind) => EventKind[kind.toUpperCase() as Uppercase<EventPayload['kind']>]);
+    let position = { afterEventId: after, resumeTag };
     for (;;) {
-      const request = { kinds: wanted, afterEventId };
+      const request = { kinds: wanted, ...position };
       reconnection.begin();
       try {
         for await (const response of streamed((options) => this.#service.watchEvents(request, options), signal)) {
           const { event } = response;
-          const position = event?.eventId ?? response.afterEventId;
+          const id = event?.eventId ?? response.afterEventId;
           // The first response only reports the starting position.
-          if (position !== afterEventId) reconnection.progress();
-          afterEventId = position;
+          if (id !== position.afterEventId) reconnection.progress();
+          position = { afterEventId: id, resumeTag: (event ?? response).resumeTag };
           const payload = event && decode(event);
-          if (payload !== undefined) yield { ...payload, id: afterEventId, time: Number(event!.timestampMs) };
+          yield payload && { ...payload, id, resumeTag: position.resumeTag, time: Number(event.timestampMs) };
         }
         throw new CairnError('unavailable', 'the server is shutting down');
       } catch (error) {

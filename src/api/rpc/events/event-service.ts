@@ -17,14 +17,15 @@ import { toStatusMessage } from '../call/node-messages.js';
 import { firstAborted, untilAborted } from '../call/until-aborted.js';
 import { untilDraining } from '../call/until-draining.js';
 import { isOfKind, kindsIn, toFileMessage, toTaskMessage } from './event-messages.js';
-import { positionAfter, sendEvent, sendMark } from './event-source.js';
+import { positionAfter } from './event-position.js';
+import { sendEvent, sendMark } from './event-source.js';
 import { type EventProgressDeps, eventsWithProgress } from './events-with-progress.js';
 import { messageStream } from './message-stream.js';
 
 /** Ids per batch lookup of nodes or files. */
 const batchGetCountMax = 1000;
 
-export interface EventDeps extends EventProgressDeps {
+export interface EventDeps extends Omit<EventProgressDeps, 'readable'> {
   readonly member: Pick<ClusterMember, 'known'>;
   readonly files: Pick<NamedFiles, 'info'>;
   readonly tasks: Pick<Tasks, 'find' | 'onChange'>;
@@ -38,18 +39,16 @@ export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventSe
   const { member, files, serving } = deps;
   const depsOf = (values: HandlerContext['values']) => ({
     ...deps,
-    within: namespacesOf(principalOf({ values }), 'read'),
+    readable: () => namespacesOf(principalOf({ values }), 'read'),
   });
   return {
-    syncEvents: (requests, { signal }) => untilDraining(serving, signal, (ends) => syncEvents(deps, requests, ends)),
-    watchEvents: ({ afterEventId, kinds }, { signal, values }) =>
+    syncEvents: (requests, { signal }) =>
+      untilDraining(serving, signal, (ends) => syncEvents({ ...deps, readable: () => undefined }, requests, ends)),
+    watchEvents: (request, { signal, values }) =>
       untilDraining(serving, signal, async function* (ends) {
-        const wanted = kindsIn(kinds);
-        for await (const reported of eventsWithProgress(
-          depsOf(values),
-          await positionAfter(deps, afterEventId),
-          ends,
-        )) {
+        const wanted = kindsIn(request.kinds);
+        const ofCaller = depsOf(values);
+        for await (const reported of eventsWithProgress(ofCaller, await positionAfter(ofCaller, request), ends)) {
           if (!('event' in reported) || isOfKind(reported.event, wanted)) yield reported;
         }
       }),
@@ -91,9 +90,9 @@ async function* syncEvents(deps: EventProgressDeps, requests: AsyncIterable<Sync
   const incoming = untilAborted(requests, signal);
   const first = await incoming.next();
   if (first.done) return;
-  const { nodeId, afterEventId, event: firstEvent } = first.value;
+  const { nodeId, event: firstEvent } = first.value;
   if (nodeId === '') throw new CairnError('invalid_argument', 'the first message must set node_id');
-  const position = await positionAfter(deps, afterEventId);
+  const position = await positionAfter(deps, first.value);
   const mark = uniqueName(deps.random);
 
   const failed = new AbortController();

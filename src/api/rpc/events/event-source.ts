@@ -14,6 +14,7 @@ import { decodeFileRow, fileInfo, fileKeys } from '../../../names/file/file-rows
 import { placementKey } from '../../../store/replicated/placement/placement.js';
 import { toNodeMessage } from '../call/node-messages.js';
 import { toFileMessage, toTaskMessage } from './event-messages.js';
+import { type EventPosition, resumeTagAt } from './event-position.js';
 
 /** Largest event that a caller may send. */
 const eventBytesMax = 65_536;
@@ -29,29 +30,8 @@ type Payload = NonNullable<MessageInitShape<typeof EventSchema>['payload']>;
 /** Holds the last event that a client sent. Only watchers read it, so one key is enough. */
 const sentKey = 'cluster/event';
 
-/** Spans the node rows and the file rows. */
-const watched = { start: textKey('cluster/'), end: prefixRange(fileKeys.byId('')).end };
-
-/** The position after which a stream of events starts. */
-export interface EventPosition {
-  readonly revision: number;
-  readonly index: number;
-}
-
-/**
- * Returns the position after the given event, or after all existing events if the id is empty. An id without an index
- * precedes all events of its revision. Throws `invalid_argument` for a malformed id. Fails on a node that is
- * partitioned from the metadata, so that the client tries another.
- */
-export async function positionAfter({ kv }: EventSourceDeps, eventId: string): Promise<EventPosition> {
-  const [, revision, index = -1] = /^(\d{1,15})(?:\.(\d{1,9}))?$/.exec(eventId) ?? [];
-  if (revision === undefined && eventId !== '')
-    throw new CairnError('invalid_argument', `invalid event id ${JSON.stringify(eventId)}`);
-  const present = await kv.range({ start: textKey(sentKey) }, { keysOnly: true });
-  if (revision === undefined) return { revision: present.revision + 1, index: -1 };
-  // Revisions start at 1, so 0 selects all events.
-  return Number(revision) === 0 ? { revision: 1, index: -1 } : { revision: Number(revision), index: Number(index) };
-}
+/** Spans the rows of nodes, files and their versions. */
+const watched = { start: textKey('cluster/'), end: prefixRange(fileKeys.all()).end };
 
 /**
  * Yields all events after the position, including markers, which have no payload. Ends at the marker named `mark`, if
@@ -64,13 +44,17 @@ export async function* eventsFrom(
   mark?: string,
 ): AsyncGenerator<Event> {
   const options = { from: position.revision, signal, endsWhenCutOff: true };
+  let { resumeTag } = position;
   for await (const { revision, events } of deps.kv.watch(watched, options)) {
+    if (events.some((change) => keyOf(change).startsWith(nodesPrefix)))
+      resumeTag = await resumeTagAt(deps.kv, revision, position.within);
+    const created = new Set(events.filter((change) => change.kind === 'put' && change.item.version === 1).map(keyOf));
     for (const [index, change] of events.entries()) {
       if (revision === position.revision && index <= position.index) continue;
-      const event = eventOf(deps, change);
+      const event = eventOf(deps, change, created);
       if (event === undefined) continue;
       if (event.payload?.case === undefined && mark !== undefined && event.nodeId === mark) return;
-      yield create(EventSchema, { ...event, eventId: `${revision}.${index}` });
+      yield create(EventSchema, { ...event, eventId: `${revision}.${index}`, resumeTag });
     }
   }
 }
@@ -101,42 +85,62 @@ export function streamEvent(change: 'started' | 'stopped', streamKey: string, no
   return { kind: 'put', key: textKey(sentKey), value: toBinary(EventSchema, create(EventSchema, event)) };
 }
 
-/** Undefined for changes that produce no event. */
-function eventOf(deps: EventSourceDeps, change: KvEvent): MessageInitShape<typeof EventSchema> | undefined {
-  const key = new TextDecoder().decode(change.kind === 'put' ? change.item.key : change.key);
+const utf8 = new TextDecoder();
+const keyOf = (change: KvEvent) => utf8.decode(change.kind === 'put' ? change.item.key : change.key);
+
+/** Undefined for changes that produce no event. `created` has the keys that the same transaction has created. */
+function eventOf(
+  deps: EventSourceDeps,
+  change: KvEvent,
+  created: ReadonlySet<string>,
+): MessageInitShape<typeof EventSchema> | undefined {
+  const key = keyOf(change);
   if (key === sentKey) return change.kind === 'put' ? fromBinary(EventSchema, change.item.value) : undefined;
-  const payload = payloadOf(deps, key, change);
-  return payload && { timestampMs: BigInt(deps.clock.now()), payload };
+  const { payload, time = deps.clock.now() } = describeChange(deps, key, change, created) ?? {};
+  return payload && { timestampMs: BigInt(time), payload };
 }
 
-function payloadOf({ nodes }: EventSourceDeps, key: string, change: KvEvent): Payload | undefined {
+/** `time` is undefined if no row records it. */
+function describeChange(
+  { nodes }: EventSourceDeps,
+  key: string,
+  change: KvEvent,
+  created: ReadonlySet<string>,
+): { readonly payload: Payload; readonly time?: number | undefined } | undefined {
   const item = change.kind === 'put' ? change.item : undefined;
   const type = item === undefined ? ChangeType.DELETED : item.version === 1 ? ChangeType.CREATED : ChangeType.UPDATED;
   const after = (prefix: string) => (key.startsWith(prefix) ? key.slice(prefix.length) : undefined);
 
   const fileId = after(filePrefix);
   if (fileId !== undefined) {
-    const row = item && decodeFileRow(item.value);
-    return { case: 'file', value: { type, file: row ? toFileMessage(fileInfo(row, row.latest)) : { fileId } } };
+    if (item === undefined) return { payload: { case: 'file', value: { type, file: { fileId } } } };
+    const row = decodeFileRow(item.value);
+    const isStored = created.has(utf8.decode(fileKeys.version(fileId, row.latest.version)));
+    const file = toFileMessage(fileInfo(row, row.latest));
+    return { payload: { case: 'file', value: { type, file } }, time: isStored ? row.latest.storedAt : undefined };
   }
   const nodeId = after(nodesPrefix);
   if (nodeId !== undefined) {
-    if (item === undefined) return { case: 'node', value: { type, node: { nodeId } } };
+    if (item === undefined) return { payload: { case: 'node', value: { type, node: { nodeId } } } };
     const { isDraining, ...row } = decodeNodeRow(nodeId, item.value);
     const state = isDraining ? 'draining' : row.isOnline ? 'online' : 'offline';
     const shown = nodes.find(nodeId)?.state === 'maintenance' ? 'maintenance' : state;
-    return { case: 'node', value: { type, node: toNodeMessage({ ...row, state: shown, heartbeat: undefined }) } };
+    const node = toNodeMessage({ ...row, state: shown, heartbeat: undefined });
+    return { payload: { case: 'node', value: { type, node } } };
   }
   const maintained = nodes.find(after(maintenancePrefix) ?? '');
   if (maintained !== undefined) {
     const state = item === undefined ? maintained.state : 'maintenance';
     const node = toNodeMessage({ ...maintained, state, heartbeat: undefined });
-    return { case: 'node', value: { type: ChangeType.UPDATED, node } };
+    return { payload: { case: 'node', value: { type: ChangeType.UPDATED, node } } };
   }
   if (item === undefined) return undefined;
-  if (after(tasksPrefix) !== undefined) return { case: 'task', value: toTaskMessage(decodeTask(item.value)) };
-  if (key === placementKey) return { case: 'placement', value: { epoch: BigInt(item.revision) } };
+  if (after(tasksPrefix) !== undefined) {
+    const task = decodeTask(item.value);
+    return { payload: { case: 'task', value: toTaskMessage(task) }, time: task.changedAt };
+  }
+  if (key === placementKey) return { payload: { case: 'placement', value: { epoch: BigInt(item.revision) } } };
   return undefined;
 }
 
-const filePrefix = new TextDecoder().decode(fileKeys.byId(''));
+const filePrefix = utf8.decode(fileKeys.byId(''));

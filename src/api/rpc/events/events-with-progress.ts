@@ -3,31 +3,36 @@
 
 import { backoff } from '../../../base/async/backoff.js';
 import type { Clock } from '../../../base/clock.js';
-import type { Within } from '../../../base/names/namespace.js';
+import { CairnError } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
 import type { Event } from '../../../gen/cairn/v1/event_service_pb.js';
-import { type EventPosition, type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';
-import { isVisible } from './visible-events.js';
+import type { EventPosition, EventPositionDeps } from './event-position.js';
+import { type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';
+import { visibleEvent } from './visible-events.js';
 
 /** Delay before event watchers are sent their current position. Far below `kvHistoryMilliseconds`. */
 export const eventMarkMilliseconds = { first: 60_000, most: 60_000 } as const;
 
-export interface EventProgressDeps extends EventSourceDeps, Within {
+export interface EventProgressDeps extends EventSourceDeps, Pick<EventPositionDeps, 'readable'> {
   readonly clock: Clock;
   readonly random: Random;
 }
 
-/** An event, or the id after which a disconnected client should resume. */
-export type EventOrProgress = { readonly event: Event } | { readonly afterEventId: string };
+/** An event, or the position at which a disconnected client should resume. */
+export type EventOrProgress = { readonly event: Event } | { readonly afterEventId: string; readonly resumeTag: string };
 
-/** Wraps `eventsFrom`. The first item is the starting position, which confirms that the watch has begun. */
+/**
+ * Wraps `eventsFrom`. The first item is the starting position, which confirms that the watch has begun. Throws `unavailable`
+ * once the caller's namespaces have changed. A client that then resumes with its tag is told to reload.
+ */
 export async function* eventsWithProgress(
   deps: EventProgressDeps,
   position: EventPosition,
   signal: AbortSignal,
   mark?: string,
 ): AsyncGenerator<EventOrProgress> {
-  yield { afterEventId: position.index < 0 ? `${position.revision}` : `${position.revision}.${position.index}` };
+  const { revision, index, within, resumeTag } = position;
+  yield { afterEventId: index < 0 ? `${revision}` : `${revision}.${index}`, resumeTag };
   let cancel = () => {};
   // The delay is jittered: one watcher writes a marker first, and the others restart their timers when they see it.
   const markLater = () => {
@@ -41,11 +46,14 @@ export async function* eventsWithProgress(
   markLater();
   try {
     for await (const event of eventsFrom(deps, position, signal, mark)) {
+      if (JSON.stringify(deps.readable()) !== JSON.stringify(within))
+        throw new CairnError('unavailable', "the caller's namespaces have changed");
       if (event.payload.case !== undefined) {
-        if (await isVisible(deps, deps.within, event)) yield { event };
+        const visible = await visibleEvent(deps, within, event);
+        if (visible !== undefined) yield { event: visible };
       } else if (event.nodeId === '') {
         markLater();
-        yield { afterEventId: event.eventId };
+        yield { afterEventId: event.eventId, resumeTag: event.resumeTag };
       }
     }
   } finally {

@@ -12,7 +12,7 @@ import { publicMessage } from '../../common/error-map.js';
 import { mergeStreams } from '../call/merge-streams.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { isOfKind, kindsIn } from './event-messages.js';
-import { type EventPosition, positionAfter } from './event-source.js';
+import { type EventPosition, positionAfter } from './event-position.js';
 import { type EventProgressDeps, eventsWithProgress } from './events-with-progress.js';
 
 type ResponseMessage = MessageInitShape<typeof MessageStreamResponseSchema>;
@@ -65,7 +65,7 @@ class Subscription {
       if (!isFirst && value.afterEventId !== '') {
         throw new CairnError('failed_precondition', 'after_event_id is allowed only in the first subscription');
       }
-      const position = isFirst ? await positionAfter(this.deps, value.afterEventId) : undefined;
+      const position = isFirst ? await positionAfter(this.deps, value) : undefined;
       this.#kinds = new Set([...this.#kinds, ...kinds]);
       if (position !== undefined) this.#start.resolve(position);
     }
@@ -79,7 +79,7 @@ class Subscription {
       try {
         const { value: item } = await this.#events.next();
         if (item === undefined) continue;
-        if ('afterEventId' in item) return this.#state(item.afterEventId);
+        if ('afterEventId' in item) return this.#state(item);
         if (isOfKind(item.event, [...this.#kinds])) return { case: 'event', value: item.event };
       } catch (error) {
         this.#events = undefined;
@@ -90,8 +90,8 @@ class Subscription {
     }
   }
 
-  #state(afterEventId = ''): Payload {
-    return { case: 'subscription', value: { kinds: [...this.#kinds].sort(), afterEventId } };
+  #state(progress?: { readonly afterEventId: string; readonly resumeTag: string }): Payload {
+    return { case: 'subscription', value: { kinds: [...this.#kinds].sort(), ...progress } };
   }
 }
 

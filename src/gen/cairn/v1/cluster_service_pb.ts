@@ -1179,7 +1179,7 @@ export const ClusterService: GenService<{
     output: typeof HeartbeatResponseSchema;
   },
   /**
-   * Streams the current nodes, then every change.
+   * Streams the current nodes, then every change. A server that shuts down ends the call without an error: call again.
    *
    * @generated from rpc cairn.v1.ClusterService.WatchNodes
    */

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/event_service.proto.
  */
 export const file_cairn_v1_event_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9ldmVudF9zZXJ2aWNlLnByb3RvEghjYWlybi52MSJNCglOb2RlRXZlbnQSIgoEdHlwZRgBIAEoDjIULmNhaXJuLnYxLkNoYW5nZVR5cGUSHAoEbm9kZRgCIAEoCzIOLmNhaXJuLnYxLk5vZGUiHwoOUGxhY2VtZW50RXZlbnQSDQoFZXBvY2gYASABKAQihwEKCEZpbGVJbmZvEg8KB2ZpbGVfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgEEgwKBHNpemUYBCABKAQSFAoMY29udGVudF90eXBlGAUgASgJEhIKCmNyZWF0ZWRfbXMYBiABKAMSEwoLbW9kaWZpZWRfbXMYByABKAMiUQoJRmlsZUV2ZW50EiIKBHR5cGUYASABKA4yFC5jYWlybi52MS5DaGFuZ2VUeXBlEiAKBGZpbGUYAiABKAsyEi5jYWlybi52MS5GaWxlSW5mbyKbAQoLU3RyZWFtRXZlbnQSKAoEdHlwZRgBIAEoDjIaLmNhaXJuLnYxLlN0cmVhbUV2ZW50LlR5cGUSEgoKc3RyZWFtX2tleRgCIAEoCRIMCgRkYXRhGAMgASgMIkAKBFR5cGUSFAoQVFlQRV9VTlNQRUNJRklFRBAAEhAKDFRZUEVfU1RBUlRFRBABEhAKDFRZUEVfU1RPUFBFRBACIvABCgRUYXNrEg8KB3Rhc2tfaWQYASABKAkSDAoEa2luZBgCIAEoCRIjCgVwaGFzZRgDIAEoDjIULmNhaXJuLnYxLlRhc2suUGhhc2USEgoKZG9uZV9jb3VudBgEIAEoBBITCgt0b3RhbF9jb3VudBgFIAEoBBIMCgRyYXRlGAYgASgBEhIKCnN0YXJ0ZWRfbXMYByABKAMiWQoFUGhhc2USFQoRUEhBU0VfVU5TUEVDSUZJRUQQABIRCg1QSEFTRV9XQUlUSU5HEAESEQoNUEhBU0VfUlVOTklORxACEhMKD1BIQVNFX0NPTVBMRVRFRBADIo0CCgVFdmVudBIQCghldmVudF9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgJEhQKDHRpbWVzdGFtcF9tcxgDIAEoAxIjCgRub2RlGAogASgLMhMuY2Fpcm4udjEuTm9kZUV2ZW50SAASLQoJcGxhY2VtZW50GAsgASgLMhguY2Fpcm4udjEuUGxhY2VtZW50RXZlbnRIABIjCgRmaWxlGAwgASgLMhMuY2Fpcm4udjEuRmlsZUV2ZW50SAASJwoGc3RyZWFtGA0gASgLMhUuY2Fpcm4udjEuU3RyZWFtRXZlbnRIABIeCgR0YXNrGA4gASgLMg4uY2Fpcm4udjEuVGFza0gAQgkKB3BheWxvYWQiXAoRU3luY0V2ZW50c1JlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIWCg5hZnRlcl9ldmVudF9pZBgCIAEoCRIeCgVldmVudBgDIAEoCzIPLmNhaXJuLnYxLkV2ZW50IkwKElN5bmNFdmVudHNSZXNwb25zZRIeCgVldmVudBgBIAEoCzIPLmNhaXJuLnYxLkV2ZW50EhYKDmFmdGVyX2V2ZW50X2lkGAIgASgJIlAKEldhdGNoRXZlbnRzUmVxdWVzdBIWCg5hZnRlcl9ldmVudF9pZBgBIAEoCRIiCgVraW5kcxgCIAMoDjITLmNhaXJuLnYxLkV2ZW50S2luZCJNChNXYXRjaEV2ZW50c1Jlc3BvbnNlEh4KBWV2ZW50GAEgASgLMg8uY2Fpcm4udjEuRXZlbnQSFgoOYWZ0ZXJfZXZlbnRfaWQYAiABKAkiBgoEUGluZyJHCglTdWJzY3JpYmUSIgoFa2luZHMYASADKA4yEy5jYWlybi52MS5FdmVudEtpbmQSFgoOYWZ0ZXJfZXZlbnRfaWQYAiABKAkiMQoLVW5zdWJzY3JpYmUSIgoFa2luZHMYASADKA4yEy5jYWlybi52MS5FdmVudEtpbmQiwwEKFE1lc3NhZ2VTdHJlYW1SZXF1ZXN0EhIKCm1lc3NhZ2VfaWQYASABKAkSFAoMdGltZXN0YW1wX21zGAIgASgDEh4KBHBpbmcYCiABKAsyDi5jYWlybi52MS5QaW5nSAASKAoJc3Vic2NyaWJlGAsgASgLMhMuY2Fpcm4udjEuU3Vic2NyaWJlSAASLAoLdW5zdWJzY3JpYmUYDCABKAsyFS5jYWlybi52MS5VbnN1YnNjcmliZUgAQgkKB3BheWxvYWQiBgoEUG9uZyJKCgxTdWJzY3JpcHRpb24SIgoFa2luZHMYASADKA4yEy5jYWlybi52MS5FdmVudEtpbmQSFgoOYWZ0ZXJfZXZlbnRfaWQYAiABKAkiLAoLU3RyZWFtRXJyb3ISDAoEY29kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJIvgBChVNZXNzYWdlU3RyZWFtUmVzcG9uc2USEgoKbWVzc2FnZV9pZBgBIAEoCRIUCgx0aW1lc3RhbXBfbXMYAiABKAMSEAoIcmVwbHlfdG8YAyABKAkSHgoEcG9uZxgKIAEoCzIOLmNhaXJuLnYxLlBvbmdIABIuCgxzdWJzY3JpcHRpb24YCyABKAsyFi5jYWlybi52MS5TdWJzY3JpcHRpb25IABIgCgVldmVudBgMIAEoCzIPLmNhaXJuLnYxLkV2ZW50SAASJgoFZXJyb3IYDSABKAsyFS5jYWlybi52MS5TdHJlYW1FcnJvckgAQgkKB3BheWxvYWQiIwoQV2F0Y2hUYXNrUmVxdWVzdBIPCgd0YXNrX2lkGAEgASgJIjEKEVdhdGNoVGFza1Jlc3BvbnNlEhwKBHRhc2sYASABKAsyDi5jYWlybi52MS5UYXNrIigKFEJhdGNoR2V0Tm9kZXNSZXF1ZXN0EhAKCG5vZGVfaWRzGAEgAygJImcKDE5vZGVQcmVzZW5jZRIOCgZvbmxpbmUYASABKAgSEAoIc2luY2VfbXMYAiABKAMSJAoGc3RhdHVzGAMgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cxIPCgdhZGRyZXNzGAQgASgJIpgBChVCYXRjaEdldE5vZGVzUmVzcG9uc2USOQoFbm9kZXMYASADKAsyKi5jYWlybi52MS5CYXRjaEdldE5vZGVzUmVzcG9uc2UuTm9kZXNFbnRyeRpECgpOb2Rlc0VudHJ5EgsKA2tleRgBIAEoCRIlCgV2YWx1ZRgCIAEoCzIWLmNhaXJuLnYxLk5vZGVQcmVzZW5jZToCOAEiKAoUQmF0Y2hHZXRGaWxlc1JlcXVlc3QSEAoIZmlsZV9pZHMYASADKAkilAEKFUJhdGNoR2V0RmlsZXNSZXNwb25zZRI5CgVmaWxlcxgBIAMoCzIqLmNhaXJuLnYxLkJhdGNoR2V0RmlsZXNSZXNwb25zZS5GaWxlc0VudHJ5GkAKCkZpbGVzRW50cnkSCwoDa2V5GAEgASgJEiEKBXZhbHVlGAIgASgLMhIuY2Fpcm4udjEuRmlsZUluZm86AjgBKnQKCkNoYW5nZVR5cGUSGwoXQ0hBTkdFX1RZUEVfVU5TUEVDSUZJRUQQABIXChNDSEFOR0VfVFlQRV9DUkVBVEVEEAESFwoTQ0hBTkdFX1RZUEVfVVBEQVRFRBACEhcKE0NIQU5HRV9UWVBFX0RFTEVURUQQAyqXAQoJRXZlbnRLaW5kEhoKFkVWRU5UX0tJTkRfVU5TUEVDSUZJRUQQABITCg9FVkVOVF9LSU5EX05PREUQARIYChRFVkVOVF9LSU5EX1BMQUNFTUVOVBACEhMKD0VWRU5UX0tJTkRfRklMRRADEhUKEUVWRU5UX0tJTkRfU1RSRUFNEAQSEwoPRVZFTlRfS0lORF9UQVNLEAUy6wMKDEV2ZW50U2VydmljZRJLCgpTeW5jRXZlbnRzEhsuY2Fpcm4udjEuU3luY0V2ZW50c1JlcXVlc3QaHC5jYWlybi52MS5TeW5jRXZlbnRzUmVzcG9uc2UoATABEkwKC1dhdGNoRXZlbnRzEhwuY2Fpcm4udjEuV2F0Y2hFdmVudHNSZXF1ZXN0Gh0uY2Fpcm4udjEuV2F0Y2hFdmVudHNSZXNwb25zZTABElQKDU1lc3NhZ2VTdHJlYW0SHi5jYWlybi52MS5NZXNzYWdlU3RyZWFtUmVxdWVzdBofLmNhaXJuLnYxLk1lc3NhZ2VTdHJlYW1SZXNwb25zZSgBMAESRgoJV2F0Y2hUYXNrEhouY2Fpcm4udjEuV2F0Y2hUYXNrUmVxdWVzdBobLmNhaXJuLnYxLldhdGNoVGFza1Jlc3BvbnNlMAESUAoNQmF0Y2hHZXROb2RlcxIeLmNhaXJuLnYxLkJhdGNoR2V0Tm9kZXNSZXF1ZXN0Gh8uY2Fpcm4udjEuQmF0Y2hHZXROb2Rlc1Jlc3BvbnNlElAKDUJhdGNoR2V0RmlsZXMSHi5jYWlybi52MS5CYXRjaEdldEZpbGVzUmVxdWVzdBofLmNhaXJuLnYxLkJhdGNoR2V0RmlsZXNSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_cairn_v1_cluster_service]);
+  fileDesc("ChxjYWlybi92MS9ldmVudF9zZXJ2aWNlLnByb3RvEghjYWlybi52MSJNCglOb2RlRXZlbnQSIgoEdHlwZRgBIAEoDjIULmNhaXJuLnYxLkNoYW5nZVR5cGUSHAoEbm9kZRgCIAEoCzIOLmNhaXJuLnYxLk5vZGUiHwoOUGxhY2VtZW50RXZlbnQSDQoFZXBvY2gYASABKAQihwEKCEZpbGVJbmZvEg8KB2ZpbGVfaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgd2ZXJzaW9uGAMgASgEEgwKBHNpemUYBCABKAQSFAoMY29udGVudF90eXBlGAUgASgJEhIKCmNyZWF0ZWRfbXMYBiABKAMSEwoLbW9kaWZpZWRfbXMYByABKAMiUQoJRmlsZUV2ZW50EiIKBHR5cGUYASABKA4yFC5jYWlybi52MS5DaGFuZ2VUeXBlEiAKBGZpbGUYAiABKAsyEi5jYWlybi52MS5GaWxlSW5mbyKbAQoLU3RyZWFtRXZlbnQSKAoEdHlwZRgBIAEoDjIaLmNhaXJuLnYxLlN0cmVhbUV2ZW50LlR5cGUSEgoKc3RyZWFtX2tleRgCIAEoCRIMCgRkYXRhGAMgASgMIkAKBFR5cGUSFAoQVFlQRV9VTlNQRUNJRklFRBAAEhAKDFRZUEVfU1RBUlRFRBABEhAKDFRZUEVfU1RPUFBFRBACIvABCgRUYXNrEg8KB3Rhc2tfaWQYASABKAkSDAoEa2luZBgCIAEoCRIjCgVwaGFzZRgDIAEoDjIULmNhaXJuLnYxLlRhc2suUGhhc2USEgoKZG9uZV9jb3VudBgEIAEoBBITCgt0b3RhbF9jb3VudBgFIAEoBBIMCgRyYXRlGAYgASgBEhIKCnN0YXJ0ZWRfbXMYByABKAMiWQoFUGhhc2USFQoRUEhBU0VfVU5TUEVDSUZJRUQQABIRCg1QSEFTRV9XQUlUSU5HEAESEQoNUEhBU0VfUlVOTklORxACEhMKD1BIQVNFX0NPTVBMRVRFRBADIqECCgVFdmVudBIQCghldmVudF9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgJEhQKDHRpbWVzdGFtcF9tcxgDIAEoAxISCgpyZXN1bWVfdGFnGAQgASgJEiMKBG5vZGUYCiABKAsyEy5jYWlybi52MS5Ob2RlRXZlbnRIABItCglwbGFjZW1lbnQYCyABKAsyGC5jYWlybi52MS5QbGFjZW1lbnRFdmVudEgAEiMKBGZpbGUYDCABKAsyEy5jYWlybi52MS5GaWxlRXZlbnRIABInCgZzdHJlYW0YDSABKAsyFS5jYWlybi52MS5TdHJlYW1FdmVudEgAEh4KBHRhc2sYDiABKAsyDi5jYWlybi52MS5UYXNrSABCCQoHcGF5bG9hZCJwChFTeW5jRXZlbnRzUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEhYKDmFmdGVyX2V2ZW50X2lkGAIgASgJEh4KBWV2ZW50GAMgASgLMg8uY2Fpcm4udjEuRXZlbnQSEgoKcmVzdW1lX3RhZxgEIAEoCSJgChJTeW5jRXZlbnRzUmVzcG9uc2USHgoFZXZlbnQYASABKAsyDy5jYWlybi52MS5FdmVudBIWCg5hZnRlcl9ldmVudF9pZBgCIAEoCRISCgpyZXN1bWVfdGFnGAMgASgJImQKEldhdGNoRXZlbnRzUmVxdWVzdBIWCg5hZnRlcl9ldmVudF9pZBgBIAEoCRIiCgVraW5kcxgCIAMoDjITLmNhaXJuLnYxLkV2ZW50S2luZBISCgpyZXN1bWVfdGFnGAMgASgJImEKE1dhdGNoRXZlbnRzUmVzcG9uc2USHgoFZXZlbnQYASABKAsyDy5jYWlybi52MS5FdmVudBIWCg5hZnRlcl9ldmVudF9pZBgCIAEoCRISCgpyZXN1bWVfdGFnGAMgASgJIgYKBFBpbmciWwoJU3Vic2NyaWJlEiIKBWtpbmRzGAEgAygOMhMuY2Fpcm4udjEuRXZlbnRLaW5kEhYKDmFmdGVyX2V2ZW50X2lkGAIgASgJEhIKCnJlc3VtZV90YWcYAyABKAkiMQoLVW5zdWJzY3JpYmUSIgoFa2luZHMYASADKA4yEy5jYWlybi52MS5FdmVudEtpbmQiwwEKFE1lc3NhZ2VTdHJlYW1SZXF1ZXN0EhIKCm1lc3NhZ2VfaWQYASABKAkSFAoMdGltZXN0YW1wX21zGAIgASgDEh4KBHBpbmcYCiABKAsyDi5jYWlybi52MS5QaW5nSAASKAoJc3Vic2NyaWJlGAsgASgLMhMuY2Fpcm4udjEuU3Vic2NyaWJlSAASLAoLdW5zdWJzY3JpYmUYDCABKAsyFS5jYWlybi52MS5VbnN1YnNjcmliZUgAQgkKB3BheWxvYWQiBgoEUG9uZyJeCgxTdWJzY3JpcHRpb24SIgoFa2luZHMYASADKA4yEy5jYWlybi52MS5FdmVudEtpbmQSFgoOYWZ0ZXJfZXZlbnRfaWQYAiABKAkSEgoKcmVzdW1lX3RhZxgDIAEoCSIsCgtTdHJlYW1FcnJvchIMCgRjb2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAki+AEKFU1lc3NhZ2VTdHJlYW1SZXNwb25zZRISCgptZXNzYWdlX2lkGAEgASgJEhQKDHRpbWVzdGFtcF9tcxgCIAEoAxIQCghyZXBseV90bxgDIAEoCRIeCgRwb25nGAogASgLMg4uY2Fpcm4udjEuUG9uZ0gAEi4KDHN1YnNjcmlwdGlvbhgLIAEoCzIWLmNhaXJuLnYxLlN1YnNjcmlwdGlvbkgAEiAKBWV2ZW50GAwgASgLMg8uY2Fpcm4udjEuRXZlbnRIABImCgVlcnJvchgNIAEoCzIVLmNhaXJuLnYxLlN0cmVhbUVycm9ySABCCQoHcGF5bG9hZCIjChBXYXRjaFRhc2tSZXF1ZXN0Eg8KB3Rhc2tfaWQYASABKAkiMQoRV2F0Y2hUYXNrUmVzcG9uc2USHAoEdGFzaxgBIAEoCzIOLmNhaXJuLnYxLlRhc2siKAoUQmF0Y2hHZXROb2Rlc1JlcXVlc3QSEAoIbm9kZV9pZHMYASADKAkiZwoMTm9kZVByZXNlbmNlEg4KBm9ubGluZRgBIAEoCBIQCghzaW5jZV9tcxgCIAEoAxIkCgZzdGF0dXMYAyABKA4yFC5jYWlybi52MS5Ob2RlU3RhdHVzEg8KB2FkZHJlc3MYBCABKAkimAEKFUJhdGNoR2V0Tm9kZXNSZXNwb25zZRI5CgVub2RlcxgBIAMoCzIqLmNhaXJuLnYxLkJhdGNoR2V0Tm9kZXNSZXNwb25zZS5Ob2Rlc0VudHJ5GkQKCk5vZGVzRW50cnkSCwoDa2V5GAEgASgJEiUKBXZhbHVlGAIgASgLMhYuY2Fpcm4udjEuTm9kZVByZXNlbmNlOgI4ASIoChRCYXRjaEdldEZpbGVzUmVxdWVzdBIQCghmaWxlX2lkcxgBIAMoCSKUAQoVQmF0Y2hHZXRGaWxlc1Jlc3BvbnNlEjkKBWZpbGVzGAEgAygLMiouY2Fpcm4udjEuQmF0Y2hHZXRGaWxlc1Jlc3BvbnNlLkZpbGVzRW50cnkaQAoKRmlsZXNFbnRyeRILCgNrZXkYASABKAkSIQoFdmFsdWUYAiABKAsyEi5jYWlybi52MS5GaWxlSW5mbzoCOAEqdAoKQ2hhbmdlVHlwZRIbChdDSEFOR0VfVFlQRV9VTlNQRUNJRklFRBAAEhcKE0NIQU5HRV9UWVBFX0NSRUFURUQQARIXChNDSEFOR0VfVFlQRV9VUERBVEVEEAISFwoTQ0hBTkdFX1RZUEVfREVMRVRFRBADKpcBCglFdmVudEtpbmQSGgoWRVZFTlRfS0lORF9VTlNQRUNJRklFRBAAEhMKD0VWRU5UX0tJTkRfTk9ERRABEhgKFEVWRU5UX0tJTkRfUExBQ0VNRU5UEAISEwoPRVZFTlRfS0lORF9GSUxFEAMSFQoRRVZFTlRfS0lORF9TVFJFQU0QBBITCg9FVkVOVF9LSU5EX1RBU0sQBTLrAwoMRXZlbnRTZXJ2aWNlEksKClN5bmNFdmVudHMSGy5jYWlybi52MS5TeW5jRXZlbnRzUmVxdWVzdBocLmNhaXJuLnYxLlN5bmNFdmVudHNSZXNwb25zZSgBMAESTAoLV2F0Y2hFdmVudHMSHC5jYWlybi52MS5XYXRjaEV2ZW50c1JlcXVlc3QaHS5jYWlybi52MS5XYXRjaEV2ZW50c1Jlc3BvbnNlMAESVAoNTWVzc2FnZVN0cmVhbRIeLmNhaXJuLnYxLk1lc3NhZ2VTdHJlYW1SZXF1ZXN0Gh8uY2Fpcm4udjEuTWVzc2FnZVN0cmVhbVJlc3BvbnNlKAEwARJGCglXYXRjaFRhc2sSGi5jYWlybi52MS5XYXRjaFRhc2tSZXF1ZXN0GhsuY2Fpcm4udjEuV2F0Y2hUYXNrUmVzcG9uc2UwARJQCg1CYXRjaEdldE5vZGVzEh4uY2Fpcm4udjEuQmF0Y2hHZXROb2Rlc1JlcXVlc3QaHy5jYWlybi52MS5CYXRjaEdldE5vZGVzUmVzcG9uc2USUAoNQmF0Y2hHZXRGaWxlcxIeLmNhaXJuLnYxLkJhdGNoR2V0RmlsZXNSZXF1ZXN0Gh8uY2Fpcm4udjEuQmF0Y2hHZXRGaWxlc1Jlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_cairn_v1_cluster_service]);
 
 /**
  * @generated from message cairn.v1.NodeEvent
@@ -116,7 +116,7 @@ export type FileEvent = Message<"cairn.v1.FileEvent"> & {
   type: ChangeType;
 
   /**
-   * For a deleted file, only the id is set.
+   * For a deleted file, only the id is set. A file that moves out of the caller's namespaces is reported as deleted.
    *
    * @generated from field: cairn.v1.FileInfo file = 2;
    */
@@ -290,11 +290,19 @@ export type Event = Message<"cairn.v1.Event"> & {
   nodeId: string;
 
   /**
-   * In Unix milliseconds.
+   * In Unix milliseconds. The metadata does not record when a file was moved, pruned or deleted, or when a node or the
+   * placement changed, so those events have the time of their delivery. The others have the time of the change.
    *
    * @generated from field: int64 timestamp_ms = 3;
    */
   timestampMs: bigint;
+
+  /**
+   * Send it with `event_id` to resume.
+   *
+   * @generated from field: string resume_tag = 4;
+   */
+  resumeTag: string;
 
   /**
    * @generated from oneof cairn.v1.Event.payload
@@ -363,6 +371,13 @@ export type SyncEventsRequest = Message<"cairn.v1.SyncEventsRequest"> & {
    * @generated from field: cairn.v1.Event event = 3;
    */
   event?: Event | undefined;
+
+  /**
+   * The tag that came with `after_event_id`. Optional.
+   *
+   * @generated from field: string resume_tag = 4;
+   */
+  resumeTag: string;
 };
 
 /**
@@ -389,6 +404,11 @@ export type SyncEventsResponse = Message<"cairn.v1.SyncEventsResponse"> & {
    * @generated from field: string after_event_id = 2;
    */
   afterEventId: string;
+
+  /**
+   * @generated from field: string resume_tag = 3;
+   */
+  resumeTag: string;
 };
 
 /**
@@ -415,6 +435,13 @@ export type WatchEventsRequest = Message<"cairn.v1.WatchEventsRequest"> & {
    * @generated from field: repeated cairn.v1.EventKind kinds = 2;
    */
   kinds: EventKind[];
+
+  /**
+   * The tag that came with `after_event_id`. Optional.
+   *
+   * @generated from field: string resume_tag = 3;
+   */
+  resumeTag: string;
 };
 
 /**
@@ -441,6 +468,13 @@ export type WatchEventsResponse = Message<"cairn.v1.WatchEventsResponse"> & {
    * @generated from field: string after_event_id = 2;
    */
   afterEventId: string;
+
+  /**
+   * Send it with `after_event_id` to resume.
+   *
+   * @generated from field: string resume_tag = 3;
+   */
+  resumeTag: string;
 };
 
 /**
@@ -480,6 +514,13 @@ export type Subscribe = Message<"cairn.v1.Subscribe"> & {
    * @generated from field: string after_event_id = 2;
    */
   afterEventId: string;
+
+  /**
+   * The tag that came with `after_event_id`. Optional.
+   *
+   * @generated from field: string resume_tag = 3;
+   */
+  resumeTag: string;
 };
 
 /**
@@ -583,6 +624,11 @@ export type Subscription = Message<"cairn.v1.Subscription"> & {
    * @generated from field: string after_event_id = 2;
    */
   afterEventId: string;
+
+  /**
+   * @generated from field: string resume_tag = 3;
+   */
+  resumeTag: string;
 };
 
 /**
@@ -888,8 +934,14 @@ export const EventKindSchema: GenEnum<EventKind> = /*@__PURE__*/
 
 /**
  * Cluster events. They are derived from changes to the shared metadata, so any node reports all of them. After a
- * disconnect, resume with the last event id or `after_event_id` received; OUT_OF_RANGE if that is too old. The id `0.0`
- * precedes all events.
+ * disconnect, resume with the last event id or `after_event_id` received, and the `resume_tag` that came with it. The id
+ * `0.0` precedes all events.
+ *
+ * OUT_OF_RANGE means that the server cannot report every change since that position: it is too old, the server was restored
+ * to an earlier state, or the caller can read other namespaces than before. Start a new watch, and then reload your state.
+ * Without the tag, the server notices only a position that is too old, or that it has not reached.
+ *
+ * A server that shuts down ends every stream of this service without an error. The caller must then resume.
  *
  * @generated from service cairn.v1.EventService
  */
@@ -907,7 +959,7 @@ export const EventService: GenService<{
     output: typeof SyncEventsResponseSchema;
   },
   /**
-   * Streams events until the caller cancels.
+   * Streams events until the caller cancels, or the server shuts down. UNAVAILABLE if the caller gains a namespace.
    *
    * @generated from rpc cairn.v1.EventService.WatchEvents
    */

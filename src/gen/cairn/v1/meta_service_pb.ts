@@ -872,7 +872,7 @@ export const MetaService: GenService<{
   },
   /**
    * Streams every change to a range from a revision onwards, in order. OUT_OF_RANGE if some were compacted: read the
-   * range again, and watch from the following revision.
+   * range again, and watch from the following revision. A server that shuts down ends the call without an error: resume it.
    *
    * @generated from rpc cairn.v1.MetaService.WatchKeys
    */

@@ -1,6 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
-import { positionAfter, sendEvent } from '../../../../src/api/rpc/events/event-source.js';
+import { positionAfter } from '../../../../src/api/rpc/events/event-position.js';
+import { sendEvent, sendMark } from '../../../../src/api/rpc/events/event-source.js';
 import { eventMarkMilliseconds, eventsWithProgress } from '../../../../src/api/rpc/events/events-with-progress.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { EventSchema } from '../../../../src/gen/cairn/v1/event_service_pb.js';
@@ -10,10 +11,10 @@ import { openMemoryKv } from '../../../support/retained.js';
 
 it('reports progress, so that a client can resume after a long quiet period', async () => {
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];
-  const deps = { kv, clock, random: seededRandom(1), nodes: { find: () => undefined } };
+  const deps = { kv, clock, random: seededRandom(1), nodes: { find: () => undefined }, readable: () => undefined };
   const never = new AbortController().signal;
   const watch = async (afterEventId: string) =>
-    eventsWithProgress(deps, await positionAfter(deps, afterEventId), never);
+    eventsWithProgress(deps, await positionAfter(deps, { afterEventId, resumeTag: '' }), never);
   const silent = await watch('');
   const places = [(await silent.next()).value];
   for (let minutes = 0; minutes < 2; minutes++) {
@@ -24,19 +25,35 @@ it('reports progress, so that a client can resume after a long quiet period', as
   }
   await silent.return(undefined);
   expect(clock.waiting).toBe(0);
-  expect(places).toEqual(['2', '2.0', '3.0'].map((afterEventId) => ({ afterEventId })));
+  expect(places).toMatchObject(['2', '2.0', '3.0'].map((afterEventId) => ({ afterEventId })));
 
   const missesNothing = await watch('2');
-  for (const afterEventId of ['2', '2.0']) expect((await missesNothing.next()).value).toEqual({ afterEventId });
+  for (const afterEventId of ['2', '2.0']) expect((await missesNothing.next()).value).toMatchObject({ afterEventId });
   await missesNothing.return(undefined);
   await kv.compact(2);
-  const late = await watch('2');
-  await late.next();
-  expect(await late.next().catch(errorCode)).toBe('out_of_range');
+  expect(await watch('2').catch(errorCode)).toBe('out_of_range');
   await sendEvent(deps, create(EventSchema, { payload: { case: 'placement', value: {} } }));
   const again = await watch('3.0');
-  expect((await again.next()).value).toEqual({ afterEventId: '3.0' });
+  expect((await again.next()).value).toMatchObject({ afterEventId: '3.0' });
   expect((await again.next()).value).toMatchObject({ event: { eventId: '4.0' } });
   await again.return(undefined);
+  await kv.close();
+});
+
+it('ends when its caller gains a namespace, and cannot be resumed with its tag', async () => {
+  const kv = await openMemoryKv();
+  let within = ['web'];
+  const nodes = { find: () => undefined };
+  const deps = { kv, clock: new ManualClock(), random: seededRandom(1), nodes, readable: () => within };
+  const position = await positionAfter(deps, { afterEventId: '', resumeTag: '' });
+  const watch = eventsWithProgress(deps, position, new AbortController().signal);
+  const progress = (await watch.next()).value;
+  expect(await positionAfter(deps, progress)).toEqual(position);
+
+  within = ['app', 'web'];
+  await sendMark(deps);
+  expect(await watch.next().catch(errorCode)).toBe('unavailable');
+  expect(await positionAfter(deps, progress).catch(errorCode)).toBe('out_of_range');
+  expect(await positionAfter(deps, { ...progress, resumeTag: '' })).toMatchObject({ within });
   await kv.close();
 });
