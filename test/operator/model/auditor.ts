@@ -2,7 +2,7 @@
 //   1. What was acknowledged reads back on every route, until something entitled to remove it has done so.
 //   2. A refused call changes nothing, and the usage equals a recount. A call is refused only for a reason.
 //   3. No response shows a caller content or a digest that it may not read.
-// `empty-deployment.ts` has the fourth. Concurrent calls pass if some order of them explains their outcomes and the state.
+// `empty-deployment.ts` has the fourth, and `watcher.ts` the fifth. Concurrent calls pass if some order of them explains their outcomes and the state.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ErrorCode } from '../../../src/base/errors.js';
@@ -26,6 +26,8 @@ import { namespaces, type World } from './world.js';
 export interface Outcome {
   readonly call: Call;
   readonly caller: Caller;
+  /** Whether the caller had the rights when it began. */
+  readonly wasAllowed: boolean;
   /** Undefined if the call has succeeded. */
   readonly code?: ErrorCode;
   readonly result?: unknown;
@@ -120,21 +122,23 @@ export class Auditor {
   }
 
   /** The states that can follow the outcome. */
-  #after(state: State, { call, caller, code, result }: Outcome, calls: readonly Call[]): State[] {
+  #after(state: State, { call, caller, wasAllowed, code, result }: Outcome, calls: readonly Call[]): State[] {
     const { world } = this;
     const isAllowed = call.needs.every((right) => world.allows(caller, right));
     const effects = () => call.effects(state, result).map((each) => this.allowingEviction(each));
     const isNeedless =
       call.negotiates && world.allows(caller, ['read', '']) && versionsIn(state, call.slots[0]!).length > 0;
     if (code === undefined) return isAllowed ? effects() : isNeedless ? [state] : [];
-    if (denials.includes(code) && !isAllowed) return [state];
+    const unfinished = [state, ...((wasAllowed && call.remains?.(state)) || [])];
+    if (denials.includes(code) && !isAllowed) return unfinished;
+    if (calls.length > 1 && call.raceRefusals?.includes(code)) return unfinished;
     if (call.refusals(state).includes(code)) return [state];
     const isKey = call.slots[0]!.kind.family === 'key';
     const isCrowded = call.adds !== undefined && this.#isCrowded(world.state, call.adds.namespace, calls, isKey);
-    if (code === 'no_space' && (isCrowded || (world.isDiskFull && world.servers.length === 1))) return [state];
+    if (code === 'no_space' && (isCrowded || (world.isDiskFull && world.servers.length === 1))) return unfinished;
     // These failures do not say whether the call has taken effect.
     const isExcused = call.meetsDamage || (world.isDiskFull && call.needs.some(([operation]) => operation !== 'read'));
-    return isExcused ? [state, ...(isAllowed ? effects() : [])] : [];
+    return isExcused ? [...unfinished, ...(isAllowed ? effects() : [])] : [];
   }
 
   /** On one server, only the versions that a keep rule spares or removes let a namespace grow beyond its quota. */
@@ -213,9 +217,9 @@ function explain(state: State, found: Iterable<readonly [Slot, readonly Found[]]
       result = changed(result, slot, matched);
       continue;
     }
-    // A damaged value counts as missing, and returns with its blob. A deleted blob may have returned as a part of something else.
+    // A damaged value counts as missing, and returns with its blob. A deleted blob or item may have returned as a part of something else.
     const isExcused =
-      all.length === 0 ? versions[0]?.mayBeDamaged : slot.kind.family === 'blob' && versions.length === 0;
+      all.length === 0 ? versions[0]?.mayBeDamaged : slot.kind.nameOf !== undefined && versions.length === 0;
     if (!isExcused && match(versions, all) === undefined) return undefined;
   }
   return result;

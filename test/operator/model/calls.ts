@@ -3,13 +3,13 @@
 import type { ErrorCode } from '../../../src/base/errors.js';
 import { FileService } from '../../../src/gen/cairn/v1/file_service_pb.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
-import { blake3Of } from '../interfaces.js';
 import type { Right } from './caller.js';
 import type { Connection } from './connection.js';
 import { bytesOf, type Content, contentOf, type Files, includes } from './contents.js';
 import { pathLists, restoreEntry, selected } from './directories.js';
 import { file } from './files.js';
-import type { Kind } from './kind.js';
+import { lfsObject } from './items.js';
+import type { Kind, WriteRoute } from './kind.js';
 import {
   changed,
   mapVersions,
@@ -23,6 +23,8 @@ import {
   versionsIn,
   withoutGrace,
 } from './state.js';
+import { appended, hasEnded } from './streams.js';
+import { bazelResult } from './values.js';
 import { namespaces, type World } from './world.js';
 
 export interface Call<Result = unknown> {
@@ -43,6 +45,10 @@ export interface Call<Result = unknown> {
   effects(state: State, result: Result | undefined): State[];
   /** The codes with which the server may refuse it, apart from rights and space. */
   refusals(state: State): ErrorCode[];
+  /** It may also fail with these, if another call runs at the same time. */
+  readonly raceRefusals?: readonly ErrorCode[];
+  /** The states that it can leave behind if it fails after the server has admitted it. */
+  remains?(state: State): State[];
 }
 
 /** Routes differ in the code for a failed condition. */
@@ -64,7 +70,8 @@ function afterWrite(world: World, state: State, slot: Slot, version: Version, st
   const isEqual = latest?.content.fingerprint === version.content.fingerprint;
   // A key with a damaged value misses, so a write may replace it.
   const mayMiss = slot.kind.family === 'key' && versions[0]?.mayBeDamaged === true;
-  if (isWriteOnce(world, slot) && surelyExists(versions) && !mayMiss) return isEqual ? [state] : [];
+  if (slot.kind.family !== 'item' && isWriteOnce(world, slot) && surelyExists(versions) && !mayMiss)
+    return isEqual ? [state] : [];
   if (slot.kind.family !== 'versions') return [changed(state, slot, [version])];
   const added = underKeepRule([...versions, version], settings, startsGrace);
   if (!isEqual) return [changed(state, slot, added)];
@@ -73,20 +80,22 @@ function afterWrite(world: World, state: State, slot: Slot, version: Version, st
 }
 
 function writeOnceRefusals(world: World, state: State, slot: Slot): ErrorCode[] {
-  return isWriteOnce(world, slot) && versionsIn(state, slot).length > 0 ? conditionCodes : [];
+  const replaces = slot.kind.family !== 'item' && versionsIn(state, slot).length > 0;
+  return replaces && isWriteOnce(world, slot) ? conditionCodes : [];
 }
 
 /** No name has it. */
 const foreignVersion: Version = { content: contentOf({}), listed: { number: 9999, digest: '1'.repeat(64) } };
 
-/** Without `given`, it draws a content. A blob goes to the slot of its digest, and is often an edit of that of `near`. */
+/** Without `given`, it draws a content. A blob or an item goes to the slot of its digest, and is often an edit of that of `near`. */
 export function write(world: World, near: Slot, given?: Content): Call {
   const { random } = world;
   const { kind } = near;
   const base = world.versions(near).at(-1);
   const content = given ?? kind.newContent(world.contents, base?.content, random);
-  const slot = kind.family === 'blob' ? world.slot(kind, blake3Of(bytesOf(content))) : near;
-  const [routeName, route] = random.pick(Object.entries(kind.writes));
+  const slot = kind.nameOf ? world.slot(kind, kind.nameOf(near.namespace, bytesOf(content))) : near;
+  const routes = Object.entries(kind.writes).filter(([, { bytesMax = content.size }]) => content.size <= bytesMax);
+  const [routeName, route] = random.pick(routes);
   const condition = route.conditions && random.chance(0.35) ? random.pick(route.conditions) : undefined;
   const expected =
     condition === 'ifLatest' && base !== undefined
@@ -99,7 +108,7 @@ export function write(world: World, near: Slot, given?: Content): Call {
   return {
     title: `write ${content.fingerprint} (${content.size}) to the ${kind.name} ${slot.name} by ${routeName}${ifNew ? ' if new' : ''}${expected ? ` if at ${expected.listed!.number}` : ''}`,
     slots: [slot],
-    needs: [[kind.family === 'versions' ? 'write' : 'cache', slot.namespace]],
+    needs: [[['key', 'blob'].includes(kind.family) ? 'cache' : 'write', slot.namespace]],
     has: content,
     adds: { namespace: slot.namespace, bytes: content.size },
     negotiates: kind.family === 'blob' && route.reusesBytes === true,
@@ -117,7 +126,39 @@ export function write(world: World, near: Slot, given?: Content): Call {
       const fails = ifNew ? latest !== undefined : expected && latest?.listed !== expected.listed;
       return fails ? conditionCodes : writeOnceRefusals(world, state, slot);
     },
+    ...(kind.family === 'stream' && appending(world, slot, bytesOf(content), route)),
   };
+}
+
+/** How a write to a stream differs from the others. Write-once does not apply to it. */
+function appending(world: World, slot: Slot, record: Buffer, { publishes }: WriteRoute) {
+  const after = (state: State, bytes: Buffer, ends: boolean): State[] => {
+    const [before] = versionsIn(state, slot);
+    if (before !== undefined && hasEnded(before.content)) return [];
+    const content = appended(before?.content, bytes, ends);
+    world.secrets.add(content);
+    return [changed(state, slot, [{ ...before, content }])];
+  };
+  return {
+    effects: (state) => after(state, record, publishes === 'and ends'),
+    refusals: (state) => (versionsIn(state, slot).some(({ content }) => hasEnded(content)) ? conditionCodes : []),
+    raceRefusals: publishes ? ['conflict', 'not_found', 'failed_precondition'] : [],
+    remains: (state) => [
+      ...(publishes ? after(state, Buffer.alloc(0), false) : []),
+      ...(publishes === 'and ends' ? after(state, record, false) : []),
+    ],
+  } satisfies Partial<Call>;
+}
+
+/** The name of a blob or an item tells its digest. */
+const namedContent = (world: World, slot: Slot) => (slot.kind.nameOf ? world.versions(slot)[0]?.content : undefined);
+
+/** A caller without a role may miss an output that is also a git-lfs object. */
+function hasLfsOutput(world: World, slot: Slot): boolean {
+  const [version] = slot.kind === bazelResult ? world.versions(slot) : [];
+  const objectIn = (namespace: string) =>
+    world.slot(lfsObject, lfsObject.nameOf!(namespace, bytesOf(version!.content)));
+  return version !== undefined && namespaces.some((namespace) => world.state.has(objectIn(namespace)));
 }
 
 export function read(world: World, slot: Slot): Call<Files> {
@@ -127,13 +168,16 @@ export function read(world: World, slot: Slot): Call<Files> {
     title: `read the ${slot.kind.name} ${slot.name} by ${routeName}`,
     slots: [slot],
     needs: [['read', slot.namespace]],
-    has: slot.kind.family === 'blob' ? latest?.content : undefined,
+    has: namedContent(world, slot),
     meetsDamage: latest?.mayBeDamaged === true,
     send: (via) => route(via, slot.name),
     effects: (state, files) =>
       files && contentOf(files).fingerprint === versionsIn(state, slot).at(-1)?.content.fingerprint ? [state] : [],
-    // Only an account can sign a link.
-    refusals: (state) => [...missing(state, slot), ...(routeName === 'link' ? (['unauthenticated'] as const) : [])],
+    refusals: (state) => [
+      ...(hasLfsOutput(world, slot) ? (['not_found'] as const) : missing(state, slot)),
+      // Only an account can sign a link.
+      ...(routeName === 'link' ? (['unauthenticated'] as const) : []),
+    ],
   };
 }
 
@@ -159,16 +203,25 @@ export function restorePaths(world: World, slot: Slot): Call<Awaited<ReturnType<
   };
 }
 
-export function remove(world: World, slot: Slot): Call {
-  const [routeName, route] = world.random.pick(Object.entries(slot.kind.removals));
+export function remove(world: World, slot: Slot, routes = slot.kind.removals): Call {
+  const [routeName, route] = world.random.pick(Object.entries(routes));
   return {
     title: `remove the ${slot.kind.name} ${slot.name} by ${routeName}`,
     slots: [slot],
     needs: rightsToRemove(world, slot),
+    has: namedContent(world, slot),
     send: (via) => route(via, slot.name),
     effects: (state) => [changed(state, slot, [])],
     refusals: (state) => missing(state, slot),
   };
+}
+
+export function removeById(world: World, slot: Slot): Call {
+  const { fileId } = world.versions(slot).at(-1)!.listed!;
+  return remove(world, slot, {
+    'DELETE of its id': (via) => via.send(`DELETE /api/v1/files/${fileId}`),
+    'LMOF DELETE': (via) => via.lmof('DELETE', { file_id: fileId }),
+  });
 }
 
 /** A key does not protect its blobs. A file or a tree does, but the model does not know which blobs those have. */
@@ -232,21 +285,36 @@ export function removeVersion(world: World, slot: Slot): Call {
   };
 }
 
+/** The routes that take their content from a stored file, by the labels of the access matrix. */
+export const fileRoutes = {
+  copy: 'CopyFile',
+  addStored: 'POST /api/v1/files/stored',
+  rename: 'RenameFile',
+  renameById: 'POST /api/v1/files/{file_id}/rename',
+  moveFolder: 'POST /api/v1/folders/move',
+} as const;
+
 /** Copies a version of a file. A copy to its own name is a restore. */
 export function copy(world: World, from: Slot, to: Slot): Call {
   const { content, listed, mayVanish, mayBeDamaged } = world.random.pick(world.versions(from));
-  const { fileId, number } = listed!;
+  const { fileId, number, digest } = listed!;
   const routes: Record<string, Call['send']> = {
-    CopyFile: (via) => via.rpc(FileService).copyFile({ name: from.name, version: BigInt(number), newName: to.name }),
+    [fileRoutes.copy]: (via) =>
+      via.rpc(FileService).copyFile({ name: from.name, version: BigInt(number), newName: to.name }),
     ...(from === to
       ? { POST: (via) => via.send(`POST /api/v1/files/${fileId}/versions/${number}/restore`) }
-      : { copy: async (via) => (await via.files()).copy(from.name, to.name, { version: number }) }),
+      : {
+          'files.copy': async (via) => (await via.files()).copy(from.name, to.name, { version: number }),
+          [fileRoutes.addStored]: (via) => via.send(fileRoutes.addStored, { file_name: to.name, manifest: digest }),
+        }),
   };
   const [routeName, send] = world.random.pick(Object.entries(routes));
+  const readsSource = routeName !== 'POST' && routeName !== fileRoutes.addStored;
   return {
     title: `copy version ${number} of the file ${from.name} to ${to.name} by ${routeName}`,
     slots: [from, to],
-    needs: [['write', to.namespace], ...(routeName === 'POST' ? [] : [['read', from.namespace] as const])],
+    needs: [['write', to.namespace], ...(readsSource ? [['read', from.namespace] as const] : [])],
+    has: routeName === fileRoutes.addStored ? content : undefined,
     adds: { namespace: to.namespace, bytes: content.size },
     meetsDamage: mayBeDamaged === true,
     send,
@@ -280,14 +348,14 @@ function moveFiles(world: World, moves: readonly (readonly [Slot, Slot])[], rout
 }
 
 export function rename(world: World, from: Slot, to: Slot): Call {
-  return moveFiles(world, [[from, to]], 'RenameFile', (via) =>
+  return moveFiles(world, [[from, to]], fileRoutes.rename, (via) =>
     via.rpc(FileService).renameFile({ name: from.name, newName: to.name }),
   );
 }
 
 export function renameById(world: World, from: Slot, to: Slot): Call {
   const { fileId } = world.versions(from).at(-1)!.listed!;
-  return moveFiles(world, [[from, to]], 'POST', (via) =>
+  return moveFiles(world, [[from, to]], fileRoutes.renameById, (via) =>
     via.send(`POST /api/v1/files/${fileId}/rename`, { file_name: to.name }),
   );
 }
@@ -301,7 +369,7 @@ export function moveFolder(world: World, from: string): Call {
   const to = world.random.pick(namespaces.filter((other) => other !== from));
   const targets = slotsIn(world, file, to);
   const moves = slotsIn(world, file, from).map((source, at) => [source, targets[at]!] as const);
-  return moveFiles(world, moves, 'folder', (via) =>
-    via.send('POST /api/v1/folders/move', { from: `${from}/`, to: `${to}/` }),
+  return moveFiles(world, moves, fileRoutes.moveFolder, (via) =>
+    via.send(fileRoutes.moveFolder, { from: `${from}/`, to: `${to}/` }),
   );
 }

@@ -1,9 +1,12 @@
 // The clients of one caller at one server. A connection records all responses, for the search for secrets.
 
+import { connect } from 'node:net';
 import { Code, ConnectError } from '@connectrpc/connect';
+import type { Action } from '../../../src/api/lmof/message-types.js';
 import { CairnError, type ErrorCode, errorCodeHeader, errorCodes } from '../../../src/base/errors.js';
 import type { FileClient } from '../../../src/client/files/file-client.js';
 import { codeOfCall } from '../../../src/client/transport/error-codes.js';
+import { LmofClient } from '../../support/lmof-client.js';
 import { type RawResponse, TeamCaller } from '../../support/teams.js';
 import { type Endpoint, fetchFrom } from '../endpoint.js';
 
@@ -19,6 +22,21 @@ const codesByStatus: Readonly<Record<number, ErrorCode>> = {
 function httpError(status: number, named: unknown, text: string): CairnError {
   const code = errorCodes.find((each) => each === named) ?? codesByStatus[status] ?? 'internal';
   return new CairnError(code, `${status} ${text.slice(0, 300)}`);
+}
+
+/** For the responses that have only an error number. */
+const codesByName: Readonly<Record<string, ErrorCode>> = {
+  AUTHENTICATION_FAILED: 'unauthenticated',
+  PERMISSION_DENIED: 'permission_denied',
+  FILE_NOT_FOUND: 'not_found',
+  FILE_ALREADY_EXISTS: 'already_exists',
+  STORAGE_ERROR: 'no_space',
+};
+
+/** Throws the first numbered error in a response. */
+export function refuseNumbered(text: string): void {
+  const [, name] = /"error":"([A-Z_]+)"/.exec(text) ?? [];
+  if (name !== undefined) throw new CairnError(codesByName[name] ?? 'internal', text.slice(0, 300));
 }
 
 /** The code of a failure on any route. */
@@ -74,6 +92,29 @@ export class Connection extends TeamCaller {
     this.responses.push(Buffer.from([...response.headers].join()), body);
     if (!response.ok) throw httpError(response.status, response.headers.get(errorCodeHeader), `${body}`);
     return body;
+  }
+
+  /** The `data` of the response to an LMOF request. */
+  async lmof<Data>(action: Action, data: object): Promise<Data> {
+    const client = new LmofClient(connect(Number(new URL(this.url).port), '127.0.0.1'));
+    const receive = async () => {
+      const message = await client.receive();
+      if (message === undefined) throw new CairnError('permission_denied', 'the server has closed the connection');
+      this.responses.push(message.body);
+      refuseNumbered(`${message.body}`);
+      return JSON.parse(`${message.body}`).data;
+    };
+    try {
+      if (this.token) {
+        client.sendJson('AUTH', 1n, { token: this.token });
+        await receive();
+      }
+      if (this.beforeBody === undefined) client.sendJson(action, 2n, data);
+      else await client.sendJsonLate(action, 2n, data, this.beforeBody);
+      return await receive();
+    } finally {
+      client.stream.destroy();
+    }
   }
 
   /** The path of a new link. */

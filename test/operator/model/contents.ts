@@ -16,6 +16,8 @@ export interface Content {
   readonly size: number;
   /** For a cache entry: the directory, and the list of paths that has selected `files` from it. */
   readonly saved?: { readonly directory: Files; readonly paths: readonly string[] };
+  /** For a stream: what each write has appended. */
+  readonly records?: readonly Buffer[];
 }
 
 export function contentOf(files: Files): Content {
@@ -28,6 +30,8 @@ export function contentOf(files: Files): Content {
 }
 
 export const bytesOf = ({ files }: Content): Buffer => files.content!;
+
+export const plainContent = (bytes: Buffer): Content => contentOf({ content: bytes });
 
 export const includes = ({ files }: Content, part: Buffer): boolean =>
   Object.values(files).some((bytes) => bytes.includes(part));
@@ -67,6 +71,11 @@ export class Contents {
       base !== undefined && base.length > 20_000 && random.chance(0.6) ? this.#edit(base) : this.#new(sizeMax);
     if (this.#recent.push(bytes) > recentCountMax) this.#recent.shift();
     return bytes;
+  }
+
+  /** The content of a kind that has only bytes. */
+  plain(base?: Content): Content {
+    return plainContent(this.bytes(base && bytesOf(base)));
   }
 
   /** With `base`, most files stay as they are. */

@@ -48,7 +48,7 @@ export const tree: Kind = {
   family: 'versions',
   newContent: (contents, base) => contentOf(contents.directory(base?.files)),
   writes: {
-    sync: {
+    'client.sync': {
       conditions: ['ifNew', 'ifLatest'],
       reusesBytes: true,
       send: (via, write) => sync(via, write, { name: write.name, expectedVersion: expectedVersion(write) }),
@@ -106,7 +106,7 @@ export const entry: Kind = {
     return { ...contentOf(selected(directory, selects)), saved: { directory, paths } };
   },
   writes: {
-    saveCache: {
+    'client.saveCache, SaveEntry': {
       reusesBytes: true,
       send: async (via, { name, content: { saved } }) =>
         via.client.saveCache(name, saved!.paths, { cwd: await writeDirectory(via.newPath(), saved!.directory) }),

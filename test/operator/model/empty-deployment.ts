@@ -12,7 +12,7 @@ const emptyMillisecondsMax = 20_000;
 
 /** The rows that outlast all data. */
 const lastingPrefixes = [
-  ...['auth/', 'file/count/', 'retain/epoch', 'retain/seen'],
+  ...['auth/', 'file/count/', 'retain/epoch', 'retain/seen', 'cluster/event'],
   // They keep a returning node from bringing deleted blobs back.
   'retain/tombstones/',
   // For a day.

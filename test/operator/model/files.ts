@@ -6,8 +6,8 @@ import { pathToFileURL } from 'node:url';
 import { CairnError } from '../../../src/base/errors.js';
 import { FileService } from '../../../src/gen/cairn/v1/file_service_pb.js';
 import { formHeaders, formOf } from '../../support/multipart.js';
-import { type Connection, collect } from './connection.js';
-import { bytesOf, contentOf, readDirectory, writeDirectory } from './contents.js';
+import { type Connection, collect, refuseNumbered } from './connection.js';
+import { bytesOf, readDirectory, writeDirectory } from './contents.js';
 import type { Kind, Listed, ReadRoute, Write, WriteRoute } from './kind.js';
 
 export const tus = { 'tus-resumable': '1.0.0' };
@@ -46,13 +46,37 @@ async function inSession(
   }
 }
 
+function tusUpload(path: string): WriteRoute {
+  return {
+    async send(via, write) {
+      const checksum = hash('sha256', bytesOf(write.content), 'base64');
+      const { headers } = await via.send(`POST ${path}`, '', {
+        ...tus,
+        'upload-length': `${write.content.size}`,
+        'upload-metadata': `filename ${btoa(write.name)},checksum ${checksum}`,
+      });
+      const uploadId = `${headers.location}`.split('/').at(-1)!;
+      await inSession(via, uploadId, write, (data, offset) =>
+        via.send(`PATCH /api/v1/tus/${uploadId}`, data, {
+          ...tus,
+          'upload-offset': `${offset}`,
+          'content-type': 'application/offset+octet-stream',
+        }),
+      );
+    },
+  };
+}
+
+const uploadLink = (via: Connection, { name, content, ifNew }: Write) =>
+  via.link({ uploadFile: name, bytesMax: content.size + 1, overwrite: !ifNew });
+
 const writes: Record<string, WriteRoute> = {
-  PUT: {
+  'PUT /files/{name...}': {
     conditions: ['ifNew', 'ifLatest'],
     send: (via, write) =>
       via.send(`PUT /files/${write.name}?if_exists=${ifExists(write)}`, bytesOf(write.content), ifMatchHeader(write)),
   },
-  form: {
+  'POST /api/v1/files': {
     conditions: ['ifNew', 'ifLatest'],
     send: (via, write) =>
       via.send(
@@ -61,7 +85,7 @@ const writes: Record<string, WriteRoute> = {
         { ...formHeaders, ...ifMatchHeader(write) },
       ),
   },
-  session: {
+  'POST /api/v1/uploads': {
     conditions: ['ifNew', 'ifLatest'],
     async send(via, write) {
       const terms = { file_name: write.name, file_size: write.content.size, if_exists: ifExists(write) };
@@ -76,23 +100,23 @@ const writes: Record<string, WriteRoute> = {
       );
     },
   },
-  tus: {
+  'POST /api/v1/files/batch': {
+    conditions: ['ifNew'],
     async send(via, write) {
-      const checksum = hash('sha256', bytesOf(write.content), 'base64');
-      const { headers } = await via.send('POST /api/v1/tus', '', {
-        ...tus,
-        'upload-length': `${write.content.size}`,
-        'upload-metadata': `filename ${btoa(write.name)},checksum ${checksum}`,
-      });
-      const uploadId = `${headers.location}`.split('/').at(-1)!;
-      await inSession(via, uploadId, write, (data, offset) =>
-        via.send(`PATCH /api/v1/tus/${uploadId}`, data, {
-          ...tus,
-          'upload-offset': `${offset}`,
-          'content-type': 'application/offset+octet-stream',
-        }),
-      );
+      const form = formOf({ name: write.name, content: bytesOf(write.content) });
+      refuseNumbered((await via.send(`POST /api/v1/files/batch?if_exists=${ifExists(write)}`, form, formHeaders)).text);
     },
+  },
+  'POST /api/v1/tus': tusUpload('/api/v1/tus'),
+  'POST /api/v1/tus/': tusUpload('/api/v1/tus/'),
+  'LMOF UPLOAD': {
+    conditions: ['ifNew'],
+    send: (via, write) =>
+      via.lmof('UPLOAD', {
+        file_name: write.name,
+        file_content: bytesOf(write.content).toString('base64'),
+        if_exists: ifExists(write),
+      }),
   },
   WriteFile: {
     conditions: ['ifNew', 'ifLatest'],
@@ -119,14 +143,26 @@ const writes: Record<string, WriteRoute> = {
       );
     },
   },
-  link: {
+  'PUT /links/upload/{token}': {
     conditions: ['ifNew'],
-    async send(via, { name, content, ifNew }) {
-      const path = await via.link({ uploadFile: name, bytesMax: content.size + 1, overwrite: !ifNew });
-      await via.send(`PUT ${path}`, bytesOf(content));
+    send: async (via, write) => via.send(`PUT ${await uploadLink(via, write)}`, bytesOf(write.content)),
+  },
+  'POST /links/upload/{token}/session': {
+    conditions: ['ifNew'],
+    async send(via, write) {
+      const path = `${await uploadLink(via, write)}/session`;
+      const terms = { file_size: write.content.size, concurrent: true };
+      const { upload_id } = await via.data<{ upload_id: string }>(`POST ${path}`, terms);
+      await inSession(
+        via,
+        upload_id,
+        write,
+        (data, offset) => via.send(`PUT ${path}?upload_id=${upload_id}&offset=${offset}`, data),
+        () => via.send(`POST ${path}/complete?upload_id=${upload_id}`),
+      );
     },
   },
-  upload: {
+  'files.upload': {
     conditions: ['ifNew', 'ifLatest'],
     reusesBytes: true,
     send: async (via, write) =>
@@ -135,7 +171,7 @@ const writes: Record<string, WriteRoute> = {
         ...ifMatchField(write),
       }),
   },
-  uploadFile: {
+  'files.uploadFile, Assemble': {
     reusesBytes: true,
     send: async (via, { name, content }) =>
       (await via.files()).uploadFile(name, join(await writeDirectory(via.newPath(), content.files), 'content')),
@@ -150,6 +186,12 @@ const reads: Record<string, ReadRoute> = {
   async ReadFile(via, name, version) {
     const responses = await collect(via.rpc(FileService).readFile({ name, version: BigInt(version?.number ?? 0) }));
     return { content: Buffer.concat(responses.map(({ data }) => data)) };
+  },
+  async 'LMOF DOWNLOAD'(via, name, version) {
+    const fileId = version?.fileId ?? (await via.rpc(FileService).listFileVersions({ name })).versions[0]!.fileId;
+    const request = { file_id: fileId, version: version?.number };
+    const { file_content } = await via.lmof<{ file_content: string }>('DOWNLOAD', request);
+    return { content: Buffer.from(file_content, 'base64') };
   },
   download: async (via, name, version) => ({
     content: Buffer.from(await (await via.files()).download(name, { version: version?.number })),
@@ -167,7 +209,7 @@ const reads: Record<string, ReadRoute> = {
 export const file: Kind = {
   name: 'file',
   family: 'versions',
-  newContent: (contents, base) => contentOf({ content: contents.bytes(base && bytesOf(base)) }),
+  newContent: (contents, base) => contents.plain(base),
   writes,
   reads,
   removals: {

@@ -20,6 +20,10 @@ export interface WriteRoute {
   readonly reusesBytes?: boolean;
   /** The new version has these properties. */
   readonly marks?: { readonly isIncomplete?: true; readonly isRestored?: true };
+  /** The largest content that the route stores in one step. */
+  readonly bytesMax?: number;
+  /** The route of a stream creates it before it appends, and may end it afterwards. */
+  readonly publishes?: 'and continues' | 'and ends';
   send(via: Connection, write: Write): Promise<unknown>;
 }
 
@@ -36,11 +40,17 @@ export type ReadRoute = (via: Connection, name: string, version?: Listed) => Pro
 
 export interface Kind {
   readonly name: string;
-  /** A key has one value, which a quota may evict. A blob's name is its digest, and is in no namespace. */
-  readonly family: 'versions' | 'key' | 'blob';
+  /**
+   * A key has one value, which a quota may evict. A blob is in no namespace. An item is one of the blobs that a pin or a
+   * repository keeps. A write to a stream appends.
+   */
+  readonly family: 'versions' | 'key' | 'blob' | 'item' | 'stream';
+  /** For a kind whose names follow from their content. A read may then find the content of a removed name, if something else has it. */
+  nameOf?(namespace: string, bytes: Buffer): string;
   /** It keeps its first content in every namespace. */
   readonly isWriteOnce?: boolean;
   newContent(contents: Contents, base: Content | undefined, random: SeededRandom): Content;
+  /** A key begins with the labels that the access matrix has for the route, separated by commas. */
   readonly writes: Readonly<Record<string, WriteRoute>>;
   readonly reads: Readonly<Record<string, ReadRoute>>;
   readonly removals: Readonly<Record<string, (via: Connection, name: string) => Promise<unknown>>>;

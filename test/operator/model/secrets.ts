@@ -13,9 +13,9 @@ export class Secrets {
   /** By prefix: the fingerprints of the contents that have this secret. */
   readonly #owners = new Map<number, Set<string>>();
 
-  add({ files, fingerprint }: Content): void {
+  add({ files, records = [], fingerprint }: Content): void {
     // Everybody knows the digests of no bytes.
-    for (const bytes of Object.values(files).filter(({ length }) => length > 0)) {
+    for (const bytes of [...Object.values(files), ...records].filter(({ length }) => length > 0)) {
       for (const secret of [bytes, Buffer.from(digestBlob(bytes).hash), hash('sha256', bytes, 'buffer')]) {
         this.#add(secret, fingerprint);
       }

@@ -66,11 +66,11 @@ export const withoutGrace = (versions: Versions): Versions =>
 
 const rowBytesMin = 1024;
 
-/** What the files and trees of a namespace count against its quota. */
+/** What the names of a namespace count against its quota. */
 export function namedBytes(state: State, namespace: string): number {
   let sum = 0;
   for (const [slot, versions] of state) {
-    if (slot.namespace !== namespace || slot.kind.family !== 'versions') continue;
+    if (slot.namespace !== namespace || slot.kind.family === 'key') continue;
     const sizes = versions.map(({ content }) =>
       slot.kind.name === 'tree' ? Math.max(content.size, rowBytesMin) : content.size,
     );

@@ -2,7 +2,6 @@
 // passes the outcome to the auditor.
 
 import { inspect } from 'node:util';
-import { blake3Of } from '../interfaces.js';
 import type { ServerProcess } from '../server-process.js';
 import { changeSettings, issueToken, randomOperations, revokeToken, setGrant } from './administration.js';
 import { Auditor, eventually, type Outcome } from './auditor.js';
@@ -10,15 +9,31 @@ import type { Caller } from './caller.js';
 import * as calls from './calls.js';
 import { type Call, slotsIn } from './calls.js';
 import { codeOf, collect } from './connection.js';
+import { plainContent } from './contents.js';
 import { damage } from './damage.js';
 import { entry, tree } from './directories.js';
 import { file, OpenSession, tus } from './files.js';
+import { lfsObject, pin } from './items.js';
 import type { Kind } from './kind.js';
 import type { Slot } from './state.js';
+import { stream } from './streams.js';
 import { blob, values } from './values.js';
+import { Watchers } from './watcher.js';
 import { namespaces, type World } from './world.js';
 
-const kinds: readonly Kind[] = [file, file, file, file, file, tree, tree, entry, blob, ...values];
+/** The more often a kind is listed, the more steps it gets. */
+export const kinds: readonly Kind[] = [
+  ...new Array<Kind>(6).fill(file),
+  tree,
+  tree,
+  stream,
+  stream,
+  entry,
+  blob,
+  pin,
+  lfsObject,
+  ...values,
+];
 const auditIntervalSteps = 40;
 const recoveryMillisecondsMax = 60_000;
 /** A server may end a call while it is paused. */
@@ -34,10 +49,22 @@ export class Workload {
   }
 
   async run(stepsCount: number): Promise<void> {
+    const watchers = new Watchers(this.world);
+    try {
+      await this.#runSteps(stepsCount, watchers);
+      await watchers.check();
+      if (this.world.servers.length === 1) await watchers.checkRestore();
+    } finally {
+      await watchers.disconnect();
+    }
+  }
+
+  async #runSteps(stepsCount: number, watchers: Watchers): Promise<void> {
     const { world } = this;
     const { random } = world;
     const fullAt = random.below(stepsCount);
     for (let step = 1; step <= stepsCount; step++) {
+      await watchers.connect();
       await this.#draw<() => Promise<unknown>>([
         [56, () => this.#perform(this.#drawCall())],
         [9, () => this.#race()],
@@ -47,9 +74,12 @@ export class Workload {
         [3, () => this.#changeSettings()],
         [3, () => this.#damage()],
         [1, () => this.#collect()],
+        [3, () => watchers.disconnect()],
       ])();
       if (step === fullAt) await this.#fillDisk();
-      if (step % auditIntervalSteps === 0) await this.#auditor.checkAll(false);
+      if (step % auditIntervalSteps !== 0) continue;
+      await this.#auditor.checkAll(false);
+      await watchers.check();
     }
     await this.#collect();
     await this.#auditor.checkAll(true);
@@ -61,9 +91,11 @@ export class Workload {
 
   #drawSlot(kind = this.world.random.pick(kinds)): Slot {
     const { world } = this;
-    if (kind !== blob) return world.random.pick(slotsIn(world, kind, world.random.pick(namespaces)));
-    const stored = [...world.state.keys()].filter((slot) => slot.kind === blob && world.versions(slot).length > 0);
-    return stored.length > 0 ? world.random.pick(stored) : world.slot(blob, blake3Of(Buffer.from('absent')));
+    const namespace = world.random.pick(namespaces);
+    if (kind.nameOf === undefined) return world.random.pick(slotsIn(world, kind, namespace));
+    const absent = world.slot(kind, kind.nameOf(namespace, Buffer.from('absent')));
+    const stored = [...world.state.keys()].filter((slot) => slot.kind === kind && world.versions(slot).length > 0);
+    return world.random.pick([absent, ...stored]);
   }
 
   #otherFile(slot: Slot): Slot {
@@ -78,7 +110,10 @@ export class Workload {
     const { world } = this;
     return [
       [50, () => calls.write(world, slot)],
-      [slot.kind === blob ? 0 : 6, () => calls.remove(world, slot)],
+      [
+        slot.kind === blob ? 0 : ['stream', 'item'].includes(slot.kind.family) ? 15 : 6,
+        () => calls.remove(world, slot),
+      ],
       [slot.kind === file ? 8 : 0, () => calls.rename(world, slot, this.#otherFile(slot))],
     ];
   }
@@ -95,6 +130,7 @@ export class Workload {
       [when(kind === blob && count > 0, 15), () => calls.removeBlob(world, slot)],
       [when(kind.family === 'versions' && count > 1, 8), () => calls.prune(world, slot)],
       [when(kind === tree && count > 1, 6), () => calls.removeVersion(world, slot)],
+      [when(isFile, 3), () => calls.removeById(world, slot)],
       [when(isFile, 16), () => calls.copy(world, slot, slot)],
       [when(isFile, 8), () => calls.copy(world, slot, this.#otherFile(slot))],
       [when(isFile, 6), () => calls.renameById(world, slot, this.#otherFile(slot))],
@@ -119,18 +155,19 @@ export class Workload {
     const log = (outcome: string) =>
       world.operator.logStep(`${caller.name} at ${server.name}: ${call.title}: ${outcome}`);
     if (call.has !== undefined) caller.known.add(call.has.fingerprint);
+    const wasAllowed = call.needs.every((right) => world.allows(caller, right));
     try {
       const result = await call.send(via);
       // The library's own responses are not recorded.
       via.responses.push(Buffer.from(inspect(result, { depth: 4 })));
       log('ok');
-      return { call, caller, result };
+      return { call, caller, wasAllowed, result };
     } catch (error) {
       const cause = error instanceof OpenSession ? error.cause : error;
       via.responses.push(Buffer.from(`${cause}`));
       log(`${codeOf(cause)} (${`${cause}`.trim()})`);
       if (error instanceof OpenSession) await world.admin.http(`DELETE /api/v1/uploads/${error.uploadId}`);
-      return { call, caller, code: codeOf(cause) };
+      return { call, caller, wasAllowed, code: codeOf(cause) };
     }
   }
 
@@ -270,9 +307,11 @@ export class Workload {
     if (latest === undefined) return;
     await damage(world, latest.content);
     const bytes = latest.content.files.content;
+    const content = bytes ? plainContent(bytes) : latest.content;
     for (let attempt = 0; attempt < 3; attempt++) {
-      const kind = bytes && world.random.chance(0.3) ? world.random.pick([file, blob, ...values]) : slot.kind;
-      await this.#perform(calls.write(world, this.#drawSlot(kind), latest.content));
+      const kind =
+        bytes && world.random.chance(0.3) ? world.random.pick([file, blob, pin, lfsObject, ...values]) : slot.kind;
+      await this.#perform(calls.write(world, this.#drawSlot(kind), content));
     }
   }
 
