@@ -140,13 +140,13 @@ export class NameQuotas implements WriteRules {
       for (const [index, quota] of quotas.entries()) {
         const tally = tallies[index]!;
         const age = this.deps.clock.monotonic() - tally.countedAt;
-        // Only another count shows whether the last one has seen the writes that overlapped it.
-        if (isOver(quota, index) && usedOf(index) + bytes - tally.overlapBytes <= quota.quotaBytes)
-          tally.pausedUntil = Number.NEGATIVE_INFINITY;
         if (!Number.isFinite(age) || isOver(quota, index))
           await this.#recount(quota.namespace, tally, isOver(quota, index) && this.#hasKeepRule(quota));
         // The next write retries a count that fails.
         else if (age > accessLimits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
+        // Only another count shows whether the last one has seen the writes that overlapped it.
+        if (isOver(quota, index) && usedOf(index) + bytes - tally.overlapBytes <= quota.quotaBytes)
+          await this.#count(quota.namespace, tally, this.#hasKeepRule(quota));
       }
       const deadline = this.deps.clock.monotonic() + quotaWaitMillisecondsMax;
       let index = quotas.findLastIndex(isOver);

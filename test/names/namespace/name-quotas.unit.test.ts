@@ -56,3 +56,19 @@ it('counts again before it refuses a write that fits unless a write was counted 
   await expect(quotas.checkQuota('web/after', 41)).rejects.toMatchObject({ code: 'no_space' });
   expect(count).toHaveBeenCalledTimes(3);
 });
+
+it('counts once more if a concurrent write has overlapped the count that a write waited for', async () => {
+  const count = vi.fn(async () => ({ bytes: 0, uploadBytes: 0 }));
+  const catalog = { all: [{ namespace: 'web', quotaBytes: 100 }], isWriteOnce: () => false };
+  const quotas = new NameQuotas({ catalog, clock: new ManualClock(), count, prune: async () => 0 });
+  await quotas.charge('web/deleted', 50, async () => {});
+  const rival = quotas.reserve('web/rival')!;
+  await rival.growTo(40);
+  count.mockResolvedValue({ bytes: 40, uploadBytes: 0 }).mockImplementationOnce(async () => {
+    await rival.commit(async () => {});
+    return { bytes: 40, uploadBytes: 0 };
+  });
+
+  await quotas.checkQuota('web/a', 60);
+  await expect(quotas.checkQuota('web/a', 61)).rejects.toMatchObject({ code: 'no_space' });
+});
