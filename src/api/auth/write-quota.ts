@@ -1,6 +1,6 @@
 // Finds the quota that limits the size of one blob of a caller. The principal carries the settings, so any thread can do that.
 
-import { type NamespaceQuota, quotasOf } from '../../base/names/namespace.js';
+import { byQuotaBytes, type NamespaceQuota, tightestQuotaOf } from '../../base/names/namespace.js';
 import { namespacesOf } from './grants.js';
 import type { Principal } from './principal.js';
 
@@ -8,7 +8,7 @@ const callerQuotas = new WeakMap<Principal, NamespaceQuota | undefined>();
 
 /** The smallest quota that applies to the name. */
 export function quotaOfName({ settings }: Principal, name: string): NamespaceQuota | undefined {
-  return settings && quotasOf(settings, name).sort(bySize)[0];
+  return settings && tightestQuotaOf(settings, name);
 }
 
 /** For a blob without a name: the largest quota under which the caller could name it. Undefined if it needs none. */
@@ -16,11 +16,10 @@ export function quotaOfCaller(principal: Principal): NamespaceQuota | undefined 
   if (principal.settings === undefined) return undefined;
   if (!callerQuotas.has(principal)) {
     const quotas = namespacesOf(principal, 'cache')?.map((namespace) => quotaOfName(principal, namespace));
-    callerQuotas.set(principal, quotas?.every((each) => each !== undefined) ? quotas.sort(bySize).at(-1) : undefined);
+    callerQuotas.set(
+      principal,
+      quotas?.every((each) => each !== undefined) ? quotas.sort(byQuotaBytes).at(-1) : undefined,
+    );
   }
   return callerQuotas.get(principal);
-}
-
-function bySize(one: NamespaceQuota, other: NamespaceQuota): number {
-  return one.quotaBytes - other.quotaBytes;
 }

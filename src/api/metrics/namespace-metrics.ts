@@ -40,7 +40,7 @@ export function quotaMetrics(quotas: readonly QuotaEstimate[]): MetricObject[] {
       'gauge',
       'cairn_quota_bytes',
       'The quota of each namespace, except those of a `*`.',
-      values(({ quotaBytes }) => quotaBytes),
+      values(({ namespace, quotaBytes }) => (namespace.endsWith('/*') ? undefined : quotaBytes)),
     ),
     metric(
       'gauge',
@@ -51,7 +51,7 @@ export function quotaMetrics(quotas: readonly QuotaEstimate[]): MetricObject[] {
     metric(
       'counter',
       'cairn_quota_deleted_keys_total',
-      'Cache keys that this server has deleted to keep the quota.',
+      'Cache keys that this server has deleted to keep the quota. A `*` has the sum of its namespaces.',
       values(({ evicted }) => evicted?.keys ?? 0),
     ),
     metric(

@@ -183,6 +183,20 @@ export function quotasOf(all: readonly NamespaceSettings[], name: string): Names
   return quotas;
 }
 
+/** The smallest quota that applies to a name. */
+export function tightestQuotaOf(all: readonly NamespaceSettings[], name: string): NamespaceQuota | undefined {
+  return quotasOf(all, name).sort(byQuotaBytes)[0];
+}
+
+export function byQuotaBytes(one: NamespaceQuota, other: NamespaceQuota): number {
+  return one.quotaBytes - other.quotaBytes;
+}
+
+/** The settings that give this very namespace its quota: its own, or else those of its `*`. */
+export function quotaSettingsOf(all: readonly NamespaceSettings[], namespace: string): NamespaceSettings | undefined {
+  return all.findLast((settings) => settings.quotaBytes && matchedNamespace(settings, namespace) === namespace);
+}
+
 /** Only ASCII that needs no encoding in a URL, so that a namespace has one spelling in all protocols. */
 export function isNamespace(text: string): boolean {
   const isSegment = (segment: string) => /^[\w.-]+$/.test(segment) && segment !== '.' && segment !== '..';

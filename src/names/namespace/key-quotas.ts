@@ -16,6 +16,7 @@ import {
   type NamespaceQuota,
   type NamespaceSettings,
   type QuotaEvictions,
+  quotaSettingsOf,
   quotasOf,
 } from '../../base/names/namespace.js';
 import type { BlobSizes, SizedBlob } from '../../base/store/blob-sizes.js';
@@ -57,12 +58,13 @@ export interface KeyQuotasDeps {
 }
 
 export interface KeyUsage {
+  /** 0 for a `*`. */
   readonly bytes: number;
   readonly evicted: QuotaEvictions | undefined;
 }
 
 export interface QuotaEstimate extends NamespaceQuota, Pick<KeyUsage, 'evicted'> {
-  /** By names and keys. Undefined before the first pass. */
+  /** By names and keys. Undefined before the first pass, and for a `*`. */
   readonly usedBytes: number | undefined;
 }
 
@@ -91,6 +93,7 @@ class Share {
 
 export class KeyQuotas {
   #shares = new Map<string, Share>();
+  /** A `*` has the sum of its namespaces. Each of those has its own count only as long as it has a share. */
   readonly #evicted = new Map<string, QuotaEvictions>();
   /** The shares that reserve blobs. Those of a `*` do not, because writers can create any number of them. */
   #reserving: readonly Share[] = [];
@@ -125,10 +128,16 @@ export class KeyQuotas {
   }
 
   onSettingsChanged(): void {
-    const limited = new Set(this.#quotas().map(({ namespace }) => namespace));
-    for (const namespace of this.#evicted.keys()) if (!limited.has(namespace)) this.#evicted.delete(namespace);
     if (this.#quotas().length > 0) this.#request();
     else [this.#shares, this.#reserving, this.#crowded] = [new Map(), [], []];
+    this.#forgetEvictions();
+  }
+
+  #forgetEvictions(): void {
+    const configured = new Set(this.#quotas().map(({ namespace }) => namespace));
+    for (const namespace of this.#evicted.keys()) {
+      if (!configured.has(namespace) && !this.#shares.has(namespace)) this.#evicted.delete(namespace);
+    }
   }
 
   /** The namespaces whose names leave no space for cache keys, as of the last pass. Starts another if that is old. */
@@ -155,15 +164,18 @@ export class KeyQuotas {
   async usage(): Promise<ReadonlyMap<string, KeyUsage>> {
     if (this.#quotas().length > 0 && this.deps.clock.monotonic() >= this.#restedAt && !this.#isPassing) this.#request();
     await this.deps.scan.hurry(this.#reader);
+    const usageOf = (namespace: string) => ({
+      bytes: this.#shares.get(namespace)?.bytes ?? 0,
+      evicted: this.#evicted.get(namespace),
+    });
     return new Map(
-      [...this.#shares].map(([namespace, { bytes }]) => [namespace, { bytes, evicted: this.#evicted.get(namespace) }]),
+      [...this.#shares.keys(), ...this.#evicted.keys()].map((namespace) => [namespace, usageOf(namespace)]),
     );
   }
 
-  /** The quotas without a `*`, as of the last pass and the writes since. Starts no pass. */
+  /** The configured quotas, as of the last pass and the writes since. Starts no pass. */
   estimates(): QuotaEstimate[] {
-    const quotas = this.#quotas().filter(({ namespace }) => !namespace.endsWith('/*'));
-    return quotas.map(({ namespace, quotaBytes }) => {
+    return this.#quotas().map(({ namespace, quotaBytes }) => {
       const share = Number.isFinite(this.#passedAt) ? this.#shares.get(namespace) : undefined;
       const usedBytes = share && share.bytes + this.deps.names.estimateOf(namespace);
       return { namespace, quotaBytes: quotaBytes!, usedBytes, evicted: this.#evicted.get(namespace) };
@@ -276,7 +288,6 @@ export class KeyQuotas {
         // A failure must not cost any namespace its reservation.
         const trimmed = await this.#trim(namespace, left).catch((error: unknown) => void failures.push(error));
         for (const key of trimmed ?? []) deleted.add(key);
-        if (!isConfigured) this.#evicted.delete(namespace);
       }
       const hasLostKeys = left.length > 0 || this.#crowded.includes(namespace);
       if (isConfigured && hasLostKeys && namedBytes > quotaCrowdedFraction * quotaBytes) crowded.push(namespace);
@@ -285,6 +296,7 @@ export class KeyQuotas {
     this.#shares = shares;
     this.#reserving = quotas.map(({ namespace }) => shares.get(namespace)!);
     this.#crowded = crowded;
+    this.#forgetEvictions();
     for (const key of this.#overlapping ?? []) {
       for (const quota of quotasOf(all, nameOfKey(key))) this.#shareOf(quota).add([this.#valueOf(key)]);
     }
@@ -316,7 +328,12 @@ export class KeyQuotas {
     await this.deps.keys.delete(keys, 'quota');
     const writtenAt = Float64Array.from(keys, (key) => key.writtenAt).sort()[keys.length >> 1]!;
     const ageSeconds = Math.max(0, Math.round((this.deps.clock.now() - writtenAt) / 1000));
-    this.#evicted.set(namespace, { keys: keys.length + (this.#evicted.get(namespace)?.keys ?? 0), ageSeconds });
+    for (const each of new Set([
+      namespace,
+      quotaSettingsOf(this.deps.catalog.all, namespace)?.namespace ?? namespace,
+    ])) {
+      this.#evicted.set(each, { keys: keys.length + (this.#evicted.get(each)?.keys ?? 0), ageSeconds });
+    }
     this.deps.onTrimmed(namespace, keys.length);
     return keys;
   }

@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hitRate } from '../../base/monitoring/history.js';
-import { covers, hasGateway, withoutGateway } from '../../base/names/namespace.js';
+import { hasGateway, quotaSettingsOf, tightestQuotaOf, withoutGateway } from '../../base/names/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
 import type { CacheNamespace } from '../../client/services/retention-client.js';
 import { Listing } from '../components/listing.js';
@@ -67,7 +67,8 @@ export function NamespaceList({ namespaces, quotas, onCleared }: NamespaceListPr
     const rate = hitRate(hits, misses);
     // Only the row that sums the remaining namespaces has no gateway.
     const isNamespace = hasGateway(name);
-    const quota = quotas.findLast((each) => isNamespace && covers(each.namespace, withoutGateway(name)));
+    const tightest = isNamespace ? tightestQuotaOf(quotas, withoutGateway(name)) : undefined;
+    const quota = tightest && quotaSettingsOf(quotas, tightest.namespace);
     return (
       <>
         <td>{name}</td>

@@ -22,7 +22,7 @@ export function QuotaList({ quotas }: { readonly quotas: readonly NamespaceInfo[
           <span class="gauge">{usedBytes === undefined ? '–' : format.bytes(usedBytes)}</span>
         </td>
         <td class="number">{format.bytes(quotaBytes)}</td>
-        <td class="minor number">{usedBytes === undefined ? '–' : format.number(evicted?.keys ?? 0)}</td>
+        <td class="minor number">{usedBytes === undefined && !evicted ? '–' : format.number(evicted?.keys ?? 0)}</td>
         <td class="number">{evicted ? format.duration(evicted.ageSeconds) : '–'}</td>
       </>
     );

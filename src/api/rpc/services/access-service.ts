@@ -95,8 +95,10 @@ export function accessService(deps: AccessServiceDeps): ServiceImpl<typeof Acces
           ...(isCounted && {
             namedBytes: BigInt(await nameQuotas.bytesOf(namespace)),
             cacheBytes: BigInt(bytes),
-            ...(evicted && { evictedKeyCount: BigInt(evicted.keys), evictedAgeSeconds: BigInt(evicted.ageSeconds) }),
           }),
+          ...(isReadable &&
+            quotaBytes !== undefined &&
+            evicted && { evictedKeyCount: BigInt(evicted.keys), evictedAgeSeconds: BigInt(evicted.ageSeconds) }),
         });
       }
       return { namespaces };

@@ -324,7 +324,8 @@ export type ListNamespacesResponse_Namespace = Message<"cairn.v1.ListNamespacesR
   cacheBytes?: bigint | undefined;
 
   /**
-   * The cache keys that this server has deleted for the quota since it started. 0 if the bytes are absent.
+   * The cache keys that this server has deleted for the quota since it started. A `*` has the sum of its namespaces.
+   * 0 if the caller may not read the whole namespace.
    *
    * @generated from field: uint64 evicted_key_count = 4;
    */
