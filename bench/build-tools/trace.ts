@@ -37,7 +37,11 @@ export interface ToolTrace extends Record<Build, readonly ToolRequest[]> {
 const fileOf = (tool: Tool) => new URL(`../../../bench/build-tools/${tool}.jsonl`, import.meta.url);
 
 export async function readToolTrace(tool: Tool): Promise<ToolTrace> {
-  const lines = (await readFile(fileOf(tool), 'utf8')).trim().split('\n');
+  return parseToolTrace(await readFile(fileOf(tool), 'utf8'));
+}
+
+export function parseToolTrace(text: string): ToolTrace {
+  const lines = text.trim().split('\n');
   const [program, ...kinds] = lines.map((line) => JSON.parse(line));
   const [store, hit] = kinds.splice(-builds.length);
   return { program, kinds, store, hit };

@@ -102,11 +102,15 @@ export interface ErrorSubject {
   readonly run?: string | undefined;
 }
 
+/** The settings of a server that limit the size of an upload. */
+export type ServerLimit = 'max_blob_size' | 'cache_size';
+
 interface ErrorDetails {
   readonly cause?: unknown;
   readonly subject?: ErrorSubject | undefined;
   readonly reason?: ErrorReason | undefined;
   readonly publicMessage?: string | undefined;
+  readonly limit?: ServerLimit | undefined;
 }
 
 export class CairnError extends Error {
@@ -118,15 +122,18 @@ export class CairnError extends Error {
    * fixed text for `corrupt`, `storage` and the reason `disk_failed`.
    */
   declare readonly publicMessage?: string;
+  /** The setting that has refused an upload. Remote callers do not get it. */
+  declare readonly limit?: ServerLimit;
 
   constructor(
     readonly code: ErrorCode,
     message: string,
-    { subject, reason, publicMessage, ...options }: ErrorDetails = {},
+    { subject, reason, publicMessage, limit, ...options }: ErrorDetails = {},
   ) {
     super(message, options);
     this.subject = subject;
     if (reason !== undefined) this.reason = reason;
+    if (limit !== undefined) this.limit = limit;
     // Not enumerable, so that a printed error shows one message.
     if (publicMessage !== undefined) Object.defineProperty(this, 'publicMessage', { value: publicMessage });
   }

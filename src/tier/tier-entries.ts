@@ -17,8 +17,8 @@ export function tierEntries(upstream: Pick<Upstream, 'call'>, calls: Pick<Forwar
         return [];
       }
     },
-    limitOf: (name, signal) =>
-      upstream.call(({ entries }, linked) => entries.check(formatEntryKey(name), linked), signal),
+    limitOf: (name, storedBytes, signal) =>
+      upstream.call(({ entries }, linked) => entries.check(formatEntryKey(name), linked, storedBytes), signal),
     async save(name, tree, signal) {
       await upstream.call(
         ({ entries }, linked) => entries.save(formatEntryKey(name), tree, linked, name.writer),

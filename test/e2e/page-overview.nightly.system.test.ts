@@ -108,6 +108,36 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     await page.getByRole('cell', { name: '900 B' }).waitFor();
   });
 
+  it("names a pull request's tightest quota, what it has deleted and refused, and the path of an http namespace", async () => {
+    const teams = await startTeams(await testDirectory());
+    onTestFinished(() => teams.close());
+    await (await teams.root.client.accounts()).addAccount({ name: 'ann', roles: ['reader'], password: 'first secret' });
+    const access = await teams.root.client.access();
+    await access.setNamespace({ namespace: 'web/pr', quotaBytes: 2 ** 20 });
+    await access.setNamespace({ namespace: 'web/pr/*', quotaBytes: 900 });
+    for (const [key, size] of Object.entries({ a: 500, b: 500, large: 300_000 })) {
+      await teams.root.http(`PUT /v8/artifacts/${key}?slug=web/pr/7`, key.padEnd(size));
+    }
+    await expect.poll(async () => (await access.namespaces())[1]?.evicted?.keys).toBe(1);
+    const page = await open(`${teams.url}/#/cache`);
+    await page.getByLabel('User name').fill('ann');
+    await page.getByLabel('Password').fill('first secret');
+    await page.getByRole('button', { name: 'Log in' }).click();
+    await expectCells(page, /^turbo\/web\/pr\/7/).toContain('900 B (web/pr/*)');
+    await expectCells(page, /^web\/pr\/\*/).toEqual(['web/pr/*', '–', '900 B', '1', expect.stringMatching(/^\d/)]);
+    const explain = async (namespace: string, key: string) => {
+      await page.getByRole('combobox', { name: 'Namespace' }).fill(namespace);
+      await page.getByRole('textbox', { name: 'Key' }).fill(key);
+      await page.getByRole('button', { name: 'Explain' }).click();
+    };
+    await explain('turbo/web/pr/7', 'large');
+    await page.getByText('Miss: a quota refused its last upload').waitFor();
+    await page.getByText('The quota of web/pr/*, now 900 B').waitFor();
+    await explain('http/web', 'a');
+    await page.getByText('the whole path after /cache/').waitFor();
+    await expectUsable(page);
+  });
+
   it('lets an account with only grants see its cache, create narrower tokens, and change its password', async () => {
     const teams = await startTeams(await testDirectory());
     onTestFinished(() => teams.close());
@@ -130,7 +160,7 @@ describeWith('the overview in Chromium', 'chromium', browserPath, (path) => {
     for (const key of 'ab') await teams.root.http(`GET /cache/web/${key}`);
     await page.getByRole('button', { name: 'Refresh' }).click();
     const misses = page.getByRole('table', { name: 'Would a larger cache or quota help?' }).locator('td');
-    await expect.poll(() => misses.allTextContents()).toEqual(['http/web', '1', '0%', '100%', '0%', '0']);
+    await expect.poll(() => misses.allTextContents()).toEqual(['http/web', '1', '0%', '100%', '0%', '0%', '0']);
     await page.getByRole('combobox', { name: 'Namespace' }).fill('http/web');
     await page.getByRole('textbox', { name: 'Key' }).fill('a');
     await page.getByRole('button', { name: 'Explain' }).click();

@@ -13,6 +13,7 @@ import { firstHit } from '../gateway/first-hit.js';
 import type { GatewayReading } from '../gateway/gateway-deps.js';
 import { lookupOf } from '../gateway/keyed-values.js';
 import { type LookupCall, recordLookup } from '../gateway/record-lookup.js';
+import { recordRefusal } from '../gateway/record-refusal.js';
 import type { Cancelable } from '../gateway/remote-execution/result-outputs.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
 import { callStateKey, lookupCallOf, principalOf } from '../rpc/call/call-state.js';
@@ -31,11 +32,16 @@ export interface CacheServiceDeps extends GatewayReading {
 export function cacheService(deps: CacheServiceDeps, entries: CacheEntries): RpcService {
   return rpcService(CacheService, {
     findEntry: (request, context) => findEntry(deps, entries, request, lookupCallOf(context)),
-    async checkEntry({ key }, context) {
-      const name = parseEntryKey(key);
-      authorizeKey(principalOf(context), 'write', name);
-      const { bytesMax, ...limit } = await entries.limitOf(name, context.signal);
-      return Number.isFinite(bytesMax) ? { bytesMax: BigInt(bytesMax), ...limit } : limit;
+    async checkEntry({ key, storedBytes }, context) {
+      const [name, principal] = [parseEntryKey(key), principalOf(context)];
+      authorizeKey(principal, 'write', name);
+      try {
+        const { bytesMax, ...limit } = await entries.limitOf(name, Number(storedBytes), context.signal);
+        return Number.isFinite(bytesMax) ? { bytesMax: BigInt(bytesMax), ...limit } : limit;
+      } catch (error) {
+        recordRefusal(deps, principal, name, error);
+        throw error;
+      }
     },
     async saveEntry({ key, tree, treeSizeBytes, writer }, context) {
       const [name, principal] = [parseEntryKey(key), principalOf(context)];
@@ -43,6 +49,7 @@ export function cacheService(deps: CacheServiceDeps, entries: CacheEntries): Rpc
       try {
         await entries.save(writtenBy(principal, name, writer), toDigest(toHash(tree), treeSizeBytes), context.signal);
       } catch (error) {
+        recordRefusal(deps, principal, name, error);
         const call = context.values.get(callStateKey);
         if (call) call.audit ??= refusalMark(error, { keys: [name] });
         throw error;

@@ -29,9 +29,11 @@ export function storedEntries(deps: StoredEntriesDeps): CacheEntries {
   return {
     newest: async (prefix, skippedKeys) =>
       (await order.newest(prefix)).filter((name) => !skippedKeys.includes(formatEntryKey(name))),
-    async limitOf(name) {
+    async limitOf(name, storedBytes) {
       const quota = await keyQuotas.limitOf(nameOfKey(name));
-      return quota && quota.bytesMax < storeLimit.bytesMax ? { ...storeLimit, ...quota } : storeLimit;
+      const limit = quota && quota.bytesMax < storeLimit.bytesMax ? { ...storeLimit, ...quota } : storeLimit;
+      if (storedBytes > limit.bytesMax) throw entryTooLarge(limit);
+      return limit;
     },
     async save(name, blob, signal) {
       if (!(await isWholeEntry(blobs, blob, { signal }))) throw evictedEntry();

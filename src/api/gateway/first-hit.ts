@@ -1,7 +1,6 @@
 // Looks cache keys up in the records that may hold their values.
 
-import { isEntry } from '../../base/names/cache-entry.js';
-import { type MissCause, toMissCause } from '../../base/names/miss-cause.js';
+import { isSpecific, type MissCause } from '../../base/names/miss-cause.js';
 import { isWriteOnceIn } from '../../base/names/namespace.js';
 import {
   asLookup,
@@ -14,10 +13,7 @@ import {
 } from '../../names/cache-key/cache-key.js';
 import type { KeyHit } from '../../names/cache-key/forwarded-calls.js';
 import type { Principal } from '../auth/principal.js';
-import type { GatewayReading } from './gateway-deps.js';
-import { mayNameBlobs } from './http-cache/named-blobs.js';
-
-type FirstHitDeps = Pick<GatewayReading, 'keyRecords' | 'forwarded' | 'blobs' | 'evictedKeys'>;
+import { type MissDeps, missOf } from './miss-of.js';
 
 /** The key that has hit, and what the lookup has made of it. */
 export interface Hit<T> {
@@ -30,12 +26,12 @@ export interface Hit<T> {
  * each record under the name in `keys`, because that name decides what counts as a hit. The caller must be authorized.
  */
 export async function firstHit<T>(
-  deps: FirstHitDeps,
+  deps: MissDeps,
   { settings }: Principal,
   keys: readonly CacheKeyName[],
   open: (cacheKey: LiveCacheKey) => Promise<T | undefined>,
 ): Promise<Hit<T> | MissCause> {
-  const { keyRecords, forwarded, evictedKeys } = deps;
+  const { keyRecords, forwarded } = deps;
   let cause: MissCause = 'never_stored';
   for (const name of keys) {
     const stored = storedNamesOf(name);
@@ -46,16 +42,14 @@ export async function firstHit<T>(
       const recordKey = recordKeyOf(each);
       const [record] = await keyRecords.read([recordKey], asLookup);
       const found = record && decodeCacheKey(record);
-      let own: MissCause;
-      if (found === undefined) own = evictedKeys.causeOfAbsence(recordKey);
-      else if (found.blob === undefined) own = toMissCause(found.details.cause);
-      else {
+      if (found?.blob !== undefined) {
         const cacheKey = { ...(found as LiveCacheKey), namespace: name.namespace, key: name.key };
         const opened = await open(cacheKey);
         if (opened !== undefined) return { cacheKey, opened };
-        own = await causeOfUnusable(deps, cacheKey);
       }
-      if (!wasStored(cause) && own !== 'never_stored') cause = own;
+      if (isSpecific(cause)) continue;
+      const { cause: own } = await missOf(deps, each, recordKey, found);
+      if (own !== 'never_stored') cause = own;
     }
   }
   return cause;
@@ -69,18 +63,4 @@ export async function openForwarded<T>(
   if (typeof hit === 'string') return hit;
   const opened = await open(hit);
   return opened === undefined ? 'unknown' : { cacheKey: hit.cacheKey, opened };
-}
-
-export function wasStored(cause: MissCause): boolean {
-  return cause !== 'never_stored' && cause !== 'unknown';
-}
-
-async function causeOfUnusable({ blobs, forwarded, evictedKeys }: FirstHitDeps, key: LiveCacheKey): Promise<MissCause> {
-  const namesOutputs = key.namespace.startsWith('bazel/') || isEntry(key) || mayNameBlobs(key);
-  if (!namesOutputs || forwarded) return evictedKeys.causeOfLostValue;
-  // The search for a cause must not turn a miss into an error.
-  return blobs.stat([key.blob.hash]).then(
-    ([value]) => (value === undefined ? evictedKeys.causeOfLostValue : 'output_missing'),
-    () => 'unknown',
-  );
 }

@@ -32,7 +32,7 @@ export interface GatewayReading {
   readonly forwarded?: ForwardedCalls | undefined;
   /** Stores the cache keys. */
   readonly keyRecords: KeyRecordStore;
-  readonly evictedKeys: Pick<EvictedKeys, 'causeOfAbsence' | 'causeOfLostValue'>;
+  readonly evictedKeys: Pick<EvictedKeys, 'causeOfAbsence' | 'causeOfLostValue' | 'refused'>;
   /** Call it through `recordLookup`. */
   readonly countLookup: CountLookup;
   /** Stores a value, and points the key to it. The caller must be authorized. */

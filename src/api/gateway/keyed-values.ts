@@ -2,6 +2,7 @@
 
 import type { Eventual } from '../../base/async/eventual.js';
 import { CairnError, errorCode, errorReason } from '../../base/errors.js';
+import { goActionHeader, goEntryKey, isGoEntryKey } from '../../base/names/go-entry.js';
 import { withWholeIfSmall } from '../../base/node/whole-blobs.js';
 import type { BlobSource, StatOptions } from '../../base/store/blob-store.js';
 import {
@@ -27,7 +28,9 @@ import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/respon
 import { serveUnlessDamaged } from './damage-as-miss.js';
 import { firstHit, openForwarded } from './first-hit.js';
 import type { GatewayReading, GatewayRouteDeps } from './gateway-deps.js';
+import { keyBeside } from './http-cache/output-key.js';
 import { recordLookup } from './record-lookup.js';
+import { recordRefusal } from './record-refusal.js';
 import { uploadedValue } from './uploaded-value.js';
 
 /** Longest cache key, and longest namespace. */
@@ -166,7 +169,14 @@ export async function writeValue(
   const signal = whole ? undefined : exchange.signal;
   const put = (value: BlobSource) => deps.putValue(written, value, { signal, size, quota, isValue, ...options });
   // Only a value that is known to be small shares a sync with its key, and an encoded body does not state its size.
-  await (isEncoded(exchange) && !deps.forwarded ? withWholeIfSmall(pieces, signal, put) : put(whole ?? pieces));
+  try {
+    await (isEncoded(exchange) && !deps.forwarded ? withWholeIfSmall(pieces, signal, put) : put(whole ?? pieces));
+  } catch (error) {
+    recordRefusal(deps, exchange.principal, name, error);
+    const entry = goEntryKey(exchange.header(goActionHeader) ?? '');
+    if (isGoEntryKey(entry)) recordRefusal(deps, exchange.principal, keyBeside(name, entry), error);
+    throw error;
+  }
 }
 
 /** Returns whether the key existed. If the principal is a tier, `callers` are those that it acts for. */

@@ -23,6 +23,7 @@ import { quotaOfName } from '../auth/write-quota.js';
 import { writtenBy } from '../auth/writers.js';
 import { firstHit } from '../gateway/first-hit.js';
 import { hasHashed, storeHashed } from '../gateway/http-cache/hashed-blobs.js';
+import { recordRefusal } from '../gateway/record-refusal.js';
 import { refuseTooMany } from '../rpc/blobs/missing-digests.js';
 import { callStateKey, principalOf } from '../rpc/call/call-state.js';
 import type { RpcService } from '../rpc/call/rpc-service.js';
@@ -97,6 +98,7 @@ async function store(
     await deps
       .putValue(written, source, { signal, size, quota, details, isValue, mustBeNew })
       .catch((error: unknown) => {
+        recordRefusal(deps, principal, key, error);
         const call = context.values.get(callStateKey);
         if (call) call.audit ??= refusalMark(error, { keys: [{ namespace: key.namespace, key: key.key }] });
         throw error;

@@ -49,5 +49,6 @@ export function entryTooLarge({
   return new CairnError(
     'no_space',
     `the entry does not fit: ${bound} can hold one of at most ${formatBytes(bytesMax)}`,
+    quotaNamespace === '' ? { limit: 'cache_size' } : { subject: { kind: 'namespace', id: quotaNamespace } },
   );
 }

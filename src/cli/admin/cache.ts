@@ -83,7 +83,7 @@ export function addCacheCommand(program: Command): void {
     summary: 'show what causes the misses of each namespace',
     details: [
       'Prints the hits and misses of each namespace, the share of its misses that each cause has, and the hits that it has served as the fallback of others. They cover this server and its tiers since it started.',
-      'A larger cache can avoid the share under EVICTION, which includes missing outputs. A larger quota can avoid the share under QUOTA.',
+      'A larger cache can avoid the share under EVICTION, which includes missing outputs. A larger quota can avoid the share under QUOTA, which includes uploads that a quota has refused. The column REFUSED appears if other limits have refused uploads.',
     ],
     examples: ['cairn cache stats', 'cairn cache stats --inner'],
   })
@@ -96,7 +96,7 @@ export function addCacheCommand(program: Command): void {
   addClientCommand(cache, 'why', {
     summary: 'show one key, or why it misses',
     details: [
-      'Prints the writer, size and last use of a key, or why it is gone. After a miss, it also shows the key in the fallback of the namespace. This does not count as a use of the key.',
+      'Prints the writer, size and last use of a key, or why it misses and which quota or limit to raise. After a miss, it also shows the key in the fallback of the namespace. This does not count as a use of the key.',
       'A single argument is the key of a saved directory, as "cache save" takes it.',
     ],
     examples: ['cairn cache why turbo/web 3f1c9a7be2d04c55', 'cairn cache why ci/npm-3f2a'],
@@ -107,11 +107,7 @@ export function addCacheCommand(program: Command): void {
       withRetention(async (retention, context, first: string, given: string | undefined) => {
         const { namespace, key } = given === undefined ? parseEntryKey(first) : { namespace: first, key: given };
         const states = await retention.explainCacheKey(namespace, key, { signal: context.signal });
-        showKeyStates(context, states);
-        if (states.every(({ missCause }) => missCause === 'never_stored'))
-          context.log(
-            'check the spelling too: `cairn cache ls` lists the namespaces, and `cairn cache ls NAMESPACE` the keys',
-          );
+        showKeyStates(context, namespace, states);
       }, '0.9.0'),
     );
   addClientCommand(cache, 'clear', {

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import { type CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { commandLimits } from '../../base/limits/command.js';
+import { goEntryKey, goOutputKey } from '../../base/names/go-entry.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import type { Random } from '../../base/random.js';
 import type { HttpCall, StreamedBody } from '../../client/files/http-call.js';
@@ -14,7 +15,7 @@ import { HttpCaller, type HttpResponse } from '../../client/files/http-caller.js
 import { piecesOf } from '../../client/files/read-body.js';
 import type { Connection } from '../command/connection.js';
 import type { GoDirectory, LocalGoEntry } from './go-directory.js';
-import { decodeEntry, encodeValues, entryKey, type GoValue, outputKey } from './go-values.js';
+import { decodeEntry, encodeValues, type GoValue } from './go-values.js';
 
 /** Concurrent uploads, and the uploads that may wait. */
 const goUploadsCountMax = 8;
@@ -103,13 +104,17 @@ export class GoRemote {
     const oldKeyProbe = request('HEAD', actionId).then((response) => void response.body.resume());
     oldKeyProbe.catch(() => {});
     try {
-      const value = await read(entryKey(actionId)).catch(async (error: unknown) => {
+      const value = await read(goEntryKey(actionId)).catch(async (error: unknown) => {
         if (errorCode(error) !== 'not_found') throw error;
         await oldKeyProbe;
         return read(actionId);
       });
       const { entry, output } = await decodeEntry(value);
-      const stored = await this.deps.directory.put(actionId, entry, output ?? (await read(outputKey(entry.outputId))));
+      const stored = await this.deps.directory.put(
+        actionId,
+        entry,
+        output ?? (await read(goOutputKey(entry.outputId))),
+      );
       this.#stallsCount = 0;
       return stored;
     } catch (error) {
@@ -175,12 +180,12 @@ export class GoRemote {
     this.#uploader.close();
   }
 
-  async #put({ key, size, read }: GoValue): Promise<void> {
+  async #put({ key, size, headers, read }: GoValue): Promise<void> {
     try {
       const { body } = await call(this.#uploader, {
         method: 'PUT',
         path: this.#pathOf(key),
-        headers: { 'content-length': size },
+        headers: { 'content-length': size, ...headers },
         body: read,
         // The server refuses a longer body if it compresses too well.
         partBytes: size <= callLimits.decodedBodyBytesFree ? size : undefined,

@@ -4,6 +4,15 @@
 
 import { createReadStream } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
+import {
+  goActionHeader,
+  goEntryKey,
+  goHeaderBytes,
+  goOutputIdBytes,
+  goOutputKey,
+  goSeparateOffset,
+  hasSeparateOutput,
+} from '../../base/names/go-entry.js';
 import { kib } from '../../base/units.js';
 import type { GoEntry, LocalGoEntry } from './go-directory.js';
 
@@ -13,29 +22,25 @@ const goInlineOutputBytesMax = 16 * kib;
 export interface GoValue {
   readonly key: string;
   readonly size: number;
+  readonly headers?: Readonly<Record<string, string>>;
   read(): AsyncIterable<Uint8Array>;
 }
 
-const timeOffset = 32;
+const timeOffset = goOutputIdBytes;
 const timeBytes = 6;
-const separateOffset = 38;
-const headerBytes = 40;
-
-export const entryKey = (actionId: string): string => `${actionId}-a`;
-export const outputKey = (outputId: string): string => `${outputId}-o`;
 
 /** Returns the values in the order in which to store them. */
 export function encodeValues(actionId: string, { outputId, createdAt, size, path }: LocalGoEntry): GoValue[] {
   const isSeparate = size > goInlineOutputBytesMax;
-  const header = Buffer.alloc(headerBytes);
+  const header = Buffer.alloc(goHeaderBytes);
   header.write(outputId, 'hex');
   header.writeUIntLE(createdAt, timeOffset, timeBytes);
-  header[separateOffset] = Number(isSeparate);
-  const key = entryKey(actionId);
-  if (!isSeparate) return [{ key, size: headerBytes + size, read: () => joined(header, readOutput(path)) }];
+  header[goSeparateOffset] = Number(isSeparate);
+  const key = goEntryKey(actionId);
+  if (!isSeparate) return [{ key, size: goHeaderBytes + size, read: () => joined(header, readOutput(path)) }];
   return [
-    { key: outputKey(outputId), size, read: () => readOutput(path) },
-    { key, size: headerBytes, read: () => joined(header) },
+    { key: goOutputKey(outputId), size, headers: { [goActionHeader]: actionId }, read: () => readOutput(path) },
+    { key, size: goHeaderBytes, read: () => joined(header) },
   ];
 }
 
@@ -45,15 +50,14 @@ export async function decodeEntry(
 ): Promise<{ entry: GoEntry; output?: AsyncIterable<Uint8Array> }> {
   let start = Buffer.alloc(0);
   // Reading past the header reaches the end of a response without an output, which frees its connection.
-  while (start.length <= headerBytes) {
+  while (start.length <= goHeaderBytes) {
     const { value } = await pieces.next();
     if (value === undefined) break;
     start = Buffer.concat([start, value]);
   }
-  if (start.length < headerBytes) throw new CairnError('corrupt', `it has only ${start.length} bytes`);
+  if (start.length < goHeaderBytes) throw new CairnError('corrupt', `it has only ${start.length} bytes`);
   const entry = { outputId: start.toString('hex', 0, timeOffset), createdAt: start.readUIntLE(timeOffset, timeBytes) };
-  const isSeparate = start[separateOffset] === 1 && start.length === headerBytes;
-  return isSeparate ? { entry } : { entry, output: joined(start.subarray(headerBytes), pieces) };
+  return hasSeparateOutput(start) ? { entry } : { entry, output: joined(start.subarray(goHeaderBytes), pieces) };
 }
 
 async function* joined(first: Uint8Array, rest?: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

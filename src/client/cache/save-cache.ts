@@ -72,7 +72,12 @@ export async function saveCache(
   const index = encodeEntryIndex({ roots, omitted, list: rules, directory: recordedDirectory(list, paths.base) });
   const sum = sumOfRoots(roots);
   if (sum.files === 0) onWarning('the entry has no files');
-  if (sum.bytes > limit.bytesMax) await refuseOversized(scanned, limit, signal);
+  const storedBytes = sum.bytes > limit.bytesMax ? await estimateStoredBytes(scanned, limit, signal) : 0;
+  if (storedBytes > limit.bytesMax) {
+    // This call fails too. It only lets the server explain the key's misses.
+    await entries.check(key, signal, storedBytes).catch(() => {});
+    throw entryTooLarge(limit);
+  }
   const progress = progressOf(options);
   progress.expect(sum.bytes);
   let bytesUploaded = 0;
@@ -168,8 +173,12 @@ function* dataChunks(scanned: readonly ScannedPath[]): Generator<Uint8Array> {
   for (const { files } of scanned) yield* cutFiles(files);
 }
 
-/** Estimates the stored size without uploading, because an entry that cannot fit would first evict all others. */
-async function refuseOversized(scanned: readonly ScannedPath[], limit: EntryLimit, signal: AbortSignal): Promise<void> {
+/** Uploads nothing, because an entry that cannot fit would first evict all others. Stops counting above the limit. */
+async function estimateStoredBytes(
+  scanned: readonly ScannedPath[],
+  limit: EntryLimit,
+  signal: AbortSignal,
+): Promise<number> {
   const seen = new Set<string>();
   let storedBytes = 0;
   for (const bytes of dataChunks(scanned)) {
@@ -178,6 +187,7 @@ async function refuseOversized(scanned: readonly ScannedPath[], limit: EntryLimi
     if (seen.has(key)) continue;
     seen.add(key);
     storedBytes += ((limit.compresses && (await compressIfSmaller(bytes))) || bytes).length;
-    if (storedBytes > limit.bytesMax) throw entryTooLarge(limit);
+    if (storedBytes > limit.bytesMax) break;
   }
+  return storedBytes;
 }

@@ -45,8 +45,9 @@ export class EntryClient {
     );
   }
 
-  async check(key: string, signal: AbortSignal): Promise<EntryLimit> {
-    const field = await this.#call('CheckEntry', [textField(key)], signal);
+  /** Throws `no_space` if an entry of `storedBytes` exceeds the limit, unless the server is older than 0.10.0. */
+  async check(key: string, signal: AbortSignal, storedBytes = 0): Promise<EntryLimit> {
+    const field = await this.#call('CheckEntry', [textField(key), storedBytes], signal);
     return {
       bytesMax: field(1)?.number ?? Number.POSITIVE_INFINITY,
       quotaNamespace: textOf(field(2)),

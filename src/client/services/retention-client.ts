@@ -5,11 +5,19 @@ import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { type MissCause, type MissCounts, missCounts, toMissCause } from '../../base/names/miss-cause.js';
+import {
+  type MissCause,
+  type MissCounts,
+  type MissLimit,
+  missCounts,
+  missLimitKinds,
+  toMissCause,
+} from '../../base/names/miss-cause.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type ExplainBlobResponse,
+  type ExplainCacheKeyResponse_Limit,
   MeasureNamesResponse_Name_Kind as Kind,
   type MeasureNamespacesResponse_Namespace,
   type Pin as Message,
@@ -121,6 +129,8 @@ export interface CacheNamespace {
   readonly missCauses: MissCounts;
   /** The hits of other namespaces that this one has served as their fallback. */
   readonly fallbackHits: number;
+  /** Set if the lookups are 0 only because they include those of keys that the caller may not read. */
+  readonly hidesLookups?: true;
 }
 
 export interface CacheUsage {
@@ -163,6 +173,10 @@ export interface CacheKeyState {
   /** The last use of the value, through any key. */
   readonly usedAt: number | undefined;
   readonly removedAt: number | undefined;
+  /** When the server refused the key's last upload. The cause is then `quota` or `refused`. */
+  readonly refusedAt?: number;
+  /** The setting to raise. Absent if it is unknown, or if the caller may not see it. */
+  readonly limit?: MissLimit;
   readonly writer?: Writer;
 }
 
@@ -312,6 +326,8 @@ export class RetentionClient {
       writtenAt: Number(each.writtenAtMs) || undefined,
       usedAt: Number(each.usedAtMs) || undefined,
       removedAt: Number(each.removedAtMs) || undefined,
+      ...(each.refusedAtMs > 0n && { refusedAt: Number(each.refusedAtMs) }),
+      ...limitProperty(each.limit),
       ...writerProperty(each.writer),
     }));
   }
@@ -474,5 +490,13 @@ function toCacheNamespace(message: MeasureNamespacesResponse_Namespace): CacheNa
     misses,
     missCauses: { ...known, unknown: Object.values(known).reduce((rest, count) => rest - count, misses) },
     fallbackHits: Number(message.fallbackHitCount),
+    ...(message.hidesLookups && { hidesLookups: true }),
   };
+}
+
+/** Another release may know other kinds. */
+function limitProperty(message: ExplainCacheKeyResponse_Limit | undefined): Pick<CacheKeyState, 'limit'> {
+  const kind = missLimitKinds.find((each) => each === message?.kind);
+  if (message === undefined || kind === undefined) return {};
+  return { limit: { kind, namespace: message.namespace || undefined, bytes: Number(message.bytes) || undefined } };
 }

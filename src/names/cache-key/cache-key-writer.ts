@@ -23,7 +23,7 @@ import {
   type LiveCacheKey,
   lookUpCacheKey,
   nameOfKey,
-  type RemovalCause,
+  type Removal,
   readCacheKey,
   recordKeyOf,
   storedNamesOf,
@@ -255,15 +255,15 @@ export class CacheKeyWriter implements KeyCommitter {
     const names = storedNamesOf(name);
     let existed = false;
     for (const each of [httpResultName(names[0]), ...names.toReversed()]) {
-      if (each !== undefined && (await this.#delete(each, 'deleted'))) existed = true;
+      if (each !== undefined && (await this.#delete(each, { cause: 'deleted' }))) existed = true;
     }
     return existed;
   }
 
-  async #delete(name: CacheKeyName, cause: RemovalCause | undefined): Promise<boolean> {
+  async #delete(name: CacheKeyName, removal: Removal | undefined): Promise<boolean> {
     const known = await findCacheKey(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;
-    await this.deps.keyRecords.write([tombstoneOf(known, this.deps.clock.now(), cause)]);
+    await this.deps.keyRecords.write([tombstoneOf(known, this.deps.clock.now(), removal)]);
     await this.deps.unneededFinder?.onRemoved({ ...known, blob: known.blob });
     return true;
   }

@@ -7,7 +7,6 @@ import { type BlobHash, type Digest, hashesEqual, hashLength, hashOfKey, toDiges
 import { CairnError } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { smallBytes } from '../../base/memory/small-bytes.js';
-import type { MissCause } from '../../base/names/miss-cause.js';
 import {
   affectsKeys,
   httpResultKey,
@@ -44,7 +43,8 @@ export interface LiveCacheKey extends CacheKey {
   readonly blob: Digest;
 }
 
-export type RemovalCause = Extract<MissCause, 'quota' | 'deleted'>;
+/** The `details` of a tombstone. `quota` is the namespace that was above its quota. */
+export type Removal = { readonly cause: 'deleted' } | { readonly cause: 'quota'; readonly quota: string };
 
 type KeyJson = Pick<CacheKey, 'namespace' | 'key' | 'details'> & { readonly by?: unknown };
 
@@ -73,19 +73,22 @@ export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, deta
   return bytes;
 }
 
-/** The record that replaces a key. Its `details` have the cause, if there is one and it fits. */
-export function tombstoneOf(replaced: CacheKey, now: number, cause: RemovalCause | undefined): KeyRecord {
+/** The record that replaces a key. Its `details` have as much of the removal as fits. */
+export function tombstoneOf(replaced: CacheKey, now: number, removal: Removal | undefined): KeyRecord {
   const { namespace, key } = replaced;
   const writtenAt = Math.max(now, replaced.writtenAt + 1);
   const encode = (details: CacheKey['details']) => ({
     key: recordKeyOf(replaced),
     bytes: encodeCacheKey({ namespace, key, blob: undefined, details, writtenAt }),
   });
-  try {
-    return encode(cause === undefined ? {} : { cause });
-  } catch {
-    return encode({});
+  for (const details of removal ? [removal, { cause: removal.cause }] : []) {
+    try {
+      return encode(details);
+    } catch {
+      // The key leaves too little space.
+    }
   }
+  return encode({});
 }
 
 /** Returns undefined if the record is an alias. */

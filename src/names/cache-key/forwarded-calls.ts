@@ -48,7 +48,8 @@ export function keyExists(): CairnError {
 export interface CacheEntries {
   /** Keys of the prefix's namespace that start with it, newest first. They may miss. */
   newest(prefix: CacheKeyName, skippedKeys: readonly string[], signal: AbortSignal): Promise<CacheKeyName[]>;
-  limitOf(name: CacheKeyName, signal: AbortSignal): Promise<EntryLimit>;
+  /** Throws `no_space` if an entry of `storedBytes` exceeds the limit. */
+  limitOf(name: CacheKeyName, storedBytes: number, signal: AbortSignal): Promise<EntryLimit>;
   /** Throws `not_found` if a blob of the tree is missing. */
   save(name: KeyWrite, tree: Digest, signal: AbortSignal): Promise<void>;
 }

@@ -20,7 +20,7 @@ import {
   innerNamespaceOf,
   type LiveCacheKey,
   nameOfKey,
-  type RemovalCause,
+  type Removal,
   tombstoneOf,
 } from './cache-key.js';
 import type { ForEachPage } from './key-scan.js';
@@ -131,18 +131,18 @@ export class Namespaces {
         (cacheKey) => cacheKey.writtenAt < before && asKeyOf(namespace, cacheKey) !== undefined,
       );
       count += (await this.#withValues(doomed)).length;
-      await this.delete(doomed, 'deleted');
+      await this.delete(doomed, { cause: 'deleted' });
       yield count;
     }
   }
 
-  async delete(cacheKeys: readonly LiveCacheKey[], cause: RemovalCause): Promise<void> {
+  async delete(cacheKeys: readonly LiveCacheKey[], removal: Removal): Promise<void> {
     const { keyRecords, clock } = this.deps;
     const writes = new Semaphore(gatewayLimits.namespaceReadsCountMax);
     const written: Promise<void>[] = [];
     for (let at = 0; at < cacheKeys.length; at += protocolLimits.keyRecordsInResponseCountMax) {
       const some = cacheKeys.slice(at, at + protocolLimits.keyRecordsInResponseCountMax);
-      written.push(writes.run(() => keyRecords.write(some.map((each) => tombstoneOf(each, clock.now(), cause)))));
+      written.push(writes.run(() => keyRecords.write(some.map((each) => tombstoneOf(each, clock.now(), removal)))));
     }
     await allDone(written);
     await forEachKey(cacheKeys, (cacheKey) => this.deps.onRemoved(cacheKey));

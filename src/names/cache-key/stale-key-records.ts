@@ -45,12 +45,13 @@ export class StaleKeyRecords {
   constructor(private readonly deps: StaleKeyRecordsDeps) {}
 
   /**
-   * Scans wait while the store is not trusted, because a missing blob may come back. `onValueLost` gets the record key of each
+   * Scans wait while the store is not trusted, because a missing blob may come back. `onValueLost` gets the record key and the time of each
    * cache key, other than a tombstone, before its record is dropped.
    */
-  start(trust: Pick<StoreTrust, 'state'>, onValueLost?: (recordKey: BlobHash) => void): void {
+  start(trust: Pick<StoreTrust, 'state'>, onValueLost?: (recordKey: BlobHash, writtenAt?: number) => void): void {
     const onStale: OnStale = ({ key, bytes }) => {
-      if (bytes === undefined || (isCacheKey(bytes.length) && deletedAt(bytes) === undefined)) onValueLost?.(key);
+      if (bytes === undefined || (isCacheKey(bytes.length) && deletedAt(bytes) === undefined))
+        onValueLost?.(key, bytes && timeOf(bytes));
     };
     const { clock, scan, keyRecords, deletedCount, mayScan = () => true } = this.deps;
     const afterPause = () => clock.monotonic() + gcLimits.staleKeyRecordsPauseMilliseconds;

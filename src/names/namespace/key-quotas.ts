@@ -325,7 +325,7 @@ export class KeyQuotas {
       // Maintenance suspends the quotas.
       return [];
     }
-    await this.deps.keys.delete(keys, 'quota');
+    await this.deps.keys.delete(keys, { cause: 'quota', quota: namespace });
     const writtenAt = Float64Array.from(keys, (key) => key.writtenAt).sort()[keys.length >> 1]!;
     const ageSeconds = Math.max(0, Math.round((this.deps.clock.now() - writtenAt) / 1000));
     for (const each of new Set([

@@ -6,7 +6,8 @@ import type { GatewayDeps } from '../../api/gateway/gateway-deps.js';
 import { type OutputsDeps, outputsOfValue } from '../../api/gateway/outputs-of-value.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { CacheKeys } from '../../api/rpc/services/namespace-calls.js';
-import { EvictedKeys } from '../../names/cache-key/evicted-keys.js';
+import type { Closers } from '../../base/async/closers.js';
+import { EvictedKeys, type SavedEvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { keylessBytes } from '../../names/cache-key/keyless-bytes.js';
 import { NamespaceMeter } from '../../names/cache-key/namespace-meter.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
@@ -14,7 +15,7 @@ import { Namespaces } from '../../names/cache-key/namespaces.js';
 import { Sha256Store } from '../../names/cache-key/sha256-store.js';
 import { UnneededFinder } from '../../names/cache-key/unneeded-finder.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
-import type { StoreTrust } from '../../store/trust/store-trust.js';
+import { saveEvictedKeys, takeEvictedKeys } from '../backend/evicted-keys-file.js';
 import type { Cache } from '../backend/open-cache.js';
 import { engineOf } from '../config/config.js';
 import type { Foundation } from './foundation.js';
@@ -71,14 +72,25 @@ export function composeKeyScanner({ config, clock, backend }: Foundation, cache?
   return { keys, reading, unneededFinder };
 }
 
-/** Starts the removal of the records of evicted keys, and remembers those keys. */
-export function startKeyCleaner({ config, clock, backend, numbers }: Foundation, trust: StoreTrust): void {
-  const { disk, keyRecords, hasOnlyCopies } = backend;
+/** Call this before anything writes to the store. `afterStore` must run after the store has closed. */
+export async function openEvictedKeys(
+  { config, clock, logger, backend, numbers }: Pick<Foundation, 'config' | 'clock' | 'logger' | 'backend' | 'numbers'>,
+  afterStore: Closers,
+): Promise<EvictedKeys> {
+  const { disk, soleStore, hasOnlyCopies } = backend;
   const evictedKeys = new EvictedKeys(numbers.evictedKeys, clock);
-  const hasEvictedNothing = config.cache === undefined || (disk?.keyRecords.count === 0 && disk.liveBytes === 0);
   // Other servers drop records too.
-  if (!engineOf(config).isShared && !hasOnlyCopies) evictedKeys.start(hasEvictedNothing);
-  keyRecords.cleaner.start(trust, (recordKey) => evictedKeys.add(recordKey));
+  if (engineOf(config).isShared || hasOnlyCopies) return evictedKeys;
+  let saved: SavedEvictedKeys | undefined;
+  if (soleStore !== undefined && config.cache !== undefined) {
+    const warn = (step: string) => (err: unknown) =>
+      void logger.warn({ err }, `${step} the evicted keys failed: some misses will have an unknown cause`);
+    saved = await takeEvictedKeys(config.data, soleStore.position).catch(warn('loading'));
+    afterStore.add(() => saveEvictedKeys(config.data, soleStore.position, evictedKeys.save()).catch(warn('saving')));
+  }
+  const hasEvictedNothing = config.cache === undefined || (disk?.keyRecords.count === 0 && disk.liveBytes === 0);
+  if (saved === undefined || !evictedKeys.resume(saved)) evictedKeys.start(hasEvictedNothing);
+  return evictedKeys;
 }
 
 export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
@@ -87,11 +99,14 @@ export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
   const meter = new NamespaceMeter({ namespaces, clock, scan: backend.keyRecords.scan });
   // Each measurement reads every action result.
   const measuresUnasked = config.gateways.length > 0 && backend.hasCheapReads;
+  const settings = () => deps.namespaces.catalog.all;
   const explaining: ExplainKeyDeps = {
     reading: { ...gateways, ...deps.keyScanner.reading },
     namespaces,
     clock,
     idleSeconds: (blob) => cache?.leases.idleSeconds(blob) ?? Number.POSITIVE_INFINITY,
+    settings,
+    serverLimits: { max_blob_size: config.cache?.blobBytesMax, cache_size: config.cache?.bytesMax },
   };
   return {
     namespaces,
@@ -100,7 +115,7 @@ export function composeCacheKeys(deps: CacheKeysDeps): CacheKeysComposition {
     refuseWrites,
     bytesMax: config.cache?.bytesMax,
     lookups: (splitsInner) => metrics.lookups(splitsInner),
-    settings: () => deps.namespaces.catalog.all,
+    settings,
     explain: (...key) => explainKey(explaining, ...key),
     keylessBytes: async (tally, signal) =>
       cache === undefined

@@ -43,7 +43,7 @@ import { newSharedNumbers } from '../threads/shared-numbers.js';
 import type { Sharing } from '../threads/worker-services.js';
 import { openTier } from '../tier/open-tier.js';
 import { composeAccounts } from './accounts.js';
-import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner, startKeyCleaner } from './cache-keys.js';
+import { type CacheKeysComposition, composeCacheKeys, composeKeyScanner, openEvictedKeys } from './cache-keys.js';
 import { whenCacheMustRestart } from './cache-losses.js';
 import { watchCertificates } from './certificates.js';
 import { clockPeers } from './cluster.js';
@@ -143,6 +143,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const writtenKeys = new Listeners<[Uint8Array]>();
   const metadata = countingNameChanges(storage.metadata, numbers, writtenKeys);
   const { kv } = metadata;
+  const afterStore = closers.reserve();
   closers.add(() => storage.store.close());
   await tier?.startSaving();
   closers.add(() => tier?.stopSaving());
@@ -179,6 +180,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { replication } = backend;
   closers.add(() => replication?.close());
   closers.add(() => backend.close?.());
+  const evictedKeys = await openEvictedKeys({ ...common, backend, numbers }, afterStore);
   closers.add(followMaintenance(numbers, nodes, config.nodeId));
   const refuseWrites = maintenanceGuard(numbers);
   if (backend.disk) backend.disk.refuseUploads = refuseWrites;
@@ -311,7 +313,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     scansAll,
   });
   const retentionCalls = { ...collectorCalls, cacheKeys };
-  startKeyCleaner(base, trust);
+  backend.keyRecords.cleaner.start(trust, (...dropped) => evictedKeys.add(...dropped));
   const { settled, shutdown, listenersFor, ...forWorkers } = composeHandlers({
     links,
     ...base,

@@ -39,6 +39,7 @@ export interface PlainError {
   readonly code: ErrorCode;
   readonly message: string;
   readonly subject: ErrorSubject | undefined;
+  readonly limit?: CairnError['limit'];
   readonly reason?: ErrorReason | undefined;
   readonly publicMessage?: string | undefined;
 }
@@ -220,8 +221,8 @@ export function toPlainError(error: unknown): PlainError {
   if (!(error instanceof CairnError)) {
     return { code: 'internal', message: isError(error) ? error.message : String(error), subject: undefined };
   }
-  const { code, message, subject, reason, publicMessage } = error;
-  return { code, message, subject, reason, publicMessage };
+  const { code, message, subject, reason, publicMessage, limit } = error;
+  return { code, message, subject, reason, publicMessage, limit };
 }
 
 export function fromPlainError({ code, message, ...details }: PlainError): CairnError {

@@ -113,7 +113,8 @@ function boundsRefusal(
 
 function limitRefusal(bytes: number, bytesMax: number | undefined): CairnError | undefined {
   if (bytesMax === undefined || bytes <= bytesMax) return undefined;
-  return new CairnError('too_large', `the blob exceeds this server's --max-blob-size of ${bytesMax} bytes`);
+  const message = `the blob exceeds this server's --max-blob-size of ${bytesMax} bytes`;
+  return new CairnError('too_large', message, { limit: 'max_blob_size' });
 }
 
 /** The error for a blob that can never fit the cache (`too_large`) or the quota (`no_space`). */
@@ -129,7 +130,7 @@ export function sizeRefusal(
   }
   if (capacityBytes === undefined || bytes <= capacityBytes) return undefined;
   const message = `the blob exceeds the size of this cache, which accepts at most ${capacityBytes} bytes`;
-  return new CairnError('too_large', message);
+  return new CairnError('too_large', message, { limit: 'cache_size' });
 }
 
 /** Leaves one step out, so that small writes continue. A disk that cannot be measured refuses nothing. */

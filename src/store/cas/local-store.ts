@@ -475,6 +475,12 @@ export class LocalStore implements BlobStore {
     return this.deps.catalog.deletedCount;
   }
 
+  /** Changes with every record of the log. Unlike `generation`, it is comparable after the store is closed or opened again. */
+  get position(): string {
+    const { id, log } = this.deps;
+    return `${id} ${log.end.segment} ${log.end.offset}`;
+  }
+
   /** While this stays the same, so do all blobs and key records. Comparable only until the store is closed. */
   get generation(): string {
     const { log, catalog } = this.deps;

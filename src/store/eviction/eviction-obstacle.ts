@@ -41,7 +41,8 @@ export function describeObstacle(obstacle: Obstacle): string {
 
 export function refusalFor(obstacle: Obstacle, advice: string | undefined): CairnError {
   if (obstacle.cause !== 'failure') {
-    return new CairnError('no_space', describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`));
+    const message = describeObstacle(obstacle) + (advice === undefined ? '' : `; ${advice}`);
+    return new CairnError('no_space', message, { limit: 'cache_size' });
   }
   const { error } = obstacle;
   // Other failures may quote a path or a peer's URL, which clients must not see.

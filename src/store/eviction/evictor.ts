@@ -249,7 +249,7 @@ export class Evictor implements Quota {
   take(bytes: number): void {
     if (bytes > capacityOf(this.bytesMax)) {
       const message = `a blob of ${bytes} bytes exceeds the size of this cache, which accepts at most ${capacityOf(this.bytesMax)} bytes`;
-      throw new CairnError('too_large', message);
+      throw new CairnError('too_large', message, { limit: 'cache_size' });
     }
     if (!this.#fits(bytes)) throw this.#refuse(bytes);
     this.#forgetRefusal(bytes);

@@ -114,12 +114,12 @@ function fromCells(now: number, cells: Int32Array): SavedLeases {
   return { now, assumed, blobs: new Int32Array(0), cells: cellsAbove(cells, assumed) };
 }
 
-function encodeWords(words: Int32Array): Buffer {
+export function encodeWords(words: Int32Array): Buffer {
   const bytes = Buffer.from(words.buffer, words.byteOffset, words.byteLength);
   return endianness() === 'LE' ? bytes : Buffer.from(bytes).swap32();
 }
 
-function decodeWords(bytes: Buffer): Int32Array {
+export function decodeWords(bytes: Buffer): Int32Array {
   const words = new Int32Array(bytes.length >>> 2);
   const copy = Buffer.from(words.buffer);
   bytes.copy(copy);

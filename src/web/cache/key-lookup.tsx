@@ -1,6 +1,7 @@
 // The form that shows one cache key, or why it misses.
 
 import { useState } from 'preact/hooks';
+import { mayBeMisnamed } from '../../base/names/miss-cause.js';
 import { hasGateway } from '../../base/names/namespace.js';
 import { describeWriter } from '../../base/names/writer.js';
 import type { CairnError } from '../../client/browser.js';
@@ -53,6 +54,11 @@ export function KeyLookup({ namespaces }: { readonly namespaces: readonly string
         {outcome.states?.map((state, index) => (
           <KeyFacts key={index} state={state} isFallback={index > 0} />
         ))}
+        {outcome.states && mayBeMisnamed(outcome.states) && (
+          <p class="caption">
+            {outcome.states[0]?.namespace.startsWith('http/') ? texts.checkPath : texts.checkSpelling}
+          </p>
+        )}
       </div>
     </section>
   );
@@ -61,18 +67,24 @@ export function KeyLookup({ namespaces }: { readonly namespaces: readonly string
 function KeyFacts({ state, isFallback }: { readonly state: CacheKeyState; readonly isFallback: boolean }) {
   const { cache: texts, size } = useTexts();
   const format = useFormat();
-  const { namespace, key, missCause, bytes, writer, writtenAt, usedAt, removedAt } = state;
+  const { namespace, key, missCause, limit, bytes, writer, writtenAt, usedAt, removedAt, refusedAt } = state;
+  const outcome = missCause === 'quota' && refusedAt !== undefined ? 'refusedByQuota' : (missCause ?? 'hit');
+  const limitName = limit && texts.limits[limit.kind](limit.namespace ?? '');
   const time = (at: number | undefined) => at !== undefined && <Time at={at} />;
   return (
     <Facts>
       <Fact name={isFallback ? texts.fallback : texts.namespace}>{namespace}</Fact>
       <Fact name={texts.key}>{key}</Fact>
-      <Fact name={texts.lookup}>{texts.outcomes[missCause ?? 'hit']}</Fact>
+      <Fact name={texts.lookup}>{texts.outcomes[outcome]}</Fact>
+      <Fact name={texts.limitToRaise}>
+        {limitName && limit.bytes ? texts.limitNow(limitName, format.bytes(limit.bytes)) : limitName}
+      </Fact>
       <Fact name={size}>{bytes !== undefined && format.bytes(bytes)}</Fact>
       <Fact name={texts.written}>{time(writtenAt)}</Fact>
       <Fact name={texts.writer}>{writer && describeWriter(writer)}</Fact>
       <Fact name={texts.lastUse}>{time(usedAt)}</Fact>
       <Fact name={texts.removed}>{time(removedAt)}</Fact>
+      <Fact name={texts.refused}>{time(refusedAt)}</Fact>
     </Facts>
   );
 }

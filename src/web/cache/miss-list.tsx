@@ -1,6 +1,6 @@
 // The table of what causes the misses of each namespace, which shows whether a larger cache or quota would help.
 
-import { missShares } from '../../base/names/miss-cause.js';
+import { hasManyUnknown, missShares } from '../../base/names/miss-cause.js';
 import type { CacheNamespace } from '../../client/services/retention-client.js';
 import { Listing } from '../components/listing.js';
 import { useTexts } from '../state/preferences.js';
@@ -24,6 +24,7 @@ export function MissList({ namespaces }: { readonly namespaces: readonly CacheNa
         <td class="number">{format.number(misses)}</td>
         <td class="number">{share(shares?.eviction)}</td>
         <td class="number">{share(shares?.quota)}</td>
+        <td class="minor number">{share(shares && missCauses.refused / misses)}</td>
         <td class="minor number">{share(shares && missCauses.unknown / misses)}</td>
         <td class="minor number">{format.number(fallbackHits)}</td>
       </>
@@ -41,6 +42,7 @@ export function MissList({ namespaces }: { readonly namespaces: readonly CacheNa
           { name: texts.misses, kind: 'number' },
           { name: texts.byEviction, kind: 'number' },
           { name: texts.byQuota, kind: 'number' },
+          { name: texts.byRefusal, kind: 'minor number' },
           { name: texts.byUnknown, kind: 'minor number' },
           { name: texts.fallbackHits, kind: 'minor number' },
         ]}
@@ -48,6 +50,7 @@ export function MissList({ namespaces }: { readonly namespaces: readonly CacheNa
         row={row}
         empty={<p class="caption">{texts.noMisses}</p>}
       />
+      {hasManyUnknown(namespaces) && <p class="caption">{texts.unknownMeaning}</p>}
     </section>
   );
 }

@@ -37,48 +37,45 @@ async function startCache(more: Partial<ServerConfig> = {}) {
   };
 }
 
-it.each([0, 2])(
-  'counts and explains each cause with %i workers, and forgets evictions at a restart',
-  async (workers) => {
-    lowerLimits(gcLimits, { staleKeyRecordsPauseMilliseconds: 50 });
-    const { server, data, root, client, retention, access, causeOf, rowOf } = await startCache({ workers });
-    await server.put(turbo('web', 'evicted'), randomBytes(1_200_000), root);
-    await client.put(randomBytes(1_200_000));
-    expect(await causeOf('turbo/web', 'evicted')).toBe('evicted');
-    const hasRecords = async () => {
-      // An eviction during a scan starts no other one, but a later deletion does.
-      await client.delete([(await client.put(randomBytes(8))).digest.hash]);
-      return !(await retention.notes().next()).done;
-    };
-    await expect.poll(hasRecords).toBe(false);
+it.each([0, 2])('counts and explains each cause with %i workers, and keeps them through a restart', async (workers) => {
+  lowerLimits(gcLimits, { staleKeyRecordsPauseMilliseconds: 50 });
+  const { server, data, root, client, retention, access, causeOf, rowOf } = await startCache({ workers });
+  await server.put(turbo('web', 'evicted'), randomBytes(1_200_000), root);
+  await client.put(randomBytes(1_200_000));
+  expect(await causeOf('turbo/web', 'evicted')).toBe('evicted');
+  const hasRecords = async () => {
+    // An eviction during a scan starts no other one, but a later deletion does.
+    await client.delete([(await client.put(randomBytes(8))).digest.hash]);
+    return !(await retention.notes().next()).done;
+  };
+  await expect.poll(hasRecords).toBe(false);
 
-    await server.put(turbo('web', 'deleted'), 'value', root);
-    await retention.deleteCacheKey('turbo/web', 'deleted');
-    await access.setNamespace({ namespace: 'web', quotaBytes: 1000 });
-    await server.put(turbo('web', 'quota'), randomBytes(2000), root);
-    await expect.poll(() => causeOf('turbo/web', 'quota')).toBe('quota');
-    const causes = ['evicted', 'deleted', 'quota', 'never_stored'];
-    for (const cause of causes) {
-      expect(await server.status(turbo('web', cause), { token: root })).toBe(404);
-      expect(await causeOf('turbo/web', cause)).toBe(cause);
-      expect(await server.metric(`cairn_key_misses_total{namespace="turbo/web",cause="${cause}"}`, root)).toBe(1);
-    }
-    const missCauses = { ...Object.fromEntries(causes.map((cause) => [cause, 1])), output_missing: 0, unknown: 0 };
-    expect(await rowOf('turbo/web')).toMatchObject({ keys: 0, hits: 0, misses: 4, missCauses });
+  await server.put(turbo('web', 'deleted'), 'value', root);
+  await retention.deleteCacheKey('turbo/web', 'deleted');
+  await access.setNamespace({ namespace: 'web', quotaBytes: 1000 });
+  await server.put(turbo('web', 'quota'), randomBytes(2000), root);
+  await expect.poll(() => causeOf('turbo/web', 'quota')).toBe('quota');
+  const causes = ['evicted', 'deleted', 'quota', 'never_stored'];
+  for (const cause of causes) {
+    expect(await server.status(turbo('web', cause), { token: root })).toBe(404);
+    expect(await causeOf('turbo/web', cause)).toBe(cause);
+    expect(await server.metric(`cairn_key_misses_total{namespace="turbo/web",cause="${cause}"}`, root)).toBe(1);
+  }
+  const missCauses = { ...Object.fromEntries(causes.map((cause) => [cause, 1])), output_missing: 0, unknown: 0 };
+  expect(await rowOf('turbo/web')).toMatchObject({ keys: 0, hits: 0, misses: 4, missCauses });
 
-    const output = randomBytes(100);
-    const result = await putResult(server, 'main', 'action', [output], root);
-    await client.delete([digestBlob(output).hash]);
-    expect(await server.status(result, { token: root })).toBe(404);
-    expect((await rowOf('bazel/main'))!.missCauses.output_missing).toBe(1);
-    expect(await causeOf('bazel/main', sha256Of('action'))).toBe('output_missing');
+  const output = randomBytes(100);
+  const result = await putResult(server, 'main', 'action', [output], root);
+  await client.delete([digestBlob(output).hash]);
+  expect(await server.status(result, { token: root })).toBe(404);
+  expect((await rowOf('bazel/main'))!.missCauses.output_missing).toBe(1);
+  expect(await causeOf('bazel/main', sha256Of('action'))).toBe('output_missing');
 
-    await server.server.close();
-    const restarted = await (await startTestServer({ ...settings, data })).client(root).retention();
-    const explained = await Promise.all(causes.map((key) => restarted.explainCacheKey('turbo/web', key)));
-    expect(explained.map(([state]) => state!.missCause)).toEqual(['unknown', 'deleted', 'quota', 'unknown']);
-  },
-);
+  await server.server.close();
+  const restarted = await (await startTestServer({ ...settings, data })).client(root).retention();
+  const explained = await Promise.all(causes.map((key) => restarted.explainCacheKey('turbo/web', key)));
+  expect(explained.map(([state]) => state!.missCause)).toEqual(causes);
+});
 
 it("counts the lookups behind a tier, and a fallback's hits, but no probes and no reads of blobs", async () => {
   const { server, root, office, retention, access, rowOf } = await startCache();
@@ -148,6 +145,37 @@ it('splits an http namespace by its settings, and has metrics for each quota', a
     .poll(() => Promise.all(['bytes', 'used_bytes', 'deleted_keys_total'].map(ofQuota)))
     .toEqual([1000, 128, 1]);
   expect(await ofQuota('deleted_age_seconds')).toBeGreaterThanOrEqual(0);
+});
+
+it('sums the keys that the quota of a `*` has deleted, for callers that may read all its namespaces', async () => {
+  const { server, root, access, tokenFor } = await startCache();
+  await access.setNamespace({ namespace: 'web/pr/*', quotaBytes: 1000 });
+  for (const pull of [7, 8]) await server.put(turbo(`web/pr/${pull}`, 'large'), randomBytes(2000), root);
+  await expect.poll(() => server.metric('cairn_quota_deleted_keys_total{quota="web/pr/*"}', root)).toBe(2);
+  expect(await access.namespaces()).toMatchObject([{ namespace: 'web/pr/*', evicted: { keys: 2 } }]);
+  const token = await tokenFor('web/pr/7');
+  const [shared] = await (await server.client(token).access()).namespaces();
+  expect([shared!.namespace, shared!.evicted]).toEqual(['web/pr/*', undefined]);
+  expect(await server.get('/metrics', token)).not.toContain('quota="web/pr/*"');
+});
+
+it('gives a caller the row of its inner namespace, and marks a row whose lookups it may not see', async () => {
+  const { server, root, client, access } = await startCache({ workers: 2 });
+  for (const namespace of ['web/pr/*', 'mobile/pr/*']) await access.setNamespace({ namespace, quotaBytes: 5000 });
+  for (const path of ['web/pr/7', 'web/pr/8', 'mobile/pr/7', 'docs/main']) {
+    await server.put(`/cache/${path}/a`, path, root);
+    for (const key of ['a', 'b']) await server.get(`/cache/${path}/${key}`, root);
+  }
+  const grants = ['web/pr/7', 'mobile', 'docs/main'].map((namespace) => ({ namespace, operations: ['read' as const] }));
+  const { token } = await (await client.accounts()).createToken({ grants });
+  const { namespaces } = await (await server.client(token).retention()).namespaces();
+  expect(
+    namespaces.map(({ name, keys, hits, misses, hidesLookups }) => [name, keys, hits, misses, hidesLookups]).sort(),
+  ).toEqual([
+    ['http/docs', 1, 0, 0, true],
+    ['http/mobile', 1, 1, 1, undefined],
+    ['http/web/pr/7', 1, 1, 1, undefined],
+  ]);
 });
 
 it('advises a larger cache only if eviction causes many misses', async () => {

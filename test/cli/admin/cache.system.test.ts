@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { readFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -17,6 +17,7 @@ import { runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { serve } from '../../support/served.js';
+import { directoryWithAccounts, startTestServer } from '../../support/tiers.js';
 
 const sha256 = (bytes: string) => createHash('sha256').update(bytes).digest('hex');
 
@@ -251,6 +252,39 @@ it('explains and deletes keys as the tools print them, and audits a removal that
       .map((line) => JSON.parse(line).outcome);
     expect(outcomes).toEqual(['ok', 'ok', 'ok', 'ok', 'ok', 'not_found']);
   }));
+
+it('names the limit that has refused an upload, and says what else a miss may mean', async () => {
+  const { data, root } = await directoryWithAccounts();
+  const cache = { bytesMax: 2 ** 30, keepSeconds: 60, blobBytesMax: 2 ** 19 };
+  const first = await startTestServer({ data, cache, gateways: ['http'] });
+  await first.put('/cache/web/main/stored', 'value', root);
+  await first.server.close();
+  await rm(join(data, 'evicted-keys'), { force: true });
+  const server = await startTestServer({ data, cache, gateways: ['http'] });
+  await (await server.client(root).access()).setNamespace({ namespace: 'web/pr/*', quotaBytes: 2 ** 18 });
+  for (const [path, size] of Object.entries({ 'pr/7/large': 400_000, 'main/huge': 600_000 })) {
+    expect(await server.status(`/cache/web/${path}`, { method: 'PUT', body: 'a'.repeat(size), token: root })).toBe(413);
+  }
+  for (const path of ['pr/7/large', 'main/huge', 'main/new', 'main/stored'])
+    await server.get(`/cache/web/${path}`, root);
+  const run = (token: string, ...args: string[]) => clientOf(server.url).run('cache', ...args, '--token', token);
+
+  expect((await run(root, 'why', 'http/web/pr/7', 'large')).stdout).toMatch(
+    /^lookup +miss, refused by a quota.*\nlimit +the quota of web\/pr\/\*, now 256.0 KiB\nrefused +\d/m,
+  );
+  expect((await run(root, 'why', 'http/web/main', 'huge')).stdout).toMatch(/^limit .*--max-blob-size, now 512.0 KiB$/m);
+  expect((await run(root, 'why', 'http/web', 'stored')).stderr).toContain('the whole path after /cache/');
+  const { stdout, stderr } = await run(root, 'stats');
+  expect(stdout).toMatch(/QUOTA +REFUSED +DELETED.*\n +1 +3 +0% +33% +33% +0% +0% +33% +0 {2}http\/web$/m);
+  expect(stderr).toMatch(/UNKNOWN: .* after a crash/);
+
+  const grants = [{ namespace: 'web/main', operations: ['read' as const] }];
+  const { token } = await (await server.client(root).accounts()).createToken({ grants });
+  expect(await run(token, 'stats', '--json')).toMatchObject({
+    stdout: '',
+    stderr: expect.stringContaining('http/web is left out'),
+  });
+});
 
 it('names the inner namespaces that a clear leaves alone', () =>
   withDirectory((data) =>

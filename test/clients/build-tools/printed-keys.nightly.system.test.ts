@@ -14,7 +14,7 @@ import { isLinuxOnX64, openWorkbench, type Workbench } from './workbench.js';
 let bench: Workbench;
 let token: string;
 beforeAll(async () => {
-  bench = await openWorkbench(['--cache', '1GiB']);
+  bench = await openWorkbench(['--cache', '1GiB', '--max-blob-size', '1MiB']);
   const root = connect(bench.url, { user: 'root', password });
   ({ token } = await (await root.accounts()).createToken({}));
   root.close();
@@ -65,15 +65,24 @@ describeWith('Turborepo', 'Linux on x64', isLinuxOnX64 || undefined, () => {
 });
 
 describeWith('Bazel 9', 'Bazel from conda-forge', installed(bazelProgram), () => {
-  it('has the key in its execution log', async () => {
+  it('has the key in its execution log, and names the action of a refused output', async () => {
     const { path, run } = await bench.workspace();
     const program = (await run('sh', ['-c', 'command -v "$0"', bazelProgram])).trim();
-    const workspace = await BazelWorkspace.create(program, join(path, 'bazel'), [{ name: 'a', script: 'echo a > $0' }]);
+    const workspace = await BazelWorkspace.create(program, join(path, 'bazel'), [
+      { name: 'a', script: 'echo a > $0' },
+      { name: 'large', script: 'head -c 2000000 /dev/urandom > $0' },
+    ]);
     onTestFinished(() => workspace.close());
     const log = join(path, 'log.json');
     const flags = [...grpcCache(bench.url, bench.tokens.ci), '--remote_instance_name=main'];
-    await workspace.build({ salt: 'a', flags: [...flags, `--execution_log_json_file=${log}`] });
-    const { hash, sizeBytes } = JSON.parse(await readFile(log, 'utf8')).digest;
-    await expectExplainedAndRemoved('bazel/main', `${hash}/${sizeBytes}`);
+    const keyOf = async (target: string) => {
+      await workspace.build({ salt: 'a', targets: [target], flags: [...flags, `--execution_log_json_file=${log}`] });
+      const { hash, sizeBytes } = JSON.parse(await readFile(log, 'utf8')).digest;
+      return `${hash}/${sizeBytes}`;
+    };
+    await expectExplainedAndRemoved('bazel/main', await keyOf('a'));
+    const why = ['cache', 'why', 'bazel/main', await keyOf('large'), '--token', token];
+    const answer = async () => (await runCairn(why, { server: bench.url })).stdout;
+    await expect.poll(answer).toMatch(/^lookup +miss, refused.*\nlimit .*--max-blob-size/m);
   });
 });

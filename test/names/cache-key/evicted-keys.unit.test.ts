@@ -26,3 +26,19 @@ it('remembers the latest keys, and claims "never stored" only if it has forgotte
   now += deletedKeyMilliseconds;
   expect(reader.causeOfAbsence(other)).toBe('never_stored');
 });
+
+it('resumes in a larger cache with all keys, but not in a smaller one', () => {
+  const random = seededRandom(2);
+  const newKeys = (count: number) => Array.from({ length: count }, () => toHash(random.bytes(32)));
+  const open = (bytes: number) => new EvictedKeys(shareEvictedKeys(bytes), { now: () => 100 * deletedKeyMilliseconds });
+  const [small, large, shrunk] = [open(1), open(2 ** 32), open(1)];
+  const causesOf = (keys: typeof before) => [...new Set(keys.map((key) => large.causeOfAbsence(key)))];
+  const [before, after] = [newKeys(40_000), newKeys(100_000)];
+  small.start(true);
+  for (const key of before) small.add(key);
+  expect(large.resume(small.save())).toBe(true);
+  expect([causesOf(before), causesOf(after.slice(0, 1000))]).toEqual([['evicted'], ['never_stored']]);
+  for (const key of after) large.add(key);
+  expect([causesOf(after), causesOf(before.slice(0, 1000))]).toEqual([['evicted'], ['unknown']]);
+  expect(shrunk.resume(large.save())).toBe(false);
+});

@@ -14,8 +14,7 @@ import type { NamedDigests } from '../remote-execution/named-digests.js';
 import { readEncoded } from '../remote-execution/read-message.js';
 import { type Cancelable, hasOutputs } from '../remote-execution/result-outputs.js';
 import { isResultKey, resultDigests } from './http-result.js';
-
-const archiveInfoKey = /^(.*\/)?[0-9a-z]{32}\.narinfo$/;
+import { archiveKeyIn, isArchiveInfoKey } from './output-key.js';
 
 export function mayNameBlobs(name: CacheKeyName): boolean {
   return isResultKey(name) || name.key.endsWith('.narinfo');
@@ -29,8 +28,8 @@ export async function hasNamedBlobs(
 ): Promise<boolean> {
   if (value.size > gatewayLimits.namingValueBytesMax) return true;
   if (isResultKey(name)) return hasOutputsOfValue(deps, name, value, call);
-  const info = archiveInfoKey.exec(name.key);
-  return info === null || hasArchive(deps, { namespace: name.namespace, key: info[1] ?? '' }, value, call);
+  const archive = isArchiveInfoKey(name.key) && archiveKeyIn(name, await readWhole(deps.blobs, value));
+  return !archive || hasValue(deps, archive, call);
 }
 
 /** Tools other than Bazel store arbitrary values under such keys. A value that does not parse counts as complete. */
@@ -85,18 +84,6 @@ async function hasKeyedOutputs(
     if (!(await hasValue(deps, { ...folder, key: folder.key + hashHex(hash) }, call))) return false;
   }
   return stored.length > 0;
-}
-
-/** `folder` is the root of the Nix cache; archive paths are relative to it. */
-async function hasArchive(
-  deps: GatewayReading,
-  folder: CacheKeyName,
-  value: Digest,
-  call: Cancelable,
-): Promise<boolean> {
-  const info = new TextDecoder().decode(await readWhole(deps.blobs, value));
-  const path = /^URL: (nar\/\S+)$/m.exec(info)?.[1];
-  return path === undefined || hasValue(deps, { ...folder, key: folder.key + path }, call);
 }
 
 async function hasValue(

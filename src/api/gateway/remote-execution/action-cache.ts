@@ -20,6 +20,7 @@ import type { GatewayReading } from '../gateway-deps.js';
 import { lookupOf } from '../keyed-values.js';
 import { readWhole } from '../read-whole.js';
 import { type LookupCall, recordLookup } from '../record-lookup.js';
+import { recordRefusal } from '../record-refusal.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { namedDigests } from './named-digests.js';
 import { readEncoded, readMessage } from './read-message.js';
@@ -101,7 +102,7 @@ function missUnlessFault(error: unknown): undefined {
 
 /** Returns the encoded result. Throws `invalid_argument` for one that could never be a hit. */
 export async function updateActionResult(
-  deps: Pick<GatewayReading, 'blobs' | 'sha256' | 'lfsAccess' | 'putValue'>,
+  deps: Pick<GatewayReading, 'blobs' | 'sha256' | 'lfsAccess' | 'putValue' | 'evictedKeys'>,
   request: UpdateActionResultRequest,
   principal: Principal,
 ): Promise<Uint8Array> {
@@ -119,7 +120,12 @@ export async function updateActionResult(
     for (const outcome of written) if (outcome instanceof CairnError) throw outcome;
     await deps.putValue(writtenBy(principal, name), result);
   };
-  await orFinalRefusal(storeAll());
+  try {
+    await orFinalRefusal(storeAll());
+  } catch (error) {
+    recordRefusal(deps, principal, name, error);
+    throw error;
+  }
   return result;
 }
 

@@ -17,6 +17,7 @@ import { callStateKey, principalKey } from '../../rpc/call/call-state.js';
 import { untilAborted } from '../../rpc/call/until-aborted.js';
 import { rethrowDamageAsMiss } from '../damage-as-miss.js';
 import type { GatewayReading } from '../gateway-deps.js';
+import { recordRefusedOutput, requestMetadataHeader } from './refused-output.js';
 import { storeFor } from './remote-digest.js';
 import { type BlobResource, parseResourceName } from './resource-name.js';
 import { queryWriteStatus, writeResource } from './write-resource.js';
@@ -37,18 +38,24 @@ export function byteStreamService(
       }
     },
 
-    async write(requests, { signal, values }) {
+    async write(requests, { signal, values, requestHeader }) {
       const messages = untilAborted(requests, signal);
       const { value: first } = await messages.next();
       const sequence = new WriteSequence(first);
       const call = { signal, held: values.get(callStateKey)?.held };
-      return writeResource(
-        visible(values),
-        sequence,
-        new WrittenData(first!, messages, sequence),
-        call,
-        values.get(principalKey),
-      );
+      const principal = values.get(principalKey);
+      try {
+        return await writeResource(
+          visible(values),
+          sequence,
+          new WrittenData(first!, messages, sequence),
+          call,
+          principal,
+        );
+      } catch (error) {
+        recordRefusedOutput(deps, principal, sequence.name, requestHeader.get(requestMetadataHeader), error);
+        throw error;
+      }
     },
 
     queryWriteStatus: ({ resourceName }, { values }) => queryWriteStatus(visible(values), resourceName),

@@ -35,6 +35,7 @@ import type { GatewayReading } from '../gateway-deps.js';
 import { findActionResult, noSuchResult, updateActionResult } from './action-cache.js';
 import { anyCount, batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
 import { openResource, resourceBlocks } from './byte-stream.js';
+import { recordRefusedOutput, requestMetadataHeader } from './refused-output.js';
 import { storeFor } from './remote-digest.js';
 import { RemoteDigestList } from './remote-digest-list.js';
 import { type BlobResource, parseResourceName } from './resource-name.js';
@@ -94,13 +95,17 @@ export function remoteMethods(all: GatewayReading, lookups: Lookups): FastPathMe
     const sequence = new WriteSequence(first);
     const { resource, sent } = sequence;
     const { data } = first!;
-    if (isWhole(first!, resource)) return encodeWriteResponse(await writeWhole(deps, resource, data));
-    const batches = new BatchBuffers(sent.size, call.memory);
-    const chunks = new UploadChunks(messages, sent, batches, writeRequests(sequence, data));
+    let chunks: UploadChunks | undefined;
     try {
+      if (isWhole(first!, resource)) return encodeWriteResponse(await writeWhole(deps, resource, data));
+      const batches = new BatchBuffers(sent.size, call.memory);
+      chunks = new UploadChunks(messages, sent, batches, writeRequests(sequence, data));
       return encodeWriteResponse(await writeResource(deps, sequence, chunks.source, call, call.principal));
+    } catch (error) {
+      recordRefusedOutput(deps, call.principal, sequence.name, call.requestHeaders[requestMetadataHeader], error);
+      throw error;
     } finally {
-      chunks.close();
+      chunks?.close();
     }
   };
   const findMissing: Serve = async (call, messages) => {

@@ -5,7 +5,7 @@ import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
-import type { MissCause } from '../../../base/names/miss-cause.js';
+import type { MissCause, MissLimit } from '../../../base/names/miss-cause.js';
 import { hasGateway, isWithin, type NamespaceSettings, withoutGateway } from '../../../base/names/namespace.js';
 import { type Writer, writerProperty } from '../../../base/names/writer.js';
 import type { MeasureNamespacesRequest, RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
@@ -18,6 +18,7 @@ import type { Namespaces } from '../../../names/cache-key/namespaces.js';
 import { namespacesOf } from '../../auth/grants.js';
 import { authorizeKey, mayUseKey } from '../../auth/key-access.js';
 import type { Principal } from '../../auth/principal.js';
+import type { Lookups } from '../../metrics/lookup-tallies.js';
 import type { Metrics } from '../../metrics/metrics.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { principalOf } from '../call/call-state.js';
@@ -33,6 +34,8 @@ export interface KeyState extends CacheKeyName {
   readonly writer?: Writer | undefined;
   readonly usedAt?: number | undefined;
   readonly removedAt?: number | undefined;
+  readonly refusedAt?: number | undefined;
+  readonly limit?: MissLimit | undefined;
 }
 
 export interface CacheKeys {
@@ -91,7 +94,18 @@ export function namespaceCalls({
       const states = await keysOf(namespace).explain(principalOf(context), checked({ namespace, key }), context.signal);
       return {
         keys: states.map(
-          ({ namespace, key, cause = '', bytes = 0, writtenAt = 0, usedAt = 0, removedAt = 0, writer }) => ({
+          ({
+            namespace,
+            key,
+            cause = '',
+            bytes = 0,
+            writtenAt = 0,
+            usedAt = 0,
+            removedAt = 0,
+            refusedAt = 0,
+            limit,
+            writer,
+          }) => ({
             namespace,
             key,
             missCause: cause,
@@ -99,6 +113,10 @@ export function namespaceCalls({
             writtenAtMs: BigInt(writtenAt),
             usedAtMs: BigInt(usedAt),
             removedAtMs: BigInt(removedAt),
+            refusedAtMs: BigInt(refusedAt),
+            ...(limit && {
+              limit: { kind: limit.kind, namespace: limit.namespace ?? '', bytes: BigInt(limit.bytes ?? 0) },
+            }),
             ...writerProperty(writer),
           }),
         ),
@@ -155,15 +173,20 @@ async function measure(
   within: readonly string[] | undefined,
   signal: AbortSignal,
 ) {
-  const tally = await cacheKeys.meter.measure(signal, {
-    within,
-    splitBy: splitInner ? cacheKeys.settings() : undefined,
-  });
+  // A caller that may read only a part of an `http` namespace gets the rows of its inner namespaces.
+  const isSplit = (name: string) => splitInner || !isWithin(within, name.split('/', 1)[0]!);
+  const splitBy = cacheKeys.settings().filter(({ namespace }) => isSplit(namespace));
+  const tally = await cacheKeys.meter.measure(signal, { within, splitBy: splitBy.length > 0 ? splitBy : undefined });
   const { namespaces, totalBytes } = tally.read();
   const keylessBytes = measureKeyless && within === undefined ? await cacheKeys.keylessBytes(tally, signal) : 0;
   const isVisible = (name: string) =>
     within === undefined || (name !== otherNamespaces && isWithin(within, withoutGateway(name)));
-  const lookups = new Map([...(await cacheKeys.lookups(splitInner))].filter(([name]) => isVisible(name)));
+  const lookups = new Map<string, Lookups>();
+  for (const splits of within === undefined || splitInner ? [splitInner] : [false, true]) {
+    for (const [name, counts] of await cacheKeys.lookups(splits)) {
+      if (isVisible(name) && isSplit(withoutGateway(name)) === splits) lookups.set(name, counts);
+    }
+  }
   const measured = new Set(namespaces.map(({ namespace }) => namespace));
   const empty = [...lookups.keys()].filter((name) => !measured.has(name)).sort();
   const rows = [...namespaces, ...empty.map((namespace) => ({ namespace, keys: 0, bytes: 0, aloneBytes: 0 }))];
@@ -179,6 +202,7 @@ async function measure(
       missCount: BigInt(misses),
       missCauses: Object.fromEntries(causes.map(([cause, count]) => [cause, BigInt(count)])),
       fallbackHitCount: BigInt(fallbackHits),
+      hidesLookups: !isVisible(name),
     };
   });
   return { messages, totalBytes, keylessBytes };

@@ -13,7 +13,10 @@ it.each([
   ['too_large', 'whatever'],
   ['not_found', 'the cache is temporarily unavailable: not_found'],
 ] satisfies [ErrorCode, string][])('a result that cannot be stored is refused: %s', async (code, message) => {
-  const failing = { putValue: () => Promise.reject(new CairnError(code, 'whatever')) };
+  const failing = {
+    putValue: () => Promise.reject(new CairnError(code, 'whatever')),
+    evictedKeys: { refused: { add() {} } },
+  };
   const { methods } = nxRoutes(failing as unknown as GatewayDeps)[0]!;
   await expect(
     methods.PUT!.handle({ principal: unrestrictedPrincipal, header: (_name) => undefined } as Exchange, '123'),
