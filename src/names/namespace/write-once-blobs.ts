@@ -56,7 +56,8 @@ async function markRoots({ kv, kinds, chunked, isWriteOnce }: WriteOnceBlobsDeps
         const holder = kind.holder(row);
         // Numbered files are in no namespace.
         if (holder.kind === 'blocks' || !isWriteOnce(await holder.name())) continue;
-        if (!(await kind.root(row).mark(marks))) return false;
+        for (const root of [kind.root(row), holder.otherRoots?.(kv)])
+          if (root !== undefined && !(await root.mark(marks))) return false;
       }
     }
   }

@@ -1,7 +1,10 @@
 // GC roots of streams: the pieces of live streams, and the merged blobs of settled ones.
 
-import type { RootKind } from '../../store/gc/root.js';
-import { decodePiece, decodeStream, streamKeys } from './stream-rows.js';
+import { keyText } from '../../meta/keys.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { Root, RootKind } from '../../store/gc/root.js';
+import { rootRows } from '../../store/gc/root-rows.js';
+import { decodePiece, decodeStream, type StreamRow, streamKeys } from './stream-rows.js';
 
 const streamsPrefix = Buffer.from(streamKeys.streams()).toString();
 const piecesPrefix = Buffer.from(streamKeys.allPieces()).toString();
@@ -14,8 +17,13 @@ export function streamRoots(): RootKind[] {
     prefix: streamsPrefix,
     groupOf: (key) => key,
     holder({ value }) {
-      const { key, id } = decodeStream(value);
-      return { kind: 'stream', id, name: async () => key };
+      const stream = decodeStream(value);
+      return {
+        kind: 'stream',
+        id: stream.id,
+        name: async () => stream.key,
+        otherRoots: (kv) => (stream.blob === undefined ? allPieces(kv, stream) : undefined),
+      };
     },
     root({ value }) {
       const { key, over, blob } = decodeStream(value);
@@ -43,5 +51,13 @@ export function streamRoots(): RootKind[] {
       };
     },
   };
+  const allPieces = (kv: Pick<KvStore, 'range'>, { key, id }: StreamRow): Root => ({
+    async mark(marks) {
+      for await (const items of rootRows(kv, keyText(streamKeys.pieces(id))))
+        for (const item of items) await pieces.root(item).mark(marks);
+      return true;
+    },
+    label: async () => ({ kind: 'stream', name: key }),
+  });
   return [streams, pieces];
 }

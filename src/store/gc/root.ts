@@ -3,7 +3,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { formatRootLabel, type RootLabel } from '../../base/names/root-label.js';
-import type { KeyValue } from '../../meta/kv.js';
+import type { KeyValue, KvStore } from '../../meta/kv.js';
 
 export interface RootKind {
   /** Every row with this key prefix is a root. */
@@ -21,6 +21,8 @@ export interface Holder {
   /** The same for all roots of the name. */
   readonly id: string;
   name(): Promise<string>;
+  /** Stands for further roots of the name, in rows that have no holder of their own. */
+  otherRoots?(kv: Pick<KvStore, 'range'>): Root | undefined;
 }
 
 /** Anything that references blobs: a root, or a write in progress that has no root yet. */

@@ -89,7 +89,10 @@ export class UsageMeter {
           const first = holder.id === latest ? undefined : { kind: holder.kind, name: await holder.name() };
           latest = holder.id;
           if (first) isIncluded = within === undefined || (first.kind !== 'blocks' && isWithin(within, first.name));
-          if (isIncluded) yield { root: kind.root(item), first };
+          if (!isIncluded) continue;
+          yield { root: kind.root(item), first };
+          const others = holder.otherRoots?.(kv);
+          if (others !== undefined) yield { root: others, first: undefined };
         }
       }
     }
@@ -101,7 +104,7 @@ class UsageTally {
   readonly #reached = new HashNumbers();
   readonly #names: { kind: Holder['kind']; name: string; bytes: number; aloneBytes: number }[] = [];
   #totalBytes = 0;
-  /** Blobs whose size has to be looked up. These are tree nodes, so there are few. */
+  /** Blobs whose size has to be looked up. These are tree nodes and the pieces of a stream, so there are few. */
   #unsized: BlobHash[] = [];
   /** Chunked blobs whose chunks are not yet counted. */
   readonly #chunked: Referrer[] = [];
