@@ -135,6 +135,30 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     expect((await other.publish('a', { publisher: 'ann' })).end).toBe(8);
   });
 
+  it('is stopped by a publisher only while that has not been replaced', async () => {
+    const { nodes } = await open(2);
+    const [one, other] = nodes as [LiveStreams, LiveStreams];
+    const { id } = await one.publish('a', { publisher: 'ann' });
+    await other.publish('a', { publisher: 'bob' });
+    await expect(one.stop('a', { id, publisher: 'ann' })).rejects.toMatchObject({ code: 'conflict' });
+    await other.stop('a', { id, publisher: 'bob' });
+    // A retry after a lost response.
+    await one.stop('a', { id, publisher: 'bob' });
+    await one.remove('a');
+    await other.publish('a', { publisher: 'bob' });
+    await expect(one.stop('a', { id, publisher: 'bob' })).rejects.toMatchObject({ code: 'conflict' });
+    expect((await one.find('a')).over).toBeUndefined();
+  });
+
+  it('counts for its key while it is in pieces', async () => {
+    const { streams, usage } = await open();
+    for (const text of ['one', 'three']) await streams.append('a/b', [record(text)]);
+    await streams.append('c', [record('more')]);
+    const names = [{ kind: 'stream', name: 'a/b', bytes: 8, aloneBytes: 8 }];
+    expect(await usage.measure(undefined, { within: ['a'] })).toEqual({ names, totalBytes: 8 });
+    expect((await usage.measure()).totalBytes).toBe(12);
+  });
+
   it('rejects invalid requests without side effects', async () => {
     const { streams } = await open();
     const refused = async (call: Promise<unknown>, code: string) => expect(call).rejects.toMatchObject({ code });

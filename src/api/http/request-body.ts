@@ -1,12 +1,16 @@
 // Reads request bodies. A body that is truncated, stalled, revoked, too long or has the wrong hash always ends with an error,
 // never silently, because the store takes the end of its source for the end of the blob.
 
+import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { callLimits } from '../../base/limits/call.js';
 import { memoryLimits } from '../../base/limits/memory.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
+import { HeldBytes } from '../flow/held-bytes.js';
+import { RunList } from '../flow/run-list.js';
 import type { Exchange } from './exchange.js';
 
 /** Returns `content-length`, if present. Throws `too_large` above the maximum blob size. */
@@ -76,6 +80,30 @@ function nextPieceBytes(request: object): number | undefined {
     if (piece !== null) return piece.length >= memoryLimits.freedBufferBytesMin ? piece.length : undefined;
   }
   return undefined;
+}
+
+/**
+ * Collects a body in memory, which `held` charges to the budget until the request is closed. Throws `too_large` above
+ * `bytesMax`, with `what` as the subject of the message.
+ */
+export async function holdBody(
+  exchange: Exchange,
+  body: AsyncIterable<Uint8Array>,
+  { what, bytesMax }: { readonly what: string; readonly bytesMax: number },
+): Promise<{ readonly bytes: Uint8Array; readonly held: HeldBytes }> {
+  const held = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
+  void exchange.whenClosed.then(() => held.release());
+  const pieces = new RunList();
+  let length = 0;
+  // As with RPCs, a request's first bytes are not charged to the memory budget.
+  let covered: number = callLimits.fastPathHeldBytesMax;
+  for await (const piece of body) {
+    length += piece.length;
+    if (length > bytesMax) throw new CairnError('too_large', `${what} must be at most ${bytesMax} bytes`);
+    pieces.push(new Uint8Array(piece));
+    if (length > covered) covered += await held.reserve('body', length - covered, bytesMax - length);
+  }
+  return { bytes: concatBytes(pieces.runs), held };
 }
 
 /** Like `readBody`, but each piece is valid only until the next is requested. */

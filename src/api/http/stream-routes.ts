@@ -4,10 +4,13 @@
 
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { streamLimits } from '../../base/limits/stream.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { LiveStreams, StreamRange } from '../../names/stream/live-streams.js';
-import type { StreamRow } from '../../names/stream/stream-rows.js';
+import type { OpenStreamOptions } from '../../names/stream/stream-catalog.js';
+import type { StreamRecord } from '../../names/stream/stream-record.js';
+import type { StreamRow, StreamTail } from '../../names/stream/stream-rows.js';
 import type { StreamWriter } from '../../names/stream/stream-writer.js';
 import { authorizeName } from '../auth/principal.js';
 import { writerOf } from '../auth/writers.js';
@@ -15,7 +18,7 @@ import { unsatisfiedRange } from './byte-ranges.js';
 import type { Exchange } from './exchange.js';
 import { passivePage } from './passive-page.js';
 import { serveBlob } from './read-blob.js';
-import { readBody } from './request-body.js';
+import { declaredBytes, holdBody, readBody } from './request-body.js';
 import { type HttpResponse, jsonResponse, piecesOf, Refusal, type ResponseHeaders } from './response.js';
 import type { Route } from './router.js';
 import { decodePart } from './v1/api-route.js';
@@ -43,14 +46,18 @@ export function streamRoutes(deps: StreamRoutesDeps): Route[] {
         POST: {
           need: 'write:name',
           isEndless: true,
-          handle: async (exchange, key) => published(await publishBody(deps, exchange, decodePart(key!))),
+          async handle(exchange, key) {
+            const size = declaredBytes(exchange) ?? 0;
+            const write = size > 0 && size <= streamLimits.pieceBytesMax ? appendBody : publishBody;
+            return published(await write(deps, exchange, decodePart(key!)));
+          },
         },
         PUT: {
           need: 'write:name',
           isEndless: true,
           async handle(exchange, key) {
             const writer = await publishBody(deps, exchange, decodePart(key!));
-            await deps.streams.stop(decodePart(key!), writer.left);
+            await deps.streams.stop(decodePart(key!), { id: writer.id, publisher: writer.publisher });
             return published(writer);
           },
         },
@@ -125,11 +132,26 @@ function resolveStreamRange(
   return { start, end, status: 206, headers };
 }
 
+function authorizeWrite(exchange: Exchange, key: string): OpenStreamOptions {
+  authorizeName(exchange.principal, 'write', key);
+  return { contentType: exchange.header('content-type'), writer: writerOf(exchange.principal) };
+}
+
+/** Appends a body that fits one piece atomically, so that concurrent requests neither fail nor interleave. */
+async function appendBody({ streams }: StreamRoutesDeps, exchange: Exchange, key: string): Promise<StreamTail> {
+  const { pieceBytesMax, followedBytesMax } = streamLimits;
+  const options = authorizeWrite(exchange, key);
+  const { bytes } = await holdBody(exchange, readBody(exchange), { what: 'the body', bytesMax: pieceBytesMax });
+  const timestamp = exchange.clock.now();
+  const records: StreamRecord[] = [];
+  for (let at = 0; at < bytes.length; at += followedBytesMax)
+    records.push({ isMetadata: false, timestamp, bytes: bytes.subarray(at, at + followedBytesMax) });
+  return streams.append(key, records, options);
+}
+
 /** Appends each piece of the body as a record when it arrives. */
 async function publishBody({ streams }: StreamRoutesDeps, exchange: Exchange, key: string): Promise<StreamWriter> {
-  authorizeName(exchange.principal, 'write', key);
-  const contentType = exchange.header('content-type');
-  const writer = await streams.publish(key, { contentType, writer: writerOf(exchange.principal) });
+  const writer = await streams.publish(key, authorizeWrite(exchange, key));
   async function* records() {
     for await (const bytes of readBody(exchange, publisherSilentMillisecondsMax)) {
       yield [{ isMetadata: false, timestamp: exchange.clock.now(), bytes }];
@@ -140,6 +162,6 @@ async function publishBody({ streams }: StreamRoutesDeps, exchange: Exchange, ke
   return writer;
 }
 
-function published({ id, end }: StreamWriter): HttpResponse {
+function published({ id, end }: Pick<StreamTail, 'id' | 'end'>): HttpResponse {
   return jsonResponse(200, { stream_id: id, size: end }, { 'cache-control': 'no-store' });
 }

@@ -3,9 +3,10 @@
 
 import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
+import { NameLocks } from '../../base/async/name-locks.js';
 import { CairnError } from '../../base/errors.js';
 import { streamLimits } from '../../base/limits/stream.js';
-import { growthCost, rowCost, type Within } from '../../base/names/namespace.js';
+import { growthCost, rowCost } from '../../base/names/namespace.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -14,11 +15,14 @@ import { type AppendDeps, appendRecords } from './append-records.js';
 import { bitRateAt } from './bit-rate.js';
 import { type SettleDeps, settleStream } from './settle-stream.js';
 import {
+  lastChangeOf,
   noStream,
   type OpenStreamOptions,
   type PublishOptions,
+  type StopOptions,
   StreamCatalog,
   type StreamCatalogDeps,
+  type StreamFilter,
 } from './stream-catalog.js';
 import { StreamPieces } from './stream-pieces.js';
 import { type PlacedRecord, StreamReader, type StreamReaderDeps } from './stream-reader.js';
@@ -43,6 +47,7 @@ export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pi
 export interface StreamStatus {
   readonly stream: StreamRow;
   readonly size: number;
+  readonly changedAt: number;
   /** The node that accepted the latest records; undefined once the stream is settled. */
   readonly nodeId: string | undefined;
   readonly bitRate: number;
@@ -62,6 +67,8 @@ export class LiveStreams {
   readonly #appending: AppendDeps;
   readonly #reading: StreamReaderDeps;
   readonly #leaving = new AbortController();
+  /** Atomic appends through this node take turns for each key, because all but one would lose the race for the tail. */
+  readonly #appendLocks = new NameLocks();
   /** Reader counts by stream id. */
   readonly #readers = new Map<string, number>();
   /** Streams being settled or removed, by id. */
@@ -131,20 +138,25 @@ export class LiveStreams {
     const requireEnd = (end: number) => {
       if (at !== undefined && end !== at) throw new CairnError('conflict', `the stream ends at ${end}, not at ${at}`);
     };
-    const { tail } = await untilCommitted(this.deps, async (): Promise<KnownTail | undefined> => {
-      const known = await this.#catalog.open(key, options, async () => {
+    let attempts = 0;
+    const attempt = async (): Promise<KnownTail | undefined> => {
+      const found = await this.#catalog.open(key, options, async () => {
         requireEnd(0);
         await rules.checkQuota(key, rowCost(bytes));
       });
-      requireEnd(known.tail.end);
-      if (records.length === 0) return known;
+      requireEnd(found.tail.end);
+      if (records.length === 0) return found;
+      // A busy publisher would win every race, so a retry first fences it off.
+      const mustFence = attempts++ > 0 && found.tail.publisher !== undefined;
+      const known = mustFence ? await this.#catalog.claim(found, undefined) : found;
+      if (known === undefined) return undefined;
       // Clear the publisher's name, so that it gets `conflict` if it tries to resume.
       const unclaimed = { ...known, tail: { ...known.tail, publisher: undefined } };
       return rules.charge(key, growthCost(known.tail.end, bytes), () =>
         appendRecords(this.#appending, unclaimed, records),
       );
-    });
-    return tail;
+    };
+    return (await this.#appendLocks.hold(key, () => untilCommitted(this.deps, attempt))).tail;
   }
 
   /** Throws `not_found` if there is no such stream. */
@@ -160,6 +172,7 @@ export class LiveStreams {
     return {
       stream,
       size: await this.#endOf(stream, tail),
+      changedAt: lastChangeOf(stream, tail),
       nodeId: tail?.nodeId,
       bitRate: isLive && tail !== undefined ? Math.round(bitRateAt(tail, this.deps.clock.now())) : 0,
       readers: this.#readers.get(stream.id) ?? 0,
@@ -171,7 +184,7 @@ export class LiveStreams {
     return this.#catalog.list(options);
   }
 
-  count(options?: Within): Promise<number> {
+  count(options?: StreamFilter): Promise<number> {
     return this.#catalog.count(options);
   }
 
@@ -206,9 +219,9 @@ export class LiveStreams {
     );
   }
 
-  /** Ends a stream and settles it in the background. With `left`, throws `conflict` unless that is still the tail. */
-  async stop(key: string, left?: KnownTail): Promise<StreamRow> {
-    const row = await this.#catalog.stop(key, left);
+  /** Ends a stream and settles it in the background. Throws `conflict` if it has another id or publisher than given. */
+  async stop(key: string, options?: StopOptions): Promise<StreamRow> {
+    const row = await this.#catalog.stop(key, options);
     if (row.blob === undefined) this.#settle(row.id);
     return row;
   }
@@ -237,8 +250,9 @@ export class LiveStreams {
     }
   }
 
-  async remove(key: string): Promise<void> {
-    this.#settle(await this.#catalog.remove(key));
+  /** Throws `conflict` if `changedAt` is given and is not that of the stream's status. */
+  async remove(key: string, changedAt?: number): Promise<void> {
+    this.#settle(await this.#catalog.remove(key, changedAt));
   }
 
   /** Fails all waiting calls with `unavailable`, so that clients resume on another node. */

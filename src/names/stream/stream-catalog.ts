@@ -7,7 +7,7 @@ import { isSameWriter, type Writer } from '../../base/names/writer.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
-import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
+import type { KeyRange, KeyValue, KvStore, Operation } from '../../meta/kv.js';
 import { type ListedRows, namespaceRanges, readRows, withinRanges } from '../../meta/within-ranges.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { addedRate } from './bit-rate.js';
@@ -50,6 +50,14 @@ export interface PublishOptions extends OpenStreamOptions {
   readonly publisher?: string | undefined;
 }
 
+/** What a publisher expects of the stream that it ends. */
+export type StopOptions = Pick<PublishOptions, 'id' | 'publisher'>;
+
+export interface StreamFilter extends Within {
+  /** Only the keys that start with this text. */
+  readonly prefix?: string | undefined;
+}
+
 export class StreamCatalog {
   constructor(private readonly deps: StreamCatalogDeps) {}
 
@@ -73,16 +81,17 @@ export class StreamCatalog {
     return this.#open(key, options, async (known) => known, checkNew);
   }
 
-  /** Like `open`, but also fences off the previous publisher. */
+  /** Like `open`, but also fences off the previous publisher. A publisher without a name gets one in the returned tail. */
   takeOver(key: string, options: PublishOptions): Promise<KnownTail> {
     const { id, publisher } = options;
     if (publisher !== undefined && Buffer.byteLength(publisher) > publisherNameBytesMax) {
       const most = publisherNameBytesMax;
       throw new CairnError('invalid_argument', `publisher name must be at most ${most} bytes`);
     }
-    return this.#open(key, options, (known) => {
+    const name = publisher ?? uniqueName(this.deps.random);
+    return this.#open(key, { ...options, publisher: name }, (known) => {
       if (id !== undefined && publisher !== undefined && known.tail.publisher !== publisher) throw takenOver(key);
-      return this.#claim(known, publisher);
+      return this.claim(known, name);
     });
   }
 
@@ -121,8 +130,8 @@ export class StreamCatalog {
     return (await this.deps.kv.txn({ compares: [unchanged(item.key, item)], success })).succeeded;
   }
 
-  /** Returns undefined if the tail has changed. */
-  async #claim(known: KnownTail, publisher: string | undefined): Promise<KnownTail | undefined> {
+  /** Replaces the stream's publisher. Returns undefined if the tail has changed. */
+  async claim(known: KnownTail, publisher: string | undefined): Promise<KnownTail | undefined> {
     const { kv, clock, nodeId } = this.deps;
     const changedAt = Math.max(clock.now(), known.tail.changedAt);
     const tail = { ...known.tail, nodeId, publisher, changedAt, bitRate: addedRate(known.tail, changedAt, 0) };
@@ -132,20 +141,20 @@ export class StreamCatalog {
   }
 
   /**
-   * Ends the stream if it is live. Throws `not_found`. A publisher passes its last tail as `left`, and gets `conflict`
-   * if another client has written since or the key has been reused.
+   * Ends the stream if it is live. Throws `not_found`. A publisher passes the stream's id and its own name, and gets
+   * `conflict` if the key has been reused or another client has taken over.
    */
-  stop(key: string, left?: KnownTail): Promise<StreamRow> {
+  stop(key: string, { id, publisher }: StopOptions = {}): Promise<StreamRow> {
     const { kv, clock, nodeId, announce } = this.deps;
     return untilCommitted(this.deps, async () => {
       const item = await kv.get(streamKeys.stream(key));
       if (item === undefined) throw noStream(key);
       const row = decodeStream(item.value);
-      if (left !== undefined && left.tail.id !== row.id) throw takenOver(key);
+      if (id !== undefined && id !== row.id) throw takenOver(key);
       if (row.over !== undefined) return row;
       const known = await this.readTail(row.id);
       if (known === undefined) return undefined;
-      if (left !== undefined && left.revision !== known.revision) throw takenOver(key);
+      if (publisher !== undefined && publisher !== known.tail.publisher) throw takenOver(key);
       const over = { ...row, over: { at: Math.max(clock.now(), row.startedAt), size: known.tail.end } };
       const tail: StreamTail = { ...known.tail, state: 'over', nodeId };
       const { succeeded } = await kv.txn({
@@ -160,8 +169,11 @@ export class StreamCatalog {
     });
   }
 
-  /** Removes the stream and returns its id. Its pieces are deleted later. Throws `not_found`. */
-  async remove(key: string): Promise<string> {
+  /**
+   * Removes the stream and returns its id. Its pieces are deleted later. Throws `not_found`, and `conflict` if
+   * `changedAt` is given and is not the time of its last change.
+   */
+  async remove(key: string, changedAt?: number): Promise<string> {
     const { kv, nodeId, retention, announce } = this.deps;
     const { id, blob } = await untilCommitted(this.deps, async () => {
       const item = await kv.get(streamKeys.stream(key));
@@ -169,6 +181,8 @@ export class StreamCatalog {
       const row = decodeStream(item.value);
       const tail = await kv.get(streamKeys.tail(row.id));
       const before = tail === undefined ? emptyTail(row, nodeId) : decodeTail(tail.value);
+      if (changedAt !== undefined && changedAt !== lastChangeOf(row, before))
+        throw new CairnError('conflict', `stream ${JSON.stringify(key)} has changed`);
       const value = encodeTail({ ...before, state: 'removed', nodeId });
       const { succeeded } = await kv.txn({
         compares: [unchanged(item.key, item), unchanged(streamKeys.tail(row.id), tail)],
@@ -196,14 +210,15 @@ export class StreamCatalog {
     after,
     limit,
     within,
-  }: Within & { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
+    prefix = '',
+  }: StreamFilter & { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
     const last = after === undefined ? undefined : streamKeys.stream(after);
-    const items = await readRows(this.#rows(within), prefixRange(streamKeys.streams()), { after: last, limit });
+    const items = await readRows(this.#rows(within), keysWith(prefix), { after: last, limit });
     return items.map(({ value }) => decodeStream(value));
   }
 
-  count({ within }: Within = {}): Promise<number> {
-    return this.#rows(within).count(prefixRange(streamKeys.streams()));
+  count({ within, prefix = '' }: StreamFilter = {}): Promise<number> {
+    return this.#rows(within).count(keysWith(prefix));
   }
 
   #rows(within: Within['within']): ListedRows {
@@ -232,6 +247,16 @@ export class StreamCatalog {
 
 function emptyTail({ key, id, startedAt }: StreamRow, nodeId: string): StreamTail {
   return { key, id, state: 'live', end: 0, nodeId, changedAt: startedAt, bitRate: 0, runs: [] };
+}
+
+/** When the stream was last opened for writing, written or stopped. */
+export function lastChangeOf({ over, startedAt }: StreamRow, tail: StreamTail | undefined): number {
+  return over?.at ?? tail?.changedAt ?? startedAt;
+}
+
+function keysWith(prefix: string): KeyRange {
+  if (prefix !== '') checkStreamKey(prefix);
+  return prefixRange(streamKeys.stream(prefix));
 }
 
 export function noStream(key: string): CairnError {

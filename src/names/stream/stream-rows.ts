@@ -32,7 +32,7 @@ export interface StreamTail {
   readonly end: number;
   /** The node that last wrote the tail. */
   readonly nodeId: string;
-  /** The self-chosen name of the last publisher, if it gave one. */
+  /** The name of the last publisher, chosen by itself or by the server. An atomic append clears it. */
   readonly publisher?: string | undefined;
   readonly changedAt: number;
   /** Average bits per second as of `changedAt`. */

@@ -34,9 +34,8 @@ export class StreamWriter {
     private known: KnownTail,
   ) {}
 
-  /** The tail after this publisher's last commit. */
-  get left(): KnownTail {
-    return this.known;
+  get publisher(): string | undefined {
+    return this.known.tail.publisher;
   }
 
   get id(): string {

@@ -3,6 +3,7 @@
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
+import { mib } from '../../../src/base/units.js';
 import { connect } from '../../../src/client/connect.js';
 import type { StreamClient } from '../../../src/client/services/stream-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -94,6 +95,18 @@ it('a replaced publisher cannot end a live stream', async () => {
   late.end();
   expect(await responded).toBe(409);
   expect(await status()).toMatchObject({ size: 6, isLive: true });
+});
+
+it('appends all concurrent POSTs that declare their length, each in one place', async () => {
+  const lines = [...'abcdefgh'].map((letter, at) => `${letter.repeat(at % 2 === 0 ? 5 : 200_000)}\n`);
+  const responses = await Promise.all(lines.map((line) => post('live/f', line)));
+  expect(responses.map(({ status }) => status)).toEqual(lines.map(() => 200));
+  await streams.stop('live/f');
+  expect((await (await get('live/f')).text()).split(/(?<=\n)/).sort()).toEqual(lines);
+});
+
+it.each([4 * mib, 4 * mib + 1])('appends a POST of %i bytes', async (size) => {
+  expect(await (await post(`large/${size}`, 'x'.repeat(size))).json()).toMatchObject({ size });
 });
 
 describe('an ended stream', () => {

@@ -6,6 +6,7 @@ import { streamNoSpaceRetryMilliseconds } from '../../../src/names/stream/live-s
 import { streamKeys } from '../../../src/names/stream/stream-rows.js';
 import { liveStreamsSuite } from '../../conformance/live-streams.js';
 import { ManualClock } from '../../support/manual-clock.js';
+import { MemoryStore } from '../../support/memory-store.js';
 import { openMemoryKv, openRetained } from '../../support/retained.js';
 
 liveStreamsSuite('rows in memory', openMemoryKv);
@@ -111,5 +112,56 @@ it('unblocks a publisher whose records will not be stored', async () => {
   await new Promise(setImmediate);
   writer.close();
   await taking;
+  await streams.close();
+});
+
+/** Calls `beforeWrite` before it stores each piece. */
+class SlowStore extends MemoryStore {
+  writesCount = 0;
+  beforeWrite = async () => {};
+  override write: MemoryStore['write'] = async (source, options) => {
+    this.writesCount++;
+    await this.beforeWrite();
+    return super.write(source, options);
+  };
+}
+
+it('stores each of many concurrent appends once', async () => {
+  const plain = new SlowStore();
+  const streams = await (await openRetained({ plain })).streamsOf('n0');
+  await Promise.all([...'0123456789'].map((digit) => streams.append('log', [record(digit)])));
+  expect(plain.writesCount).toBe(10);
+  await streams.close();
+});
+
+it('lets an append replace a publisher that would win every race', async () => {
+  const plain = new SlowStore();
+  const streams = await (await openRetained({ plain })).streamsOf('n0');
+  const { id } = await streams.publish('log', { publisher: 'busy' });
+  // Like a write, a resumption changes the tail unless the publisher has been replaced.
+  plain.beforeWrite = async () => void (await streams.publish('log', { id, publisher: 'busy' }).catch(() => {}));
+  expect((await streams.append('log', [record('1')])).end).toBe(1);
+  await streams.close();
+});
+
+it('is removed on condition only while it is unchanged', async () => {
+  const clock = new ManualClock();
+  const streams = await (await openRetained({ clock })).streamsOf('n0');
+  const changedAt = async () => (await streams.status(await streams.find('log'))).changedAt;
+  await streams.append('log', [record('1')]);
+  for (const change of [
+    () => streams.append('log', [record('2')]),
+    () => streams.publish('log'),
+    () => streams.stop('log'),
+  ]) {
+    const before = await changedAt();
+    clock.advance(1);
+    await change();
+    await expect(streams.remove('log', before)).rejects.toMatchObject({ code: 'conflict' });
+  }
+  const ended = await changedAt();
+  await streams.settled(await streams.find('log'), never);
+  await streams.remove('log', ended);
+  expect(await streams.count()).toBe(0);
   await streams.close();
 });

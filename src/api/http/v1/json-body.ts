@@ -1,15 +1,13 @@
 // Reads a JSON request body, bounds its size before parsing, and validates it against a schema.
 
 import type { Static, TSchema } from '@sinclair/typebox';
-import { concatBytes } from '../../../base/bytes.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { mib } from '../../../base/units.js';
-import { HeldBytes } from '../../flow/held-bytes.js';
 import { countJsonFields } from '../../flow/message-cost.js';
-import { RunList } from '../../flow/run-list.js';
 import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
+import { holdBody } from '../request-body.js';
 import { checkShape } from './check-shape.js';
 
 /** Size of a JSON request body after decompression, and the number of values in it. */
@@ -30,21 +28,10 @@ export async function readJson<Shape extends TSchema>(
 }
 
 async function readBounded(exchange: Exchange): Promise<Uint8Array> {
-  const held = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
-  void exchange.whenClosed.then(() => held.release());
-  const pieces = new RunList();
-  let length = 0;
-  // As with RPCs, a request's first bytes are not charged to the memory budget.
-  let covered: number = callLimits.fastPathHeldBytesMax;
-  for await (const piece of decodedBody(exchange)) {
-    length += piece.length;
-    if (length > jsonBodyBytesMax) {
-      throw new CairnError('too_large', `a JSON body must be at most ${jsonBodyBytesMax} bytes`);
-    }
-    pieces.push(new Uint8Array(piece));
-    if (length > covered) covered += await held.reserve('body', length - covered, jsonBodyBytesMax - length);
-  }
-  const bytes = concatBytes(pieces.runs);
+  const { bytes, held } = await holdBody(exchange, decodedBody(exchange), {
+    what: 'a JSON body',
+    bytesMax: jsonBodyBytesMax,
+  });
   const fieldsCount = countJsonFields(bytes, jsonBodyFieldsCountMax);
   if (fieldsCount > jsonBodyFieldsCountMax) {
     throw new CairnError('invalid_argument', `a JSON body must have at most ${jsonBodyFieldsCountMax} values`);

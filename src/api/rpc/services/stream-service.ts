@@ -54,17 +54,17 @@ export function streamService(deps: StreamServiceDeps): ServiceImpl<typeof Strea
       return statusOf(await streams.find(streamKey));
     },
     listStreams: (request, context) => listStreams(deps, request, namespacesOf(principalOf(context), 'read')),
-    async stopStream({ streamKey, waitForBlob }, { signal, values }) {
+    async stopStream({ streamKey, waitForBlob, streamId, publisherId }, { signal, values }) {
       const principal = principalOf({ values });
       authorizeName(principal, 'write', streamKey);
-      const stopped = await streams.stop(streamKey);
+      const stopped = await streams.stop(streamKey, { id: streamId || undefined, publisher: publisherId || undefined });
       const stream = waitForBlob ? await streams.settled(stopped, signal).catch(rethrowWithoutDigests) : stopped;
       const blob = stream.blob && visibleHash(principal, streamKey, stream.blob, stream.soleWriter);
       return { status: await statusOf({ ...stream, blob }) };
     },
-    async deleteStream({ streamKey }, context) {
+    async deleteStream({ streamKey, ifChangedMs }, context) {
       authorizeName(principalOf(context), 'delete', streamKey);
-      await streams.remove(streamKey);
+      await streams.remove(streamKey, ifChangedMs === undefined ? undefined : Number(ifChangedMs));
       return {};
     },
   };
@@ -112,7 +112,8 @@ async function* subscribe(
   for (const range of ranges.slice(0, -1)) {
     for await (const records of streams.records(stream, range, signal)) latest.push(...records);
   }
-  yield { streamId: stream.id, nextOffset: BigInt(start), records: latest.map(toMessage) };
+  const size = fromOffset === undefined ? start : (await streams.status(stream)).size;
+  yield { streamId: stream.id, nextOffset: BigInt(start), endOffset: BigInt(size), records: latest.map(toMessage) };
   for await (const records of streams.records(stream, { start }, signal)) {
     const { offset, bytes } = records.at(-1)!;
     yield { records: records.map(toMessage), nextOffset: BigInt(offset + bytes.length) };
@@ -121,7 +122,7 @@ async function* subscribe(
 
 async function listStreams(
   deps: StreamServiceDeps,
-  { pageSize, pageToken }: ListStreamsRequest,
+  { pageSize, pageToken, prefix }: ListStreamsRequest,
   within: string[] | undefined,
 ) {
   const { streams } = deps;
@@ -129,8 +130,8 @@ async function listStreams(
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(listName, pageToken)).toString();
   // Fetch one extra entry to detect whether another page follows.
   const [found, total] = await Promise.all([
-    streams.list({ after, limit: limit + 1, within }),
-    streams.count({ within }),
+    streams.list({ after, limit: limit + 1, within, prefix }),
+    streams.count({ within, prefix }),
   ]);
   const page = found.slice(0, limit);
   return {
@@ -142,7 +143,7 @@ async function listStreams(
 
 async function statusMessage({ streams }: StreamServiceDeps, stream: StreamRow) {
   const { key, id, contentType, startedAt, over, blob } = stream;
-  const { size, nodeId = '', bitRate, readers } = await streams.status(stream);
+  const { size, changedAt, nodeId = '', bitRate, readers } = await streams.status(stream);
   return {
     streamKey: key,
     streamId: id,
@@ -151,6 +152,7 @@ async function statusMessage({ streams }: StreamServiceDeps, stream: StreamRow) 
     primaryNodeId: nodeId,
     startMs: BigInt(startedAt),
     stopMs: BigInt(over?.at ?? 0),
+    changedMs: BigInt(changedAt),
     stats: { bitrate: BigInt(bitRate), viewerCount: readers, totalBytes: BigInt(size) },
     ...(blob !== undefined && { blake3: blob }),
   };

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/stream_service.proto.
  */
 export const file_cairn_v1_stream_service: GenFile = /*@__PURE__*/
-  fileDesc("Ch1jYWlybi92MS9zdHJlYW1fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiwwEKDFN0cmVhbVJlY29yZBIpCgR0eXBlGAEgASgOMhsuY2Fpcm4udjEuU3RyZWFtUmVjb3JkLlR5cGUSGQoMdGltZXN0YW1wX21zGAIgASgDSACIAQESDAoEZGF0YRgDIAEoDBIOCgZvZmZzZXQYBCABKAQiPgoEVHlwZRIUChBUWVBFX1VOU1BFQ0lGSUVEEAASDQoJVFlQRV9EQVRBEAESEQoNVFlQRV9NRVRBREFUQRACQg8KDV90aW1lc3RhbXBfbXMijAEKDlB1Ymxpc2hSZXF1ZXN0EhIKCnN0cmVhbV9rZXkYASABKAkSEQoJc3RyZWFtX2lkGAIgASgJEhQKDGNvbnRlbnRfdHlwZRgDIAEoCRInCgdyZWNvcmRzGAQgAygLMhYuY2Fpcm4udjEuU3RyZWFtUmVjb3JkEhQKDHB1Ymxpc2hlcl9pZBgFIAEoCSI4Cg9QdWJsaXNoUmVzcG9uc2USEQoJc3RyZWFtX2lkGAEgASgJEhIKCmVuZF9vZmZzZXQYAiABKAQiogEKFEFwcGVuZFJlY29yZHNSZXF1ZXN0EhIKCnN0cmVhbV9rZXkYASABKAkSEQoJc3RyZWFtX2lkGAIgASgJEhQKDGNvbnRlbnRfdHlwZRgDIAEoCRInCgdyZWNvcmRzGAQgAygLMhYuY2Fpcm4udjEuU3RyZWFtUmVjb3JkEhYKCWF0X29mZnNldBgFIAEoBEgAiAEBQgwKCl9hdF9vZmZzZXQiPgoVQXBwZW5kUmVjb3Jkc1Jlc3BvbnNlEhEKCXN0cmVhbV9pZBgBIAEoCRISCgplbmRfb2Zmc2V0GAIgASgEImMKEFN1YnNjcmliZVJlcXVlc3QSEgoKc3RyZWFtX2tleRgBIAEoCRIRCglzdHJlYW1faWQYAiABKAkSGAoLZnJvbV9vZmZzZXQYAyABKARIAIgBAUIOCgxfZnJvbV9vZmZzZXQiZAoRU3Vic2NyaWJlUmVzcG9uc2USJwoHcmVjb3JkcxgBIAMoCzIWLmNhaXJuLnYxLlN0cmVhbVJlY29yZBITCgtuZXh0X29mZnNldBgCIAEoBBIRCglzdHJlYW1faWQYAyABKAkiLAoWR2V0U3RyZWFtU3RhdHVzUmVxdWVzdBISCgpzdHJlYW1fa2V5GAEgASgJItkBChdHZXRTdHJlYW1TdGF0dXNSZXNwb25zZRIPCgdpc19saXZlGAEgASgIEhcKD3ByaW1hcnlfbm9kZV9pZBgCIAEoCRIkCgVzdGF0cxgDIAEoCzIVLmNhaXJuLnYxLlN0cmVhbVN0YXRzEhAKCHN0YXJ0X21zGAQgASgDEhEKCXN0cmVhbV9pZBgFIAEoCRIPCgdzdG9wX21zGAYgASgDEhQKDGNvbnRlbnRfdHlwZRgHIAEoCRIOCgZibGFrZTMYCCABKAwSEgoKc3RyZWFtX2tleRgJIAEoCSJJCgtTdHJlYW1TdGF0cxIPCgdiaXRyYXRlGAEgASgDEhQKDHZpZXdlcl9jb3VudBgCIAEoBRITCgt0b3RhbF9ieXRlcxgDIAEoAyI7ChJMaXN0U3RyZWFtc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkidwoTTGlzdFN0cmVhbXNSZXNwb25zZRIyCgdzdHJlYW1zGAEgAygLMiEuY2Fpcm4udjEuR2V0U3RyZWFtU3RhdHVzUmVzcG9uc2USFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgDIj4KEVN0b3BTdHJlYW1SZXF1ZXN0EhIKCnN0cmVhbV9rZXkYASABKAkSFQoNd2FpdF9mb3JfYmxvYhgCIAEoCCJHChJTdG9wU3RyZWFtUmVzcG9uc2USMQoGc3RhdHVzGAEgASgLMiEuY2Fpcm4udjEuR2V0U3RyZWFtU3RhdHVzUmVzcG9uc2UiKQoTRGVsZXRlU3RyZWFtUmVxdWVzdBISCgpzdHJlYW1fa2V5GAEgASgJIhYKFERlbGV0ZVN0cmVhbVJlc3BvbnNlMqkECg1TdHJlYW1TZXJ2aWNlEkIKB1B1Ymxpc2gSGC5jYWlybi52MS5QdWJsaXNoUmVxdWVzdBoZLmNhaXJuLnYxLlB1Ymxpc2hSZXNwb25zZSgBMAESUAoNQXBwZW5kUmVjb3JkcxIeLmNhaXJuLnYxLkFwcGVuZFJlY29yZHNSZXF1ZXN0Gh8uY2Fpcm4udjEuQXBwZW5kUmVjb3Jkc1Jlc3BvbnNlEkYKCVN1YnNjcmliZRIaLmNhaXJuLnYxLlN1YnNjcmliZVJlcXVlc3QaGy5jYWlybi52MS5TdWJzY3JpYmVSZXNwb25zZTABElYKD0dldFN0cmVhbVN0YXR1cxIgLmNhaXJuLnYxLkdldFN0cmVhbVN0YXR1c1JlcXVlc3QaIS5jYWlybi52MS5HZXRTdHJlYW1TdGF0dXNSZXNwb25zZRJKCgtMaXN0U3RyZWFtcxIcLmNhaXJuLnYxLkxpc3RTdHJlYW1zUmVxdWVzdBodLmNhaXJuLnYxLkxpc3RTdHJlYW1zUmVzcG9uc2USRwoKU3RvcFN0cmVhbRIbLmNhaXJuLnYxLlN0b3BTdHJlYW1SZXF1ZXN0GhwuY2Fpcm4udjEuU3RvcFN0cmVhbVJlc3BvbnNlEk0KDERlbGV0ZVN0cmVhbRIdLmNhaXJuLnYxLkRlbGV0ZVN0cmVhbVJlcXVlc3QaHi5jYWlybi52MS5EZWxldGVTdHJlYW1SZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
+  fileDesc("Ch1jYWlybi92MS9zdHJlYW1fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiwwEKDFN0cmVhbVJlY29yZBIpCgR0eXBlGAEgASgOMhsuY2Fpcm4udjEuU3RyZWFtUmVjb3JkLlR5cGUSGQoMdGltZXN0YW1wX21zGAIgASgDSACIAQESDAoEZGF0YRgDIAEoDBIOCgZvZmZzZXQYBCABKAQiPgoEVHlwZRIUChBUWVBFX1VOU1BFQ0lGSUVEEAASDQoJVFlQRV9EQVRBEAESEQoNVFlQRV9NRVRBREFUQRACQg8KDV90aW1lc3RhbXBfbXMijAEKDlB1Ymxpc2hSZXF1ZXN0EhIKCnN0cmVhbV9rZXkYASABKAkSEQoJc3RyZWFtX2lkGAIgASgJEhQKDGNvbnRlbnRfdHlwZRgDIAEoCRInCgdyZWNvcmRzGAQgAygLMhYuY2Fpcm4udjEuU3RyZWFtUmVjb3JkEhQKDHB1Ymxpc2hlcl9pZBgFIAEoCSI4Cg9QdWJsaXNoUmVzcG9uc2USEQoJc3RyZWFtX2lkGAEgASgJEhIKCmVuZF9vZmZzZXQYAiABKAQiogEKFEFwcGVuZFJlY29yZHNSZXF1ZXN0EhIKCnN0cmVhbV9rZXkYASABKAkSEQoJc3RyZWFtX2lkGAIgASgJEhQKDGNvbnRlbnRfdHlwZRgDIAEoCRInCgdyZWNvcmRzGAQgAygLMhYuY2Fpcm4udjEuU3RyZWFtUmVjb3JkEhYKCWF0X29mZnNldBgFIAEoBEgAiAEBQgwKCl9hdF9vZmZzZXQiPgoVQXBwZW5kUmVjb3Jkc1Jlc3BvbnNlEhEKCXN0cmVhbV9pZBgBIAEoCRISCgplbmRfb2Zmc2V0GAIgASgEImMKEFN1YnNjcmliZVJlcXVlc3QSEgoKc3RyZWFtX2tleRgBIAEoCRIRCglzdHJlYW1faWQYAiABKAkSGAoLZnJvbV9vZmZzZXQYAyABKARIAIgBAUIOCgxfZnJvbV9vZmZzZXQijAEKEVN1YnNjcmliZVJlc3BvbnNlEicKB3JlY29yZHMYASADKAsyFi5jYWlybi52MS5TdHJlYW1SZWNvcmQSEwoLbmV4dF9vZmZzZXQYAiABKAQSEQoJc3RyZWFtX2lkGAMgASgJEhcKCmVuZF9vZmZzZXQYBCABKARIAIgBAUINCgtfZW5kX29mZnNldCIsChZHZXRTdHJlYW1TdGF0dXNSZXF1ZXN0EhIKCnN0cmVhbV9rZXkYASABKAki7QEKF0dldFN0cmVhbVN0YXR1c1Jlc3BvbnNlEg8KB2lzX2xpdmUYASABKAgSFwoPcHJpbWFyeV9ub2RlX2lkGAIgASgJEiQKBXN0YXRzGAMgASgLMhUuY2Fpcm4udjEuU3RyZWFtU3RhdHMSEAoIc3RhcnRfbXMYBCABKAMSEQoJc3RyZWFtX2lkGAUgASgJEg8KB3N0b3BfbXMYBiABKAMSFAoMY29udGVudF90eXBlGAcgASgJEg4KBmJsYWtlMxgIIAEoDBISCgpzdHJlYW1fa2V5GAkgASgJEhIKCmNoYW5nZWRfbXMYCiABKAMiSQoLU3RyZWFtU3RhdHMSDwoHYml0cmF0ZRgBIAEoAxIUCgx2aWV3ZXJfY291bnQYAiABKAUSEwoLdG90YWxfYnl0ZXMYAyABKAMiSwoSTGlzdFN0cmVhbXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg4KBnByZWZpeBgDIAEoCSJ3ChNMaXN0U3RyZWFtc1Jlc3BvbnNlEjIKB3N0cmVhbXMYASADKAsyIS5jYWlybi52MS5HZXRTdHJlYW1TdGF0dXNSZXNwb25zZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiZwoRU3RvcFN0cmVhbVJlcXVlc3QSEgoKc3RyZWFtX2tleRgBIAEoCRIVCg13YWl0X2Zvcl9ibG9iGAIgASgIEhEKCXN0cmVhbV9pZBgDIAEoCRIUCgxwdWJsaXNoZXJfaWQYBCABKAkiRwoSU3RvcFN0cmVhbVJlc3BvbnNlEjEKBnN0YXR1cxgBIAEoCzIhLmNhaXJuLnYxLkdldFN0cmVhbVN0YXR1c1Jlc3BvbnNlIlcKE0RlbGV0ZVN0cmVhbVJlcXVlc3QSEgoKc3RyZWFtX2tleRgBIAEoCRIaCg1pZl9jaGFuZ2VkX21zGAIgASgDSACIAQFCEAoOX2lmX2NoYW5nZWRfbXMiFgoURGVsZXRlU3RyZWFtUmVzcG9uc2UyqQQKDVN0cmVhbVNlcnZpY2USQgoHUHVibGlzaBIYLmNhaXJuLnYxLlB1Ymxpc2hSZXF1ZXN0GhkuY2Fpcm4udjEuUHVibGlzaFJlc3BvbnNlKAEwARJQCg1BcHBlbmRSZWNvcmRzEh4uY2Fpcm4udjEuQXBwZW5kUmVjb3Jkc1JlcXVlc3QaHy5jYWlybi52MS5BcHBlbmRSZWNvcmRzUmVzcG9uc2USRgoJU3Vic2NyaWJlEhouY2Fpcm4udjEuU3Vic2NyaWJlUmVxdWVzdBobLmNhaXJuLnYxLlN1YnNjcmliZVJlc3BvbnNlMAESVgoPR2V0U3RyZWFtU3RhdHVzEiAuY2Fpcm4udjEuR2V0U3RyZWFtU3RhdHVzUmVxdWVzdBohLmNhaXJuLnYxLkdldFN0cmVhbVN0YXR1c1Jlc3BvbnNlEkoKC0xpc3RTdHJlYW1zEhwuY2Fpcm4udjEuTGlzdFN0cmVhbXNSZXF1ZXN0Gh0uY2Fpcm4udjEuTGlzdFN0cmVhbXNSZXNwb25zZRJHCgpTdG9wU3RyZWFtEhsuY2Fpcm4udjEuU3RvcFN0cmVhbVJlcXVlc3QaHC5jYWlybi52MS5TdG9wU3RyZWFtUmVzcG9uc2USTQoMRGVsZXRlU3RyZWFtEh0uY2Fpcm4udjEuRGVsZXRlU3RyZWFtUmVxdWVzdBoeLmNhaXJuLnYxLkRlbGV0ZVN0cmVhbVJlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw");
 
 /**
  * @generated from message cairn.v1.StreamRecord
@@ -268,6 +268,13 @@ export type SubscribeResponse = Message<"cairn.v1.SubscribeResponse"> & {
    * @generated from field: string stream_id = 3;
    */
   streamId: string;
+
+  /**
+   * Only in the first response: the stream's size. If `from_offset` is larger, the bytes before it will be skipped.
+   *
+   * @generated from field: optional uint64 end_offset = 4;
+   */
+  endOffset?: bigint | undefined;
 };
 
 /**
@@ -350,6 +357,13 @@ export type GetStreamStatusResponse = Message<"cairn.v1.GetStreamStatusResponse"
    * @generated from field: string stream_key = 9;
    */
   streamKey: string;
+
+  /**
+   * When it was last opened for writing, written or stopped, in Unix milliseconds. 0 from releases before 0.10.0.
+   *
+   * @generated from field: int64 changed_ms = 10;
+   */
+  changedMs: bigint;
 };
 
 /**
@@ -407,6 +421,13 @@ export type ListStreamsRequest = Message<"cairn.v1.ListStreamsRequest"> & {
    * @generated from field: string page_token = 2;
    */
   pageToken: string;
+
+  /**
+   * Lists and counts only the keys that start with this text. Releases before 0.10.0 ignore it.
+   *
+   * @generated from field: string prefix = 3;
+   */
+  prefix: string;
 };
 
 /**
@@ -460,6 +481,20 @@ export type StopStreamRequest = Message<"cairn.v1.StopStreamRequest"> & {
    * @generated from field: bool wait_for_blob = 2;
    */
   waitForBlob: boolean;
+
+  /**
+   * If set, the call fails with `conflict` when the key now belongs to a different stream.
+   *
+   * @generated from field: string stream_id = 3;
+   */
+  streamId: string;
+
+  /**
+   * As in PublishRequest. If set, the call fails with `conflict` when another publisher has taken the live stream over.
+   *
+   * @generated from field: string publisher_id = 4;
+   */
+  publisherId: string;
 };
 
 /**
@@ -494,6 +529,13 @@ export type DeleteStreamRequest = Message<"cairn.v1.DeleteStreamRequest"> & {
    * @generated from field: string stream_key = 1;
    */
   streamKey: string;
+
+  /**
+   * Deletes only if the stream's `changed_ms` still has this value, and fails with `conflict` otherwise.
+   *
+   * @generated from field: optional int64 if_changed_ms = 2;
+   */
+  ifChangedMs?: bigint | undefined;
 };
 
 /**
