@@ -24,7 +24,12 @@ export function checkStatus({ headers, failure, address }: CallEnd): void {
   }
   const httpStatus = headers[':status'] as number | undefined;
   if (httpStatus !== undefined && isForeign(headers)) {
-    throw new CairnError(codeOfHttpStatus(httpStatus), foreignResponse(httpStatus, address, headers.location));
+    // A starting server speaks only plain HTTP. Unlike a proxy, it names its error code.
+    const message =
+      headers[errorCodeHeader] === 'unavailable'
+        ? `the server at ${address.host} is starting`
+        : foreignResponse(httpStatus, address, headers.location);
+    throw new CairnError(codeOfHttpStatus(httpStatus), message);
   }
   throw connectionFailure(failure, address);
 }

@@ -31,6 +31,7 @@ export class Publication {
   readonly #stream: PublishedStream;
   /** A pending read from the source, possibly started by an earlier call. */
   #next: Promise<IteratorResult<PublishedRecord | BytesInput>> | undefined;
+  #isNextSettled = false;
   /** Unacknowledged records with their end offsets. */
   #unacknowledged: { readonly record: ReturnType<typeof toMessage>; readonly end: number }[] = [];
   #sentEnd = 0;
@@ -64,7 +65,12 @@ export class Publication {
         await this.#change();
         continue;
       }
-      this.#next ??= this.#source.next().catch((error: unknown) => Promise.reject(sourceError(error)));
+      this.#next ??= this.#read();
+      // Waiting for a quiet source directly would keep every failed call in memory, with its copies of the records.
+      if (!this.#isNextSettled) {
+        await this.#change();
+        continue;
+      }
       const { done, value } = await this.#next;
       // A later call is waiting for the same record.
       if (!isOpen()) return;
@@ -105,6 +111,17 @@ export class Publication {
     this.#wake();
     // Not awaited, because the source may be stalled.
     void this.#source.return?.()?.catch(() => {});
+  }
+
+  #read(): Promise<IteratorResult<PublishedRecord | BytesInput>> {
+    const next = this.#source.next().catch((error: unknown) => Promise.reject(sourceError(error)));
+    const settled = () => {
+      this.#isNextSettled = true;
+      this.#wake();
+    };
+    this.#isNextSettled = false;
+    next.then(settled, settled);
+    return next;
   }
 
   #change(): Promise<void> {

@@ -2,6 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { uniqueName } from '../../base/random.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
@@ -36,6 +37,8 @@ export interface StreamStatus {
   readonly startedAt: number;
   /** Undefined while it is live. */
   readonly stoppedAt: number | undefined;
+  /** When it was last opened for writing, written or stopped. Undefined from a server before 0.10.0. */
+  readonly changedAt: number | undefined;
   readonly size: number;
   /** The recent rate, in bits per second. */
   readonly bitRate: number;
@@ -46,11 +49,20 @@ export interface StreamStatus {
   readonly blob: BlobHash | undefined;
 }
 
-export interface PublishOptions extends CallOptions {
+export interface OutageOptions extends CallOptions {
+  /** Once a server has responded, the call waits through outages of this length. By default it reconnects 20 times. */
+  readonly outageMilliseconds?: number | undefined;
+  /** Called once for each outage, with the error of the first reconnect that fails. */
+  readonly onOutage?: ((error: CairnError) => void) | undefined;
+}
+
+export interface PublishOptions extends OutageOptions {
   /** The Content-Type for HTTP readers. Applies only when the call creates the stream. */
   readonly contentType?: string | undefined;
   /** Called with the offset up to which the stream is durable. */
   readonly onStored?: ((end: number) => void) | undefined;
+  /** Stops the stream after the last record, and waits for its blob. Unlike `stop`, it never ends a successor's stream. */
+  readonly stopAtEnd?: boolean | undefined;
 }
 
 export interface AppendOptions extends CallOptions {
@@ -67,9 +79,26 @@ export interface StreamEnd {
   readonly size: number;
 }
 
-export interface FollowOptions extends CallOptions {
+export interface PublishedEnd extends StreamEnd {
+  /** As in `StreamStatus`. Set only with `stopAtEnd`. */
+  readonly blob?: BlobHash | undefined;
+}
+
+export interface FollowOptions extends OutageOptions {
   /** The offset to start at. By default, yields the latest metadata record and then only new records. */
   readonly from?: number | undefined;
+  /** Called if the position is beyond the stream's end, as after a restore. The bytes between the two are skipped. */
+  readonly onBeyondEnd?: ((offset: number, size: number) => void) | undefined;
+}
+
+export interface ListStreamsOptions extends CallOptions {
+  /** Only the keys that start with this text. */
+  readonly prefix?: string | undefined;
+}
+
+export interface RemoveStreamOptions extends CallOptions {
+  /** Deletes only if the stream has not changed since this status, and throws `conflict` otherwise. */
+  readonly ifUnchanged?: Pick<StreamStatus, 'changedAt'> | undefined;
 }
 
 export interface StopStreamOptions extends CallOptions {
@@ -93,34 +122,40 @@ export class StreamClient {
 
   /**
    * Appends records to a stream, creating it if necessary, and resolves when all are durable. The stream stays live
-   * until `stop`. Throws `conflict` if another publisher takes over or the stream is stopped.
+   * until `stop`, unless `stopAtEnd` is set. Throws `conflict` if another publisher takes over or the stream is stopped.
    */
   async publish(
     key: string,
     records: PublishedRecords,
-    { contentType = '', onStored = () => {}, signal }: PublishOptions = {},
-  ): Promise<StreamEnd> {
+    { contentType = '', onStored = () => {}, stopAtEnd, outageMilliseconds, onOutage, signal }: PublishOptions = {},
+  ): Promise<PublishedEnd> {
     const stream = { streamKey: stringArgument(key, 'key'), contentType, publisherId: uniqueName(this.#deps.random) };
     const publication = new Publication(records, stream);
-    const reconnection = new Reconnection(this.#deps, signal);
+    const reconnection = new Reconnection(this.#deps, signal, outageMilliseconds, onOutage);
     const publishing = () =>
       streamed((options) => this.#service.publish(publication.requests(), options), reconnection.signal);
     try {
-      for (;;) {
-        reconnection.begin();
-        try {
-          for await (const { streamId, endOffset } of publishing()) {
-            const end = Number(endOffset);
-            if (end > publication.end) reconnection.progress();
-            publication.acknowledge(streamId, end);
-            onStored(end);
-          }
-          publication.ended();
-          return { id: publication.id, size: publication.end };
-        } catch (error) {
-          await reconnection.failed(error);
+      await reconnection.retry(async () => {
+        for await (const { streamId, endOffset } of publishing()) {
+          const end = Number(endOffset);
+          reconnection.responded();
+          if (end > publication.end) reconnection.progress();
+          publication.acknowledge(streamId, end);
+          onStored(end);
         }
-      }
+        publication.ended();
+      });
+      const { id, end: size } = publication;
+      if (!stopAtEnd) return { id, size };
+      const request = { streamKey: key, streamId: id, publisherId: stream.publisherId, waitForBlob: true };
+      const { status } = await reconnection.retry(() =>
+        this.#service.stopStream(request, { signal: reconnection.signal }),
+      );
+      const stopped = decode(status!);
+      // A successor may have ended the stream already, and stopping an ended stream succeeds.
+      if (stopped.id !== id || stopped.size !== size)
+        throw new CairnError('conflict', `stream ${JSON.stringify(key)} was taken over by another publisher`);
+      return { id, size, blob: stopped.blob };
     } finally {
       publication.close();
       reconnection.end();
@@ -144,16 +179,20 @@ export class StreamClient {
   }
 
   /** Yields a stream's records as they arrive, until it is stopped. Throws `not_found` for an unknown key. */
-  async *follow(key: string, { from, signal }: FollowOptions = {}): AsyncGenerator<FollowedRecord> {
-    const reconnection = new Reconnection(this.#deps, signal);
+  async *follow(key: string, options: FollowOptions = {}): AsyncGenerator<FollowedRecord> {
+    const reconnection = new Reconnection(this.#deps, options.signal, options.outageMilliseconds, options.onOutage);
     try {
-      yield* this.#follow(key, from, reconnection);
+      yield* this.#follow(key, options, reconnection);
     } finally {
       reconnection.end();
     }
   }
 
-  async *#follow(key: string, from: number | undefined, reconnection: Reconnection): AsyncGenerator<FollowedRecord> {
+  async *#follow(
+    key: string,
+    { from, onBeyondEnd }: FollowOptions,
+    reconnection: Reconnection,
+  ): AsyncGenerator<FollowedRecord> {
     const { signal } = reconnection;
     let streamId = '';
     let next = from;
@@ -162,13 +201,16 @@ export class StreamClient {
       reconnection.begin();
       try {
         for await (const response of streamed((options) => this.#service.subscribe(request, options), signal)) {
+          reconnection.responded();
           if (response.records.length > 0) reconnection.progress();
+          const { nextOffset, endOffset = nextOffset } = response;
+          if (nextOffset > endOffset) onBeyondEnd?.(Number(nextOffset), Number(endOffset));
           for (const { offset, data, type, timestampMs = 0n } of response.records) {
             const isMetadata = type === RecordType.METADATA;
             yield { offset: Number(offset), bytes: data, isMetadata, timestamp: Number(timestampMs) };
           }
           streamId ||= response.streamId;
-          next = Number(response.nextOffset);
+          next = Number(nextOffset);
         }
         return;
       } catch (error) {
@@ -183,12 +225,17 @@ export class StreamClient {
   }
 
   /** Lists the streams by key. */
-  async *list({ signal }: CallOptions = {}): AsyncGenerator<StreamStatus> {
+  async *list({ prefix = '', signal }: ListStreamsOptions = {}): AsyncGenerator<StreamStatus> {
     let pageToken = '';
     do {
-      const request = { pageSize: protocolLimits.shortPageCountMax, pageToken };
+      const request = {
+        pageSize: protocolLimits.shortPageCountMax,
+        pageToken,
+        prefix: stringArgument(prefix, 'prefix'),
+      };
       const { streams, nextPageToken } = await called(this.#service.listStreams(request, signal && { signal }), signal);
-      yield* streams.map(decode);
+      // A server before 0.10.0 ignores the prefix.
+      yield* streams.filter(({ streamKey }) => streamKey.startsWith(prefix)).map(decode);
       pageToken = nextPageToken;
     } while (pageToken !== '');
   }
@@ -201,14 +248,19 @@ export class StreamClient {
   }
 
   /** Deletes a live or stopped stream, and its blob unless referenced. Throws `not_found` for an unknown key. */
-  async remove(key: string, { signal, ...others }: CallOptions = {}): Promise<void> {
+  async remove(key: string, { ifUnchanged, signal, ...others }: RemoveStreamOptions = {}): Promise<void> {
     refuseRestrictions('deleteStream', others);
-    await called(this.#service.deleteStream({ streamKey: key }, signal && { signal }), signal);
+    if (ifUnchanged !== undefined && ifUnchanged.changedAt === undefined) {
+      const message = 'this server is too old to delete a stream only if it is unchanged';
+      throw new CairnError('unimplemented', message, { reason: 'old_server' });
+    }
+    const request = { streamKey: key, ...(ifUnchanged && { ifChangedMs: BigInt(ifUnchanged.changedAt!) }) };
+    await called(this.#service.deleteStream(request, signal && { signal }), signal);
   }
 }
 
 function decode(status: GetStreamStatusResponse): StreamStatus {
-  const { streamKey, streamId, isLive, contentType, startMs, stopMs, stats, primaryNodeId, blake3 } = status;
+  const { streamKey, streamId, isLive, contentType, startMs, stopMs, changedMs, stats, primaryNodeId, blake3 } = status;
   return {
     key: streamKey,
     id: streamId,
@@ -217,6 +269,7 @@ function decode(status: GetStreamStatusResponse): StreamStatus {
     nodeId: primaryNodeId,
     startedAt: Number(startMs),
     stoppedAt: stopMs === 0n ? undefined : Number(stopMs),
+    changedAt: changedMs === 0n ? undefined : Number(changedMs),
     size: Number(stats!.totalBytes),
     bitRate: Number(stats!.bitrate),
     readers: stats!.viewerCount,

@@ -1,8 +1,10 @@
 // The reconnect policy for streaming calls. It gives up after many consecutive calls that fail quickly without
-// progress. A long-lived call resets the count, because an idle connection may be dropped every minute.
+// progress. A long-lived call resets the count, because an idle connection may be dropped every minute. A caller can
+// replace the count by the length of an outage, which applies once a server has responded.
 
 import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
+import type { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import type { Random } from '../../base/random.js';
 import { type LinkedSignal, PendingCalls } from '../pending-calls.js';
@@ -22,20 +24,28 @@ export interface ReconnectionDeps {
 export class Reconnection {
   readonly #deps: ReconnectionDeps;
   readonly #linked: LinkedSignal;
-  readonly #retriesCountMax: number;
+  readonly #outageMillisecondsMax: number | undefined;
+  readonly #onOutage: ((failure: CairnError) => void) | undefined;
   #begunAt = 0;
   #failures = 0;
   #hasBegun = false;
+  /** Whether the current call has had a response. */
+  #hasResponse = false;
+  /** The time of the current outage's first failure. */
+  #outageSince: number | undefined;
+  #hasReported = false;
 
-  /** `retriesCountMax` limits consecutive failures once any call has made progress. */
+  /** `onOutage` is called when a reconnect has failed, and then not again before there is progress. */
   constructor(
     deps: ReconnectionDeps,
     signal: AbortSignal | undefined,
-    retriesCountMax: number = streamRetriesCountMax,
+    outageMillisecondsMax?: number,
+    onOutage?: (failure: CairnError) => void,
   ) {
     this.#deps = deps;
     this.#linked = (deps.pending ?? new PendingCalls()).link(signal);
-    this.#retriesCountMax = retriesCountMax;
+    this.#outageMillisecondsMax = outageMillisecondsMax;
+    this.#onOutage = onOutage;
   }
 
   /** The signal for each call. It aborts when the caller's signal does or the client is closed. */
@@ -50,21 +60,56 @@ export class Reconnection {
 
   begin(): void {
     this.#begunAt = this.#deps.clock.monotonic();
+    this.#hasResponse = false;
+  }
+
+  /** A response without progress does not end an outage: a server in maintenance accepts a call, and refuses its data. */
+  responded(): void {
+    if (!this.#hasBegun) this.#outageSince = undefined;
+    this.#hasBegun = true;
+    this.#hasResponse = true;
   }
 
   progress(): void {
+    this.responded();
     this.#failures = 0;
-    this.#hasBegun = true;
+    this.#outageSince = undefined;
+    this.#hasReported = false;
+  }
+
+  /** Repeats `call` until it succeeds, or `failed` throws. */
+  async retry<T>(call: () => Promise<T>): Promise<T> {
+    for (;;) {
+      this.begin();
+      try {
+        return await call();
+      } catch (error) {
+        await this.failed(error);
+      }
+    }
   }
 
   /** Backs off if a retry may succeed, and otherwise throws the failure. */
   async failed(error: unknown): Promise<void> {
     const { clock, random } = this.#deps;
     const failure = toCairnError(error, this.signal);
-    const mayHelp = isBrokenConnection(failure) || failure.code === 'no_node';
-    if (clock.monotonic() - this.#begunAt >= steadyCallMilliseconds) this.#failures = 0;
-    const retriesCountMax = this.#hasBegun ? this.#retriesCountMax : streamRetriesCountMax;
-    if (!mayHelp || this.#failures >= retriesCountMax) throw failure;
+    if (!isBrokenConnection(failure) && failure.code !== 'no_node') throw failure;
+    const now = clock.monotonic();
+    if (now - this.#begunAt >= steadyCallMilliseconds) {
+      this.#failures = 0;
+      if (this.#hasResponse) this.#outageSince = undefined;
+    }
+    const isRepeated = this.#outageSince !== undefined;
+    this.#outageSince ??= now;
+    const isSpent =
+      this.#hasBegun && this.#outageMillisecondsMax !== undefined
+        ? now - this.#outageSince >= this.#outageMillisecondsMax
+        : this.#failures >= streamRetriesCountMax;
+    if (isSpent) throw failure;
+    if (isRepeated && this.#hasBegun && !this.#hasReported) {
+      this.#hasReported = true;
+      this.#onOutage?.(failure);
+    }
     await sleep(clock, backoff(this.#failures++, metadataLimits.kvRetryMilliseconds, random), this.signal);
   }
 }

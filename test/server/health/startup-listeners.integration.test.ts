@@ -2,6 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Connection } from '../../../src/cli/command/connection.js';
 import { problemsOf } from '../../../src/cli/status/problems.js';
 import { readServerState } from '../../../src/cli/status/server-state.js';
+import { connect } from '../../../src/client/connect.js';
 import { createLogger } from '../../../src/server/config/logger.js';
 import { StartupListeners, startingListenMilliseconds } from '../../../src/server/health/startup-listeners.js';
 import { freePorts } from '../../support/free-ports.js';
@@ -33,6 +34,22 @@ it('tells a scraper that the server is starting, and refuses the metrics to othe
   const read = (accept: string) => fetch(`http://127.0.0.1:${port}/metrics`, { headers: { accept } });
   await expect.poll(async () => (await read('text/plain;version=0.0.4')).text()).toContain('code="starting"');
   expect((await read('*/*')).status).toBe(503);
+});
+
+it('tells a gRPC client that the server is starting', async () => {
+  const [clock, [port]] = [new ManualClock(), await freePorts(1)];
+  const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: port! }];
+  const config = { listen, tls: undefined, allowedHosts: [], corsOrigins: [] };
+  const listeners = new StartupListeners({ config, clock, logger: createLogger('silent') });
+  onTestFinished(() => listeners.close());
+  listeners.openLater();
+  clock.advance(startingListenMilliseconds);
+  const url = `http://127.0.0.1:${port}`;
+  await expect.poll(async () => (await fetch(`${url}/livez`)).status).toBe(200);
+  const client = connect(url, { retryCount: 0 });
+  onTestFinished(() => client.close());
+  const starting = { code: 'unavailable', message: expect.stringContaining('is starting') };
+  await expect((await client.streams()).status('log')).rejects.toMatchObject(starting);
 });
 
 it("gives `cairn status` the node's own fault in place of its silent peers", async () => {

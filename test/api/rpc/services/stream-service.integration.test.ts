@@ -76,6 +76,8 @@ describe('StreamService', () => {
     const second = await streams.listStreams({ pageSize: 2, pageToken: first.nextPageToken });
     expect([first, second].flatMap((page) => page.streams.map(({ streamKey }) => streamKey))).toEqual(keys);
     expect(second.nextPageToken).toBe('');
+    const matching = { streams: [{ streamKey: 'page/b' }], totalCount: 1n, nextPageToken: '' };
+    expect(await streams.listStreams({ pageSize: 1, prefix: 'page/b' })).toMatchObject(matching);
     for (const streamKey of keys) await streams.deleteStream({ streamKey });
   });
 });
@@ -152,6 +154,30 @@ describe('the client', () => {
     expect(await size()).toBe(10);
     for (const each of [client, other]) each.close();
     await proxy.close();
+  });
+
+  it.each([
+    { name: 'has taken over', isLive: true, replace: (streams: StreamClient, key: string) => streams.publish(key, []) },
+    {
+      name: 'has reused the key',
+      isLive: true,
+      replace: (streams: StreamClient, key: string) => streams.remove(key).then(() => streams.publish(key, ['1'])),
+    },
+    {
+      name: 'has ended the stream',
+      isLive: false,
+      replace: (streams: StreamClient, key: string) => streams.publish(key, ['2'], { stopAtEnd: true }),
+    },
+  ])('fails to stop a stream when a successor $name', async ({ name, isLive, replace }) => {
+    await withClient(async (streams) => {
+      async function* source() {
+        yield '1';
+        await expect.poll(async () => (await streams.status(name)).size).toBe(1);
+        await replace(streams, name);
+      }
+      await expect(streams.publish(name, source(), { stopAtEnd: true })).rejects.toMatchObject({ code: 'conflict' });
+      expect((await streams.status(name)).isLive).toBe(isLive);
+    });
   });
 
   it('ends the call when its caller has read enough', async () => {
