@@ -1,26 +1,41 @@
-// cairn stream: publishes and follows live streams.
+// cairn stream: publishes, follows, lists and deletes live streams.
 
 import type { Command } from 'commander';
+import { interruptible } from '../base/async/interruptible.js';
 import { formatTime } from '../base/clock.js';
-import { formatHash, hashesEqual, toDigest, withheldHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
-import type { StreamClient, StreamStatus } from '../client/services/stream-client.js';
+import { type BlobHash, formatHash, hashesEqual, toDigest, withheldHash } from '../base/digest.js';
+import { CairnError, errorCode, withMessage } from '../base/errors.js';
+import type { OutageOptions, StreamClient, StreamStatus } from '../client/services/stream-client.js';
 import { addClientCommand, type CommandContext } from './command/command-context.js';
+import { formatDuration, parseDuration } from './command/duration.js';
 import { addCommand, type CommandHelp } from './command/help.js';
 import { withService } from './command/with-service.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
-import { digestJson, formatDigest, formatPath, parseCount } from './terminal/format.js';
+import { count, digestJson, formatDigest, formatPath, parseCount } from './terminal/format.js';
+
+/** How long `publish` and `follow` wait for a server that they have reached before. */
+const outageSecondsMax = 15 * 60;
 
 interface PublishFlags {
   readonly type?: string;
   readonly keepLive?: boolean;
+  readonly keepReading?: boolean;
 }
 
 interface FollowFlags {
   readonly from?: string;
   readonly now?: boolean;
   readonly output?: string;
+}
+
+interface RemoveFlags {
+  readonly prefix?: string;
+  /** In seconds. */
+  readonly olderThan?: number;
+  readonly abandoned?: boolean;
+  readonly yes?: boolean;
+  readonly dryRun?: boolean;
 }
 
 const withStreams = withService(({ client }) => client.streams());
@@ -33,39 +48,45 @@ export function addStreamCommand(program: Command): void {
   });
   const add = (name: string, help: CommandHelp) => addClientCommand(stream, name, help);
   const keyHelp = 'stream name';
+  const outageHelp = `Once begun, it waits up to ${formatDuration(outageSecondsMax)} for a server that is unavailable.`;
   add('publish', {
     summary: 'append input to a stream, creating it if needed',
-    details: ['At the end of the input, ends the stream and prints its digest.'],
-    examples: ['make | cairn stream publish build-log --type text/plain'],
+    details: ['At the end of the input, ends the stream and prints its digest.', outageHelp],
+    examples: ["make 2>&1 | cairn stream publish build-log --keep-reading --type 'text/plain; charset=utf-8'"],
   })
     .argument('<key>', keyHelp)
     .argument('[file]', 'input file (default: standard input)')
     .option('--type <type>', 'Content-Type of a new stream for HTTP readers, such as video/webm')
     .option('--keep-live', 'leave the stream open at the end of the input')
+    .option(
+      '--keep-reading',
+      'after a failure, discard the rest of the input so that its writer can finish, and then fail',
+    )
     .action(withStreams(publish));
   add('follow', {
     summary: 'read a stream as it grows, until it ends',
+    details: [
+      outageHelp,
+      'The file of --output appears only when the stream has ended, and a failure or a signal discards it. To record a stream while it grows, redirect standard output with "> FILE".',
+    ],
     examples: ['cairn stream follow build-log --from 1024'],
   })
     .argument('<key>', keyHelp)
     .option('--from <offset>', 'start at this byte offset')
     .option('--now', 'skip existing data, except the latest metadata record, such as a video header')
-    .option('-o, --output <file>', 'write to this file instead of standard output')
+    .option('-o, --output <file>', 'write to this file once the stream has ended')
     .action(withStreams(follow));
   add('ls', {
     summary: 'list the streams',
     details: ['Prints "state<tab>bytes<tab>key" for each stream. The state is live or over.'],
-    examples: ['cairn stream ls'],
-  }).action(
-    withStreams(async (streams, { signal, output, json }) => {
-      for await (const status of streams.list({ signal })) {
-        output.line(
-          json ? JSON.stringify(fieldsOf(status)) : [stateOf(status), status.size, formatPath(status.key)].join('\t'),
-        );
-        await output.ready();
-      }
-    }),
-  );
+    examples: ['cairn stream ls', 'cairn stream ls --prefix logs/'],
+  })
+    .option('--prefix <text>', 'list only the keys that start with this text')
+    .action(
+      withStreams(async (streams, context, { prefix }: { prefix?: string }) => {
+        for await (const status of streams.list({ prefix, signal: context.signal })) await printRow(context, status);
+      }),
+    );
   add('status', { summary: 'show the state of a stream', examples: ['cairn stream status build-log'] })
     .argument('<key>', keyHelp)
     .action(
@@ -79,11 +100,28 @@ export function addStreamCommand(program: Command): void {
     .argument('<key>', keyHelp)
     .action(withStreams(stop));
   add('rm', {
-    summary: 'delete a stream, and its blob if nothing else references it',
-    examples: ['cairn stream rm build-log'],
+    summary: 'delete streams, and their blobs if nothing else references them',
+    details: [
+      'With a key, deletes that stream, even if it is live.',
+      'With --prefix or --older-than, deletes the ended streams that match, and prints them like ls. Without --yes, it only counts them.',
+    ],
+    examples: ['cairn stream rm build-log', 'cairn stream rm --prefix logs/ --older-than 30d --abandoned --yes'],
   })
-    .argument('<key>', keyHelp)
-    .action(withStreams((streams, { signal }, key: string) => streams.remove(key, { signal })));
+    .argument('[key]', keyHelp)
+    .option('--prefix <text>', 'delete the streams whose keys start with this text')
+    .option('--older-than <time>', 'delete the streams that ended at least this long ago, such as 30d', parseDuration)
+    .option('--abandoned', 'with --older-than, also delete live streams that have had no write for that long')
+    .option('--yes', 'confirm the deletion of the matching streams')
+    .option('--dry-run', 'print the matching streams without deleting them')
+    .action(withStreams(remove));
+}
+
+function outageOptions({ signal, log }: CommandContext): OutageOptions {
+  return {
+    signal,
+    outageMilliseconds: outageSecondsMax * 1000,
+    onOutage: ({ message }) => log(`warning: retrying for up to ${formatDuration(outageSecondsMax)}: ${message}`),
+  };
 }
 
 async function publish(
@@ -91,15 +129,50 @@ async function publish(
   context: CommandContext,
   key: string,
   path: string | undefined,
-  { type, keepLive }: PublishFlags,
+  { type, keepLive, keepReading }: PublishFlags,
 ): Promise<void> {
-  const { signal } = context;
-  await streams.publish(key, await openInput(path), { contentType: type, signal });
-  if (!keepLive) await stop(streams, context, key);
+  const input = (await openInput(path))[Symbol.asyncIterator]();
+  let readBytes = 0;
+  let isUnreadable = false;
+  // Without a `return`, a failed publisher leaves the input open.
+  const next = async () => {
+    const result = await input.next().catch((error: unknown) => {
+      isUnreadable = true;
+      throw error;
+    });
+    if (!result.done) readBytes += result.value.length;
+    return result;
+  };
+  const pieces = { [Symbol.asyncIterator]: () => ({ next }) };
+  let start: number | undefined;
+  let storedBytes = 0;
+  const onStored = (end: number) => {
+    start ??= end;
+    storedBytes = end - start;
+  };
+  try {
+    const options = { ...outageOptions(context), contentType: type, stopAtEnd: !keepLive, onStored };
+    const end = await streams.publish(key, pieces, options);
+    if (!keepLive) printDigest(context, end);
+  } catch (error) {
+    if (!keepReading || isUnreadable || context.signal.aborted) throw error;
+    const { message } = error as Error;
+    context.log(`warning: discarding the rest of the input: ${message}`);
+    for await (const _piece of interruptible(pieces, context.signal));
+    // The server may have stored bytes whose acknowledgement never arrived.
+    const loss = `up to ${count(readBytes - storedBytes, 'byte', 'bytes')} lost, after the first ${storedBytes} of the input`;
+    throw withMessage(error, `${readBytes === storedBytes ? 'all input was published' : loss}: ${message}`);
+  }
 }
 
-async function stop(streams: StreamClient, { signal, output, json, log }: CommandContext, key: string): Promise<void> {
-  const { blob, size } = await streams.stop(key, { waitForBlob: true, signal });
+async function stop(streams: StreamClient, context: CommandContext, key: string): Promise<void> {
+  printDigest(context, await streams.stop(key, { waitForBlob: true, signal: context.signal }));
+}
+
+function printDigest(
+  { output, json, log }: CommandContext,
+  { blob, size }: { readonly blob?: BlobHash | undefined; readonly size: number },
+): void {
   const digest = toDigest(blob!, size);
   if (hashesEqual(digest.hash, withheldHash))
     log('warning: the digest is withheld, because you may not read this stream');
@@ -114,10 +187,71 @@ async function follow(
 ): Promise<void> {
   if (now && from !== undefined) throw new CairnError('invalid_argument', '--from and --now are mutually exclusive');
   const start = now ? undefined : parseCount(from ?? '0', '--from');
+  const onBeyondEnd = (offset: number, size: number) =>
+    context.log(`warning: offset ${offset} is beyond the stream's end at ${size}: any bytes between them are skipped`);
   async function* pieces() {
-    for await (const { bytes } of streams.follow(key, { from: start, signal: context.signal })) yield bytes;
+    for await (const { bytes } of streams.follow(key, { ...outageOptions(context), from: start, onBeyondEnd }))
+      yield bytes;
   }
   await writePieces(context, { path: output, label: 'follow', pieces: pieces() });
+}
+
+async function remove(
+  streams: StreamClient,
+  context: CommandContext,
+  key: string | undefined,
+  flags: RemoveFlags,
+): Promise<void> {
+  const { prefix, olderThan, abandoned, dryRun } = flags;
+  const refuse = (message: string) => new CairnError('invalid_argument', message);
+  const hasFilter = prefix !== undefined || olderThan !== undefined;
+  if (hasFilter === (key !== undefined)) throw refuse('pass either a key, or --prefix, --older-than or both');
+  // An unset shell variable must not delete all streams.
+  if (prefix === '') throw refuse('--prefix must not be empty');
+  if (abandoned && olderThan === undefined) throw refuse('--abandoned requires --older-than');
+  if (key === undefined) return removeMatching(streams, context, flags);
+  if (dryRun) throw refuse('--dry-run requires --prefix or --older-than');
+  await streams.remove(key, { signal: context.signal });
+}
+
+/** Stops at the first failure. */
+async function removeMatching(
+  streams: StreamClient,
+  context: CommandContext,
+  { prefix, olderThan, abandoned, yes, dryRun }: RemoveFlags,
+): Promise<void> {
+  const { signal, clock, log } = context;
+  const latest = olderThan === undefined ? Number.POSITIVE_INFINITY : clock.now() - olderThan * 1000;
+  let matchingCount = 0;
+  let liveCount = 0;
+  for await (const status of streams.list({ prefix, signal })) {
+    if ((status.changedAt ?? status.stoppedAt ?? status.startedAt) > latest) continue;
+    if (status.isLive && !abandoned) liveCount++;
+    else if (dryRun || (yes && (await removeIfUnchanged(streams, status, signal)))) await printRow(context, status);
+    else matchingCount++;
+  }
+  if (liveCount > 0)
+    log(`skipped ${count(liveCount, 'live stream', 'live streams')}: --older-than with --abandoned deletes idle ones`);
+  if (yes || dryRun) return;
+  const message = `this would permanently delete ${count(matchingCount, 'stream', 'streams')}: confirm with --yes`;
+  throw new CairnError('failed_precondition', message);
+}
+
+/** Returns false if another client has written or deleted the stream since it was listed. */
+async function removeIfUnchanged(streams: StreamClient, status: StreamStatus, signal: AbortSignal): Promise<boolean> {
+  try {
+    await streams.remove(status.key, { ifUnchanged: status, signal });
+    return true;
+  } catch (error) {
+    if (errorCode(error) === 'conflict' || errorCode(error) === 'not_found') return false;
+    throw withMessage(error, `${formatPath(status.key)}: ${(error as Error).message}`);
+  }
+}
+
+async function printRow({ output, json }: CommandContext, status: StreamStatus): Promise<void> {
+  const { size, key } = status;
+  output.line(json ? JSON.stringify(fieldsOf(status)) : [stateOf(status), size, formatPath(key)].join('\t'));
+  await output.ready();
 }
 
 function stateOf({ isLive }: StreamStatus): string {

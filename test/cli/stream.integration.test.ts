@@ -1,7 +1,8 @@
 import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { type CairnServerProcess, finished, runCairn, spawnCairn, startCairnServer } from '../support/cairn-process.js';
 import { silentUrl } from '../support/silent-address.js';
 import { suiteDirectory } from '../support/suite-directory.js';
 
@@ -33,6 +34,63 @@ it('publishes, follows, ends and removes a stream', async () => {
   expect(await printed(['ls'])).toBe('');
 });
 
+it('does not end the stream of a publisher that has replaced it', async () => {
+  const first = spawnCairn(['stream', 'publish', 'retried'], { server: server.url });
+  const result = finished(first);
+  first.stdin.write('one');
+  await expect.poll(async () => (await run(['ls', '--prefix', 'retried'])).stdout).toBe('live\t3\tretried\n');
+  await printed(['publish', 'retried', '--keep-live'], 'two');
+  first.stdin.end();
+  expect(await result).toMatchObject({ code: exitCodes.failed, stderr: expect.stringContaining('taken over') });
+  expect(await printed(['ls', '--prefix', 'retried'])).toBe('live\t6\tretried\n');
+  await printed(['rm', 'retried']);
+});
+
+it('reads all of its input after a failure with --keep-reading, and says what is lost', async () => {
+  const publisher = spawnCairn(['stream', 'publish', 'lost', '--keep-reading'], { server: server.url });
+  const result = finished(publisher);
+  publisher.stdin.write('one');
+  await expect.poll(async () => (await run(['ls', '--prefix', 'lost'])).stdout).toBe('live\t3\tlost\n');
+  await printed(['stop', 'lost']);
+  // More than the publisher would buffer. A closed pipe would fail the write.
+  await pipeline([Buffer.alloc(30_000_000)], publisher.stdin);
+  const { code, stdout, stderr } = await result;
+  expect({ code, stdout }).toEqual({ code: exitCodes.failed, stdout: '' });
+  expect(stderr).toMatch(
+    /^warning: discarding .*\ncairn: up to 30,?000,?000 bytes lost, after the first 3 of the input: .*\n$/,
+  );
+  await printed(['rm', 'lost']);
+});
+
+it('warns of an offset beyond the end', async () => {
+  await printed(['publish', 'short'], 'abc');
+  expect(await printed(['follow', 'short', '--from', '3'])).toBe('');
+  expect((await run(['follow', 'short', '--from', '4'])).stderr).toMatch(/^warning: offset 4 is beyond .* at 3\b.*\n$/);
+  await printed(['rm', 'short']);
+});
+
+it('deletes by prefix and age only when confirmed, and live streams only when abandoned', async () => {
+  await printed(['publish', 'ci/ended'], '1');
+  await printed(['publish', 'ci/live', '--keep-live'], '22');
+  await printed(['publish', 'cinema'], '333');
+  const [ended, live] = ['over\t1\tci/ended\n', 'live\t2\tci/live\n'];
+  const remove = (...flags: string[]) => run(['rm', '--prefix', 'ci/', ...flags]);
+  expect(await remove()).toMatchObject({ code: exitCodes.failed, stderr: expect.stringContaining('delete 1 stream:') });
+  expect(await remove('--dry-run', '--yes')).toMatchObject({ code: exitCodes.ok, stdout: ended });
+  expect(await remove('--older-than', '1d', '--abandoned', '--yes')).toMatchObject({ code: exitCodes.ok, stdout: '' });
+  expect(await printed(['ls', '--prefix', 'ci/'])).toBe(ended + live);
+  const idle = ['--older-than', '1s', '--abandoned'];
+  await expect.poll(async () => (await remove(...idle, '--dry-run')).stdout).toBe(ended + live);
+  const skipped = expect.stringContaining('skipped 1 live stream');
+  expect(await remove('--older-than', '1s', '--yes')).toMatchObject({
+    code: exitCodes.ok,
+    stdout: ended,
+    stderr: skipped,
+  });
+  expect(await remove(...idle, '--yes')).toMatchObject({ code: exitCodes.ok, stdout: live });
+  expect(await printed(['ls', '--prefix', 'ci'])).toBe('over\t3\tcinema\n');
+});
+
 it('fails over to the next server', async () => {
   const result = await runCairn(['stream', 'ls'], { server: `${silentUrl}, ${server.url}` });
   expect(result).toMatchObject({ code: exitCodes.ok, stderr: '' });
@@ -50,6 +108,11 @@ it.each([
     code: exitCodes.usage,
     message: '--from and --now are mutually exclusive',
   },
+  { args: ['rm', '--yes'], code: exitCodes.usage, message: 'pass either a key' },
+  { args: ['rm', 'none', '--older-than', '1d'], code: exitCodes.usage, message: 'pass either a key' },
+  { args: ['rm', 'none', '--dry-run'], code: exitCodes.usage, message: '--dry-run requires' },
+  { args: ['rm', '--prefix', '', '--yes'], code: exitCodes.usage, message: 'must not be empty' },
+  { args: ['rm', '--prefix', 'a', '--abandoned', '--yes'], code: exitCodes.usage, message: '--abandoned requires' },
   { args: ['stop', 'none'], code: exitCodes.notFound, message: 'not found' },
   { args: ['publish', 'new', '/no/such/file'], code: exitCodes.failed, message: 'cannot read /no/such/file' },
   { args: ['publish', ''], code: exitCodes.usage, message: 'stream key must be' },

@@ -317,6 +317,11 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await bash('cairn stream publish', 'docs/guides/streams.md')).toMatch(/^blake3:\S+ 8\none two key\tnews\n/);
   });
 
+  it("publish a build's log, and delete the old logs", async () => {
+    expect(await bash('--keep-reading', 'docs/guides/streams.md')).toMatch(/^blake3:\S+ 23\ncompiling ‘main.c’\n$/);
+    expect(await bash('--older-than', 'docs/guides/streams.md')).toMatch(/^over\t23\tlogs\/job-42\n$/m);
+  });
+
   it('turn maintenance mode on and off', async () => {
     expect(await bash('cluster maintenance', 'docs/operating/cluster.md')).toMatch(/^node-1\tmaintenance\t/m);
     expect(await run('bash', strict, 'printf again | cairn put -')).toContain('blake3:');
