@@ -129,6 +129,7 @@ class SlowStore extends MemoryStore {
 it('stores each of many concurrent appends once', async () => {
   const plain = new SlowStore();
   const streams = await (await openRetained({ plain })).streamsOf('n0');
+  await streams.append('log', []);
   await Promise.all([...'0123456789'].map((digit) => streams.append('log', [record(digit)])));
   expect(plain.writesCount).toBe(10);
   await streams.close();
