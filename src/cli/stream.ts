@@ -160,7 +160,7 @@ async function publish(
     context.log(`warning: discarding the rest of the input: ${message}`);
     for await (const _piece of interruptible(pieces, context.signal));
     // The server may have stored bytes whose acknowledgement never arrived.
-    const loss = `up to ${count(readBytes - storedBytes, 'byte', 'bytes')} lost, after the first ${storedBytes} of the input`;
+    const loss = `up to ${count(readBytes - storedBytes, 'byte', 'bytes')} of the input lost, from offset ${storedBytes}`;
     throw withMessage(error, `${readBytes === storedBytes ? 'all input was published' : loss}: ${message}`);
   }
 }

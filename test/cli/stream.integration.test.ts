@@ -57,7 +57,7 @@ it('reads all of its input after a failure with --keep-reading, and says what is
   const { code, stdout, stderr } = await result;
   expect({ code, stdout }).toEqual({ code: exitCodes.failed, stdout: '' });
   expect(stderr).toMatch(
-    /^warning: discarding .*\ncairn: up to 30,?000,?000 bytes lost, after the first 3 of the input: .*\n$/,
+    /^warning: discarding .*\ncairn: up to 30,?000,?000 bytes of the input lost, from offset 3: .*\n$/,
   );
   await printed(['rm', 'lost']);
 });
@@ -108,6 +108,7 @@ it.each([
     code: exitCodes.usage,
     message: '--from and --now are mutually exclusive',
   },
+  { args: ['ls', '--prefix', 'a\n'], code: exitCodes.usage, message: 'stream key must be' },
   { args: ['rm', '--yes'], code: exitCodes.usage, message: 'pass either a key' },
   { args: ['rm', 'none', '--older-than', '1d'], code: exitCodes.usage, message: 'pass either a key' },
   { args: ['rm', 'none', '--dry-run'], code: exitCodes.usage, message: '--dry-run requires' },

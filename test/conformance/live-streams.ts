@@ -170,6 +170,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     await refused(streams.append('a', [{ ...record(''), bytes: new Uint8Array(3 << 20) }]), 'too_large');
     await refused(streams.append('a', [], { id: 'unknown' }), 'not_found');
     await refused(streams.publish('a', { publisher: 'x'.repeat(65) }), 'invalid_argument');
+    await refused(streams.count({ prefix: 'x'.repeat(1025) }), 'invalid_argument');
     await refused(streams.find('a'), 'not_found');
     await refused(streams.stop('a'), 'not_found');
     await refused(streams.remove('a'), 'not_found');

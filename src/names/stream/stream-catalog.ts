@@ -217,7 +217,7 @@ export class StreamCatalog {
     return items.map(({ value }) => decodeStream(value));
   }
 
-  count({ within, prefix = '' }: StreamFilter = {}): Promise<number> {
+  async count({ within, prefix = '' }: StreamFilter = {}): Promise<number> {
     return this.#rows(within).count(keysWith(prefix));
   }
 
