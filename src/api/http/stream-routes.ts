@@ -2,6 +2,7 @@
 // blob size includes future bytes, and any other range covers only existing bytes. An ended stream is served as an
 // ordinary blob.
 
+import { resultWithin } from '../../base/async/result-within.js';
 import { CairnError, rethrowAsLost } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { streamLimits } from '../../base/limits/stream.js';
@@ -25,6 +26,8 @@ import { decodePart } from './v1/api-route.js';
 
 /** Idle timeout of a publisher over plain HTTP: a day. */
 const publisherSilentMillisecondsMax = 24 * 3600 * 1000;
+/** A body that pauses this long has a live source, whose readers must not wait for the rest. */
+export const bodyPauseMilliseconds = 2000;
 
 export interface StreamRoutesDeps {
   readonly streams: LiveStreams;
@@ -137,16 +140,41 @@ function authorizeWrite(exchange: Exchange, key: string): OpenStreamOptions {
   return { contentType: exchange.header('content-type'), writer: writerOf(exchange.principal) };
 }
 
-/** Appends a body that fits one piece atomically, so that concurrent requests neither fail nor interleave. */
+/**
+ * Appends a body that fits one piece without becoming the stream's publisher, so that concurrent requests all succeed.
+ * It is one atomic append, unless the body pauses. After a pause, each part is appended when it arrives.
+ */
 async function appendBody({ streams }: StreamRoutesDeps, exchange: Exchange, key: string): Promise<StreamTail> {
-  const { pieceBytesMax, followedBytesMax } = streamLimits;
+  const { clock } = exchange;
   const options = authorizeWrite(exchange, key);
-  const { bytes } = await holdBody(exchange, readBody(exchange), { what: 'the body', bytesMax: pieceBytesMax });
-  const timestamp = exchange.clock.now();
+  const body = readBody(exchange, publisherSilentMillisecondsMax);
+  let next = body.next();
+  async function* untilPause() {
+    for (let read = await next; !read.done; ) {
+      yield read.value;
+      next = body.next();
+      const following = await resultWithin(clock, bodyPauseMilliseconds, next);
+      if (following === undefined) return;
+      read = following;
+    }
+  }
+  const limit = { what: 'the body', bytesMax: streamLimits.pieceBytesMax };
+  const { bytes, held } = await holdBody(exchange, untilPause(), limit);
+  let tail = await streams.append(key, recordsOf(bytes, clock.now()), options).finally(() => held.release());
+  for (let read = await next; !read.done; read = await body.next())
+    tail = await streams.append(key, recordsOf(read.value, clock.now()), {
+      ...options,
+      id: tail.id,
+      defersToPublisher: true,
+    });
+  return tail;
+}
+
+function recordsOf(bytes: Uint8Array, timestamp: number): StreamRecord[] {
   const records: StreamRecord[] = [];
-  for (let at = 0; at < bytes.length; at += followedBytesMax)
-    records.push({ isMetadata: false, timestamp, bytes: bytes.subarray(at, at + followedBytesMax) });
-  return streams.append(key, records, options);
+  for (let at = 0; at < bytes.length; at += streamLimits.followedBytesMax)
+    records.push({ isMetadata: false, timestamp, bytes: bytes.subarray(at, at + streamLimits.followedBytesMax) });
+  return records;
 }
 
 /** Appends each piece of the body as a record when it arrives. */

@@ -23,6 +23,7 @@ import {
   StreamCatalog,
   type StreamCatalogDeps,
   type StreamFilter,
+  takenOver,
 } from './stream-catalog.js';
 import { StreamPieces } from './stream-pieces.js';
 import { type PlacedRecord, StreamReader, type StreamReaderDeps } from './stream-reader.js';
@@ -59,6 +60,12 @@ export interface StreamStatus {
 export interface StreamRange {
   readonly start: number;
   readonly end?: number | undefined;
+}
+
+interface AppendOptions extends OpenStreamOptions {
+  readonly at?: number | undefined;
+  /** Throws `conflict` instead of replacing a publisher. */
+  readonly defersToPublisher?: boolean | undefined;
 }
 
 export class LiveStreams {
@@ -126,7 +133,7 @@ export class LiveStreams {
   async append(
     key: string,
     records: readonly StreamRecord[],
-    { at, ...options }: OpenStreamOptions & { readonly at?: number | undefined } = {},
+    { at, defersToPublisher, ...options }: AppendOptions = {},
   ): Promise<StreamTail> {
     for (const record of records) checkRecord(record);
     const bytes = records.reduce((sum, record) => sum + record.bytes.length, 0);
@@ -146,6 +153,7 @@ export class LiveStreams {
       });
       requireEnd(found.tail.end);
       if (records.length === 0) return found;
+      if (defersToPublisher && found.tail.publisher !== undefined) throw takenOver(key);
       // A busy publisher would win every race, so a retry first fences it off.
       const mustFence = attempts++ > 0 && found.tail.publisher !== undefined;
       const known = mustFence ? await this.#catalog.claim(found, undefined) : found;

@@ -2,15 +2,16 @@
 
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { Call } from '../../../src/api/common/call-log.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
-import { streamRoutes } from '../../../src/api/http/stream-routes.js';
+import { bodyPauseMilliseconds, streamRoutes } from '../../../src/api/http/stream-routes.js';
 import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { hashHex } from '../../../src/base/digest.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
+import { streamLimits } from '../../../src/base/limits/stream.js';
 import { systemRandom } from '../../../src/base/random.js';
 import type { LiveStreams } from '../../../src/names/stream/live-streams.js';
 import { ask } from '../../support/http-client.js';
@@ -156,21 +157,49 @@ it('a stalled upload times out after one timeout, not two', async () => {
   await closed;
 });
 
-it('a stream publisher has a longer idle timeout', async () => {
-  const manual = new ManualClock();
-  clock = manual;
-  const socket = connect(number, '127.0.0.1');
-  let heard = '';
-  socket.on('data', (piece) => {
-    heard += piece;
-  });
-  socket.write('POST /streams/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n1');
+describe('a POST to a stream that pauses', () => {
   const size = async () => (await streams.status(await streams.find('a'))).size;
-  await expect.poll(() => size().catch(() => 0)).toBe(1);
-  manual.advance(2 * connectionLimits.stalledBodyMillisecondsMax);
-  socket.write('2');
-  await expect.poll(() => heard).toContain('"size":2');
-  socket.destroy();
+
+  /** Sends the first byte, and resolves when readers have it. */
+  async function paused(length = 2) {
+    const manual = new ManualClock();
+    clock = manual;
+    const socket = connect(number, '127.0.0.1');
+    onTestFinished(() => void socket.destroy());
+    let heard = '';
+    socket.on('data', (piece) => {
+      heard += piece;
+    });
+    socket.write(`POST /streams/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${length}\r\n\r\n1`);
+    const sizeAfterPause = () => {
+      manual.advance(bodyPauseMilliseconds);
+      return size().catch(() => 0);
+    };
+    await expect.poll(sizeAfterPause).toBe(1);
+    return { manual, socket, heard: () => heard };
+  }
+
+  it.each([2, streamLimits.pieceBytesMax + 1])('has a longer idle timeout, with %i bytes', async (length) => {
+    const { manual, socket, heard } = await paused(length);
+    manual.advance(2 * connectionLimits.stalledBodyMillisecondsMax);
+    socket.write('2'.repeat(length - 1));
+    await expect.poll(heard).toContain(`"size":${length}`);
+  });
+
+  it('continues after other appends', async () => {
+    const { socket, heard } = await paused();
+    await streams.append('a', [{ isMetadata: false, timestamp: 0, bytes: Buffer.from('x') }]);
+    socket.write('2');
+    await expect.poll(heard).toContain('"size":3');
+  });
+
+  it('does not displace a publisher that has taken over', async () => {
+    const { socket, heard } = await paused();
+    await streams.publish('a');
+    socket.write('2');
+    await expect.poll(heard).toContain('HTTP/1.1 409');
+    expect(await size()).toBe(1);
+  });
 });
 
 it("a small download times out if the client's flow-control window is closed", async () => {
