@@ -71,20 +71,23 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
 }
 
 /**
- * Describes why a running member must not be removed from the Raft group: the group would stop, or blobs would be lost. Removing a
- * member that has already failed makes nothing worse.
+ * Describes why a member must not be removed from the Raft group: the group would stop, or blobs would be lost. The blobs of a
+ * member that has failed may be lost already, so they do not count.
  */
 export function removalObstacle({ map, voters = [], responds, votes }: StopView, nodeId: string): string | undefined {
   // The group itself refuses to remove its last voter.
-  if (!responds(nodeId) || `${voters}` === nodeId) return undefined;
+  if (`${voters}` === nodeId) return undefined;
   const remaining = voters.includes(nodeId) ? voters.toSpliced(voters.indexOf(nodeId), 1) : voters;
   const unavailable = remaining.filter((name) => !votes(name));
   if (remaining !== voters && 2 * unavailable.length >= remaining.length)
     return `the remaining voters would have no majority: first start or replace ${unavailable.join(', ')}`;
-  const hasOnlyReplicas = map?.placement.partitions.some(
-    ({ replicas, leaving }) => replicas.includes(nodeId) && replicas.length + leaving.length === 1,
-  );
   // A duplicate of its name stays a member.
-  if (!hasOnlyReplicas || remaining.includes(nodeId)) return undefined;
+  if (map === undefined || !responds(nodeId) || remaining.includes(nodeId)) return undefined;
+  if (map.withPreexistingBlobs.includes(nodeId))
+    return 'it may have blobs that no other node has yet: wait until `cairn status` is well';
+  const hasOnlyReplicas = map.placement.partitions.some(
+    ({ replicas, leaving }) => replicas.length === 1 && [...replicas, ...leaving].includes(nodeId),
+  );
+  if (!hasOnlyReplicas) return undefined;
   return `it has the only replica of some blobs: first run \`cairn cluster drain ${shellWord(nodeId)} on --wait\``;
 }

@@ -13,6 +13,8 @@ interface Situation {
   readonly nodes?: string;
   readonly replicas?: string;
   readonly joining?: string;
+  readonly leaving?: string;
+  readonly withPreexistingBlobs?: string[];
   readonly stale?: string;
   readonly silent?: string;
   readonly full?: string;
@@ -40,9 +42,12 @@ function viewOf(situation: Situation): StopView {
       isOnline: states[nodeId] !== 'offline',
     })),
     map: {
-      placement: { bits: 0, partitions: [{ replicas: [...replicas], joining: [...joining], leaving: [] }] },
+      placement: {
+        bits: 0,
+        partitions: [{ replicas: [...replicas], joining: [...joining], leaving: [...(situation.leaving ?? '')] }],
+      },
       placementRevision: 1,
-      withPreexistingBlobs: [],
+      withPreexistingBlobs: situation.withPreexistingBlobs ?? [],
       isStale: (name) => stale.includes(name),
       onChange: () => () => {},
     },
@@ -160,6 +165,9 @@ it.each<Situation & { name: string; want?: RegExp }>([
   { name: 'a group that has its name twice', replicas: 'a', view: { voters: ['a', 'a', 'b', 'c'] } },
   { name: 'a group in which it has no vote', silent: 'c', view: { voters: ['b', 'c'] } },
   { name: 'three voters, another down', silent: 'c', want: /no majority: first start or replace c$/ },
+  { name: 'three voters, of which it may be the second that runs', silent: 'ac', want: /no majority/ },
+  { name: 'a cluster that it has just begun', withPreexistingBlobs: ['a'], want: /no other node has yet/ },
+  { name: 'a cluster to which it still hands off', replicas: 'b', leaving: 'a', want: /only replica/ },
   { name: 'a cluster that has no other replica', replicas: 'a', want: /only replica.*cluster drain a on/ },
 ])('decides whether a member can be removed from $name', ({ want, ...situation }) => {
   expect(removalObstacle(viewOf(situation), 'a')).toEqual(want && expect.stringMatching(want));
