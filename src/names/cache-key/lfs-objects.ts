@@ -72,7 +72,9 @@ export class LfsObjects {
       compares: [{ key, target: 'version', is: '>', value: 0 }],
       success: [key, lfsKeys.uploaders(oid)].map((start) => ({ kind: 'delete', range: { start } })),
     });
-    if (succeeded) await this.deps.index.reached(revision);
-    return succeeded;
+    if (!succeeded) return false;
+    this.deps.rules.onFreed?.(repository);
+    await this.deps.index.reached(revision);
+    return true;
   }
 }

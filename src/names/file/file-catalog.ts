@@ -80,6 +80,7 @@ export class FileCatalog {
     });
     this.#remover = new FileRemover({
       kv: deps.kv,
+      rules: this.#rules,
       adder: this.#adder,
       find: (fileId, options) => this.#findById(fileId, options),
       release: (manifests) => this.#release(manifests),
@@ -264,6 +265,7 @@ export class FileCatalog {
         }),
       ],
     });
+    if (succeeded) this.#rules.onFreed?.(name);
     return succeeded ? revision : undefined;
   }
 

@@ -180,7 +180,9 @@ export class FileMover {
           )
         : commit();
     };
-    return (await chargeFrom(0)) ? { expiring: expiring.reduce(addExpiring) } : undefined;
+    if (!(await chargeFrom(0))) return undefined;
+    for (const { row } of moves) rules.onFreed?.(row.name);
+    return { expiring: expiring.reduce(addExpiring) };
   }
 
   async #refuseTaken(moves: readonly Move[]): Promise<void> {

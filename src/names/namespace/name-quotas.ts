@@ -1,6 +1,6 @@
 // Refuses the writes to names that would exceed a quota. A namespace's bytes are those of its last count, plus this
 // server's writes since that count began. That errs only upwards, so a write that does not fit makes the server count
-// again before it refuses, unless a count has just ended. Deletions and the writes of other servers show in the next count.
+// again before it refuses, unless a count has just ended and nothing was deleted since. Other servers' changes show in the next count.
 // Under a keep rule, the server prunes before that count. It also waits for the writes in flight, whose prunes may free space.
 
 import { type Deferred, deferred } from '../../base/async/deferred.js';

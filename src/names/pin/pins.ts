@@ -80,9 +80,10 @@ export class Pins {
   }
 
   async #remove(items: readonly KeyValue[]): Promise<void> {
-    const { kv, retention, store } = this.deps;
+    const { kv, retention, store, rules } = this.deps;
     const range = { start: items[0]!.key, end: nextKey(items.at(-1)!.key) };
     await kv.txn({ success: [{ kind: 'delete', range }] });
+    rules.onFreed?.(decodePin(items[0]!.value).name);
     for (const { value } of items) retention.release(pinReferrer(store, decodePin(value)));
   }
 

@@ -284,8 +284,10 @@ export class TreeNames {
   ): Promise<number | undefined> {
     const compares = [unchanged(treeNameKeys.name(name), read)];
     const { succeeded, revision } = await this.deps.kv.txn({ compares, success });
-    if (succeeded) this.#release(trees);
-    return succeeded ? revision : undefined;
+    if (!succeeded) return undefined;
+    this.#release(trees);
+    this.deps.rules.onFreed?.(name);
+    return revision;
   }
 
   #release(trees: readonly BlobHash[]): void {

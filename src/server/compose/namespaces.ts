@@ -79,7 +79,6 @@ export async function openNamespaces(
         clock,
         catalog,
         onPruned({ kind, name, versions }) {
-          rules.onFreed(name);
           const details = { kind, name, count: versions.length, versions };
           deps.audit?.({ event: 'delete', address: '', method: 'keep rule', outcome: 'ok', details });
         },

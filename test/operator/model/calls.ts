@@ -319,7 +319,12 @@ export function copy(world: World, from: Slot, to: Slot): Call {
     meetsDamage: mayBeDamaged === true,
     send,
     effects: (state) => afterWrite(world, state, to, { content, mayBeDamaged }, from === to),
-    refusals: (state) => [...writeOnceRefusals(world, state, to), ...(mayVanish ? (['not_found'] as const) : [])],
+    refusals: (state) => [
+      ...writeOnceRefusals(world, state, to),
+      ...(mayVanish
+        ? [routeName === fileRoutes.addStored ? ('failed_precondition' as const) : ('not_found' as const)]
+        : []),
+    ],
   };
 }
 
