@@ -9,7 +9,7 @@ import { memoryLimits } from '../../base/limits/memory.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import { createHasher } from '../../lib/blake3/hasher.js';
-import { HeldBytes } from '../flow/held-bytes.js';
+import type { HeldBytes } from '../flow/held-bytes.js';
 import { RunList } from '../flow/run-list.js';
 import type { Exchange } from './exchange.js';
 
@@ -83,16 +83,14 @@ function nextPieceBytes(request: object): number | undefined {
 }
 
 /**
- * Collects a body in memory, which `held` charges to the budget until the request is closed. Throws `too_large` above
+ * Collects a body in memory, and charges it to `held`. Throws `too_large` above
  * `bytesMax`, with `what` as the subject of the message.
  */
 export async function holdBody(
-  exchange: Exchange,
+  held: HeldBytes,
   body: AsyncIterable<Uint8Array>,
   { what, bytesMax }: { readonly what: string; readonly bytesMax: number },
-): Promise<{ readonly bytes: Uint8Array; readonly held: HeldBytes }> {
-  const held = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
-  void exchange.whenClosed.then(() => held.release());
+): Promise<Uint8Array> {
   const pieces = new RunList();
   let length = 0;
   // As with RPCs, a request's first bytes are not charged to the memory budget.
@@ -103,7 +101,7 @@ export async function holdBody(
     pieces.push(new Uint8Array(piece));
     if (length > covered) covered += await held.reserve('body', length - covered, bytesMax - length);
   }
-  return { bytes: concatBytes(pieces.runs), held };
+  return concatBytes(pieces.runs);
 }
 
 /** Like `readBody`, but each piece is valid only until the next is requested. */

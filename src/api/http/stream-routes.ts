@@ -3,7 +3,7 @@
 // ordinary blob.
 
 import { resultWithin } from '../../base/async/result-within.js';
-import { CairnError, rethrowAsLost } from '../../base/errors.js';
+import { CairnError, errorCode, rethrowAsLost } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { streamLimits } from '../../base/limits/stream.js';
 import type { Random } from '../../base/random.js';
@@ -15,6 +15,7 @@ import type { StreamRow, StreamTail } from '../../names/stream/stream-rows.js';
 import type { StreamWriter } from '../../names/stream/stream-writer.js';
 import { authorizeName } from '../auth/principal.js';
 import { writerOf } from '../auth/writers.js';
+import { HeldBytes } from '../flow/held-bytes.js';
 import { unsatisfiedRange } from './byte-ranges.js';
 import type { Exchange } from './exchange.js';
 import { passivePage } from './passive-page.js';
@@ -26,8 +27,8 @@ import { decodePart } from './v1/api-route.js';
 
 /** Idle timeout of a publisher over plain HTTP: a day. */
 const publisherSilentMillisecondsMax = 24 * 3600 * 1000;
-/** A body that pauses this long has a live source, whose readers must not wait for the rest. */
-export const bodyPauseMilliseconds = 2000;
+/** A body that takes longer has a live source, whose readers must not wait for the rest. */
+export const atomicBodyMillisecondsMax = 2000;
 
 export interface StreamRoutesDeps {
   readonly streams: LiveStreams;
@@ -142,32 +143,42 @@ function authorizeWrite(exchange: Exchange, key: string): OpenStreamOptions {
 
 /**
  * Appends a body that fits one piece without becoming the stream's publisher, so that concurrent requests all succeed.
- * It is one atomic append, unless the body pauses. After a pause, each part is appended when it arrives.
+ * What arrives within `atomicBodyMillisecondsMax` is one atomic append. Each later part is appended when it arrives.
  */
 async function appendBody({ streams }: StreamRoutesDeps, exchange: Exchange, key: string): Promise<StreamTail> {
-  const { clock } = exchange;
-  const options = authorizeWrite(exchange, key);
+  const { clock, signal } = exchange;
+  const options = { ...authorizeWrite(exchange, key), signal };
   const body = readBody(exchange, publisherSilentMillisecondsMax);
+  const deadline = clock.monotonic() + atomicBodyMillisecondsMax;
   let next = body.next();
-  async function* untilPause() {
-    for (let read = await next; !read.done; ) {
+  async function* untilDeadline() {
+    for (; ; next = body.next()) {
+      const read = await resultWithin(clock, Math.max(0, deadline - clock.monotonic()), next);
+      if (read === undefined || read.done) return;
       yield read.value;
-      next = body.next();
-      const following = await resultWithin(clock, bodyPauseMilliseconds, next);
-      if (following === undefined) return;
-      read = following;
     }
   }
-  const limit = { what: 'the body', bytesMax: streamLimits.pieceBytesMax };
-  const { bytes, held } = await holdBody(exchange, untilPause(), limit);
-  let tail = await streams.append(key, recordsOf(bytes, clock.now()), options).finally(() => held.release());
+  let hasWritten = false;
+  async function append(bytes: Uint8Array, id?: string) {
+    const defersToPublisher = hasWritten;
+    hasWritten ||= bytes.length > 0;
+    return streams.append(key, recordsOf(bytes, clock.now()), { ...options, id, defersToPublisher });
+  }
+  // The body waits behind other appends, so it stays charged even if its client has left.
+  const held = new HeldBytes(exchange.memory.messageBudget, clock);
+  void exchange.whenClosed.then(() => held.cancel());
+  let tail = await holdBody(held, untilDeadline(), { what: 'the body', bytesMax: streamLimits.pieceBytesMax })
+    .then(append)
+    .finally(() => held.release());
   for (let read = await next; !read.done; read = await body.next())
-    tail = await streams.append(key, recordsOf(read.value, clock.now()), {
-      ...options,
-      id: tail.id,
-      defersToPublisher: true,
-    });
+    tail = await append(read.value, tail.id).catch(rethrowEndAsConflict);
   return tail;
+}
+
+/** A publisher gets the same code if its stream is stopped or deleted. */
+function rethrowEndAsConflict(cause: unknown): never {
+  if (errorCode(cause) !== 'not_found' && errorCode(cause) !== 'failed_precondition') throw cause;
+  throw new CairnError('conflict', (cause as Error).message, { cause });
 }
 
 function recordsOf(bytes: Uint8Array, timestamp: number): StreamRecord[] {

@@ -66,6 +66,8 @@ interface AppendOptions extends OpenStreamOptions {
   readonly at?: number | undefined;
   /** Throws `conflict` instead of replacing a publisher. */
   readonly defersToPublisher?: boolean | undefined;
+  /** Cancels an append that has not begun, as while it waits for others. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export class LiveStreams {
@@ -133,7 +135,7 @@ export class LiveStreams {
   async append(
     key: string,
     records: readonly StreamRecord[],
-    { at, defersToPublisher, ...options }: AppendOptions = {},
+    { at, defersToPublisher, signal, ...options }: AppendOptions = {},
   ): Promise<StreamTail> {
     for (const record of records) checkRecord(record);
     const bytes = records.reduce((sum, record) => sum + record.bytes.length, 0);
@@ -147,6 +149,7 @@ export class LiveStreams {
     };
     let attempts = 0;
     const attempt = async (): Promise<KnownTail | undefined> => {
+      throwIfCanceled(signal);
       const found = await this.#catalog.open(key, options, async () => {
         requireEnd(0);
         await rules.checkQuota(key, rowCost(bytes));

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { Call } from '../../../src/api/common/call-log.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
-import { bodyPauseMilliseconds, streamRoutes } from '../../../src/api/http/stream-routes.js';
+import { atomicBodyMillisecondsMax, streamRoutes } from '../../../src/api/http/stream-routes.js';
 import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
@@ -172,7 +172,7 @@ describe('a POST to a stream that pauses', () => {
     });
     socket.write(`POST /streams/a HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${length}\r\n\r\n1`);
     const sizeAfterPause = () => {
-      manual.advance(bodyPauseMilliseconds);
+      manual.advance(atomicBodyMillisecondsMax);
       return size().catch(() => 0);
     };
     await expect.poll(sizeAfterPause).toBe(1);
@@ -191,6 +191,13 @@ describe('a POST to a stream that pauses', () => {
     await streams.append('a', [{ isMetadata: false, timestamp: 0, bytes: Buffer.from('x') }]);
     socket.write('2');
     await expect.poll(heard).toContain('"size":3');
+  });
+
+  it.each(['stop', 'remove'] as const)('gets a conflict after a %s', async (end) => {
+    const { socket, heard } = await paused();
+    await streams[end]('a');
+    socket.write('2');
+    await expect.poll(heard).toContain('HTTP/1.1 409');
   });
 
   it('does not displace a publisher that has taken over', async () => {

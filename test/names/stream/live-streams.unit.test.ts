@@ -31,6 +31,18 @@ it('stays in pieces and reports it while the disk lacks space for the merged blo
   await streams.close();
 });
 
+it('drops an append whose caller leaves while it waits for another', async () => {
+  const streams = await (await openRetained()).streamsOf('n0');
+  const leaving = new AbortController();
+  const first = streams.append('log', [record('one')]);
+  const second = streams.append('log', [record('two')], { signal: leaving.signal });
+  leaving.abort();
+  await expect(second).rejects.toMatchObject({ code: 'canceled' });
+  await first;
+  expect((await streams.status(await streams.find('log'))).size).toBe(3);
+  await streams.close();
+});
+
 it('reports its size to a caller that looked it up before it ended', async () => {
   const { streamsOf } = await openRetained();
   const streams = await streamsOf('n0');

@@ -4,6 +4,7 @@ import type { Static, TSchema } from '@sinclair/typebox';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { mib } from '../../../base/units.js';
+import { HeldBytes } from '../../flow/held-bytes.js';
 import { countJsonFields } from '../../flow/message-cost.js';
 import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
@@ -28,10 +29,9 @@ export async function readJson<Shape extends TSchema>(
 }
 
 async function readBounded(exchange: Exchange): Promise<Uint8Array> {
-  const { bytes, held } = await holdBody(exchange, decodedBody(exchange), {
-    what: 'a JSON body',
-    bytesMax: jsonBodyBytesMax,
-  });
+  const held = new HeldBytes(exchange.memory.messageBudget, exchange.clock);
+  void exchange.whenClosed.then(() => held.release());
+  const bytes = await holdBody(held, decodedBody(exchange), { what: 'a JSON body', bytesMax: jsonBodyBytesMax });
   const fieldsCount = countJsonFields(bytes, jsonBodyFieldsCountMax);
   if (fieldsCount > jsonBodyFieldsCountMax) {
     throw new CairnError('invalid_argument', `a JSON body must have at most ${jsonBodyFieldsCountMax} values`);

@@ -44,7 +44,7 @@ export function streamService(deps: StreamServiceDeps): ServiceImpl<typeof Strea
     async appendRecords({ streamKey, records, atOffset, ...request }, context) {
       authorizeName(principalOf(context), 'write', streamKey);
       const at = atOffset === undefined ? undefined : Number(atOffset);
-      const options = { ...openOptions(request, context), at };
+      const options = { ...openOptions(request, context), at, signal: context.signal };
       const tail = await streams.append(streamKey, fromMessages(deps, records), options);
       return { streamId: tail.id, endOffset: BigInt(tail.end) };
     },
