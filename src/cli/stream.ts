@@ -225,7 +225,8 @@ async function removeMatching(
   let matchingCount = 0;
   let liveCount = 0;
   for await (const status of streams.list({ prefix, signal })) {
-    if ((status.changedAt ?? status.stoppedAt ?? status.startedAt) > latest) continue;
+    // A server before 0.10.0 does not say when a live stream was last written.
+    if ((status.changedAt ?? status.stoppedAt ?? clock.now()) > latest) continue;
     if (status.isLive && !abandoned) liveCount++;
     else if (dryRun || (yes && (await removeIfUnchanged(streams, status, signal)))) await printRow(context, status);
     else matchingCount++;

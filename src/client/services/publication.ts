@@ -50,6 +50,10 @@ export class Publication {
     this.#stream = stream;
   }
 
+  get hasBacklog(): boolean {
+    return this.#unacknowledged.length > 0;
+  }
+
   /** Yields the requests of one call. Records wait for the first response, which gives the offset to resume at. */
   async *requests(): AsyncGenerator<Request> {
     const call = ++this.#call;

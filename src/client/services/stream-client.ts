@@ -138,7 +138,7 @@ export class StreamClient {
       await reconnection.retry(async () => {
         for await (const { streamId, endOffset } of publishing()) {
           const end = Number(endOffset);
-          reconnection.responded();
+          reconnection.responded(publication.hasBacklog);
           if (end > publication.end) reconnection.progress();
           publication.acknowledge(streamId, end);
           onStored(end);

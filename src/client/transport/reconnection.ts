@@ -29,13 +29,13 @@ export class Reconnection {
   #begunAt = 0;
   #failures = 0;
   #hasBegun = false;
-  /** Whether the current call has had a response. */
-  #hasResponse = false;
+  /** Whether the current call has had a response, and has made progress or had nothing to do. */
+  #isHealthy = false;
   /** The time of the current outage's first failure. */
   #outageSince: number | undefined;
   #hasReported = false;
 
-  /** `onOutage` is called when a reconnect has failed, and then not again before there is progress. */
+  /** `onOutage` is called once for each outage, when a reconnect has failed. */
   constructor(
     deps: ReconnectionDeps,
     signal: AbortSignal | undefined,
@@ -60,19 +60,26 @@ export class Reconnection {
 
   begin(): void {
     this.#begunAt = this.#deps.clock.monotonic();
-    this.#hasResponse = false;
+    this.#isHealthy = false;
   }
 
-  /** A response without progress does not end an outage: a server in maintenance accepts a call, and refuses its data. */
-  responded(): void {
+  /**
+   * A response without progress does not end an outage: a server in maintenance accepts a call, and refuses its data. A long call
+   * does, unless the caller `hasBacklog` that it fails to deliver.
+   */
+  responded(hasBacklog = false): void {
     if (!this.#hasBegun) this.#outageSince = undefined;
     this.#hasBegun = true;
-    this.#hasResponse = true;
+    this.#isHealthy ||= !hasBacklog;
   }
 
   progress(): void {
     this.responded();
     this.#failures = 0;
+    this.#endOutage();
+  }
+
+  #endOutage(): void {
     this.#outageSince = undefined;
     this.#hasReported = false;
   }
@@ -97,7 +104,7 @@ export class Reconnection {
     const now = clock.monotonic();
     if (now - this.#begunAt >= steadyCallMilliseconds) {
       this.#failures = 0;
-      if (this.#hasResponse) this.#outageSince = undefined;
+      if (this.#isHealthy) this.#endOutage();
     }
     const isRepeated = this.#outageSince !== undefined;
     this.#outageSince ??= now;
