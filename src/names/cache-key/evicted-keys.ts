@@ -106,7 +106,6 @@ export class EvictedKeys {
   causeOfAbsence(recordKey: BlobHash): MissCause {
     const { tables, since } = this.shared;
     for (const table of tables) if (table[slotOf(table, recordKey)] !== 0) return this.causeOfLostValue;
-    if (this.refused.mayHaveForgotten(recordKey)) return 'unknown';
     return 1000 * Atomics.load(since, 0) <= this.clock.now() - deletedKeyMilliseconds ? 'never_stored' : 'unknown';
   }
 

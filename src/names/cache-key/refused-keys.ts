@@ -12,8 +12,8 @@ import { deletedKeyMilliseconds } from './stale-key-records.js';
 const slotsCount = 2 ** 14;
 /** The words of a slot: see docs/reference/formats.md, "Evicted and refused keys". */
 const [checkAt, limitAt, secondsAt, millisecondsAt, slotWords] = [0, 1, 2, 3, 4];
-/** The low bits of the limit word number its kind from 1. The length of a quota's namespace follows the flags. */
-const [kindMask, hasDisplacedFlag, isOutdatedFlag, lengthShift] = [7, 8, 16, 8];
+/** The low bits of the limit word number its kind from 1. The length of a quota's namespace follows the flag. */
+const [kindMask, isOutdatedFlag, lengthShift] = [7, 8, 8];
 
 export interface KeyRefusal {
   /** Undefined if no setting has caused it, as on a full disk. */
@@ -35,31 +35,24 @@ export class RefusedKeys {
   ) {}
 
   add(recordKey: BlobHash, { kind, quotaLength }: Omit<KeyRefusal, 'at'>): void {
-    const slot = this.#read(recordKey);
-    const hasDisplaced = slot !== undefined && (slot.hasDisplaced || (!slot.isOwn && !slot.isOutdated));
     const limit = (kind === undefined ? 0 : 1 + missLimitKinds.indexOf(kind)) | (quotaLength << lengthShift);
-    this.#write(recordKey, limit | (hasDisplaced ? hasDisplacedFlag : 0), this.clock.now());
+    this.#write(recordKey, limit, this.clock.now());
   }
 
   /** Returns the key's refusal of the last week, unless the key was written after it. */
   find(recordKey: BlobHash, writtenAt = 0): KeyRefusal | undefined {
     const slot = this.#read(recordKey);
-    if (!slot?.isOwn || slot.isOutdated || slot.at < writtenAt) return undefined;
+    if (slot === undefined || slot.isOutdated || slot.at < writtenAt) return undefined;
     return { kind: missLimitKinds[(slot.limit & kindMask) - 1], quotaLength: slot.limit >>> lengthShift, at: slot.at };
-  }
-
-  /** Whether another key may have taken the place of this one. */
-  mayHaveForgotten(recordKey: BlobHash): boolean {
-    return this.#read(recordKey)?.hasDisplaced === true;
   }
 
   /** Call this before a record is dropped, because `find` then no longer gets its time. */
   onDropped(recordKey: BlobHash, writtenAt: number): void {
     const slot = this.#read(recordKey);
-    if (slot?.isOwn && slot.at < writtenAt) this.#write(recordKey, slot.limit | isOutdatedFlag, slot.at);
+    if (slot !== undefined && slot.at < writtenAt) this.#write(recordKey, slot.limit | isOutdatedFlag, slot.at);
   }
 
-  /** Undefined if the key's slot is empty, or older than a week. */
+  /** Undefined if the key's slot is empty, belongs to another key, or is older than a week. */
   #read(recordKey: BlobHash) {
     const start = startOf(recordKey);
     const seconds = this.words[start + secondsAt]!;
@@ -67,14 +60,8 @@ export class RefusedKeys {
     const [limit, milliseconds] = [this.words[start + limitAt]!, this.words[start + millisecondsAt]!];
     const at = 1000 * (seconds >>> 0) + milliseconds;
     if (at <= this.clock.now() - deletedKeyMilliseconds) return undefined;
-    const isOwn = this.words[start + checkAt] === (highKey(recordKey) ^ limit ^ seconds ^ milliseconds);
-    return {
-      isOwn,
-      limit,
-      at,
-      hasDisplaced: (limit & hasDisplacedFlag) !== 0,
-      isOutdated: (limit & isOutdatedFlag) !== 0,
-    };
+    if (this.words[start + checkAt] !== (highKey(recordKey) ^ limit ^ seconds ^ milliseconds)) return undefined;
+    return { limit, at, isOutdated: (limit & isOutdatedFlag) !== 0 };
   }
 
   #write(recordKey: BlobHash, limit: number, at: number): void {

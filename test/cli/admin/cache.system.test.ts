@@ -275,7 +275,8 @@ it('names the limit that has refused an upload, and says what else a miss may me
   expect((await run(root, 'why', 'http/web/main', 'huge')).stdout).toMatch(/^limit .*--max-blob-size, now 512.0 KiB$/m);
   expect((await run(root, 'why', 'http/web', 'stored')).stderr).toContain('the whole path after /cache/');
   const { stdout, stderr } = await run(root, 'stats');
-  expect(stdout).toMatch(/QUOTA +REFUSED +DELETED.*\n +1 +3 +0% +33% +33% +0% +0% +33% +0 {2}http\/web$/m);
+  expect(stdout).toMatch(/QUOTA +DELETED.*\n +1 +3 +0% +33% +0% +0% +33% +0 {2}http\/web$/m);
+  expect(stderr).toContain('http/web: in 33% of the misses, the server had refused the upload');
   expect(stderr).toMatch(/UNKNOWN: .* after a crash/);
 
   const grants = [{ namespace: 'web/main', operations: ['read' as const] }];

@@ -34,11 +34,11 @@ it('keeps a refusal when an earlier record is dropped, but not when a later one 
   expect([refused.find(key), keys.causeOfAbsence(key)]).toEqual([undefined, 'evicted']);
 });
 
-it('does not call a key "never stored" whose refusal another has displaced', () => {
+it('forgets a refusal whose slot another has taken, and changes no other answer', () => {
   const { keys, refused } = open();
   refused.add(key, refusal);
   expect(keys.causeOfAbsence(rival)).toBe('never_stored');
-  for (let count = 0; count < 2; count++) refused.add(rival, { kind: undefined, quotaLength: 0 });
-  expect([refused.find(key), keys.causeOfAbsence(key)]).toEqual([undefined, 'unknown']);
+  refused.add(rival, { kind: undefined, quotaLength: 0 });
+  expect([refused.find(key), keys.causeOfAbsence(key)]).toEqual([undefined, 'never_stored']);
   expect(refused.find(rival)).toMatchObject({ kind: undefined });
 });
