@@ -72,7 +72,8 @@ export class EventClient {
   /**
    * Streams events. After a lost connection it resumes on any server, without a gap. Throws `out_of_range` if that is
    * impossible: the position is too old (events are kept for at least nine minutes), the server was restored, or the caller's
-   * namespaces have changed. Then start a new watch, and reload the current state in its `onStart`.
+   * namespaces have changed. A lost namespace may give `permission_denied` instead. Then start a new watch, and reload the
+   * current state in its `onStart`.
    */
   async *watch({ signal, onStart, ...options }: WatchOptions = {}): AsyncGenerator<ServerEvent> {
     const reconnection = new Reconnection(this.#deps, signal, Number.POSITIVE_INFINITY);

@@ -14,7 +14,7 @@ import { decodeFileRow, fileInfo, fileKeys } from '../../../names/file/file-rows
 import { placementKey } from '../../../store/replicated/placement/placement.js';
 import { toNodeMessage } from '../call/node-messages.js';
 import { toFileMessage, toTaskMessage } from './event-messages.js';
-import { type EventPosition, resumeTagAt } from './event-position.js';
+import { changeTagOf, checkLastChange, type EventPosition, stateTagAt } from './event-position.js';
 
 /** Largest event that a caller may send. */
 const eventBytesMax = 65_536;
@@ -33,6 +33,12 @@ const sentKey = 'cluster/event';
 /** Spans the rows of nodes, files and their versions. */
 const watched = { start: textKey('cluster/'), end: prefixRange(fileKeys.all()).end };
 
+export interface SourcedEvent {
+  readonly event: Event;
+  /** A file has changed without a new version. */
+  readonly mayBeMove: boolean;
+}
+
 /**
  * Yields all events after the position, including markers, which have no payload. Ends at the marker named `mark`, if
  * given. Throws `out_of_range` if the position is compacted, and `unavailable` if this node is partitioned.
@@ -42,19 +48,24 @@ export async function* eventsFrom(
   position: EventPosition,
   signal: AbortSignal,
   mark?: string,
-): AsyncGenerator<Event> {
+): AsyncGenerator<SourcedEvent> {
   const options = { from: position.revision, signal, endsWhenCutOff: true };
-  let { resumeTag } = position;
-  for await (const { revision, events } of deps.kv.watch(watched, options)) {
+  let { stateTag } = position;
+  let isFirst = true;
+  for await (const batch of deps.kv.watch(watched, options)) {
+    if (isFirst) checkLastChange(position, batch);
+    isFirst = false;
+    const { revision, events } = batch;
     if (events.some((change) => keyOf(change).startsWith(nodesPrefix)))
-      resumeTag = await resumeTagAt(deps.kv, revision, position.within);
+      stateTag = await stateTagAt(deps.kv, revision, position.within);
     const created = new Set(events.filter((change) => change.kind === 'put' && change.item.version === 1).map(keyOf));
     for (const [index, change] of events.entries()) {
       if (revision === position.revision && index <= position.index) continue;
-      const event = eventOf(deps, change, created);
+      const { event, mayBeMove = false } = eventOf(deps, change, created);
       if (event === undefined) continue;
       if (event.payload?.case === undefined && mark !== undefined && event.nodeId === mark) return;
-      yield create(EventSchema, { ...event, eventId: `${revision}.${index}`, resumeTag });
+      const [eventId, resumeTag] = [`${revision}.${index}`, stateTag + changeTagOf(change)];
+      yield { event: create(EventSchema, { ...event, eventId, resumeTag }), mayBeMove };
     }
   }
 }
@@ -88,16 +99,18 @@ export function streamEvent(change: 'started' | 'stopped', streamKey: string, no
 const utf8 = new TextDecoder();
 const keyOf = (change: KvEvent) => utf8.decode(change.kind === 'put' ? change.item.key : change.key);
 
-/** Undefined for changes that produce no event. `created` has the keys that the same transaction has created. */
+/** Some changes produce no event. `created` has the keys that the same transaction has created. */
 function eventOf(
   deps: EventSourceDeps,
   change: KvEvent,
   created: ReadonlySet<string>,
-): MessageInitShape<typeof EventSchema> | undefined {
+): { readonly event?: MessageInitShape<typeof EventSchema>; readonly mayBeMove?: boolean } {
   const key = keyOf(change);
-  if (key === sentKey) return change.kind === 'put' ? fromBinary(EventSchema, change.item.value) : undefined;
-  const { payload, time = deps.clock.now() } = describeChange(deps, key, change, created) ?? {};
-  return payload && { timestampMs: BigInt(time), payload };
+  if (key === sentKey) return change.kind === 'put' ? { event: fromBinary(EventSchema, change.item.value) } : {};
+  const { payload, time } = describeChange(deps, key, change, created) ?? {};
+  if (payload === undefined) return {};
+  const mayBeMove = payload.case === 'file' && change.kind === 'put' && time === undefined;
+  return { event: { timestampMs: BigInt(time ?? deps.clock.now()), payload }, mayBeMove };
 }
 
 /** `time` is undefined if no row records it. */

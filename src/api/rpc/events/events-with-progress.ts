@@ -31,8 +31,8 @@ export async function* eventsWithProgress(
   signal: AbortSignal,
   mark?: string,
 ): AsyncGenerator<EventOrProgress> {
-  const { revision, index, within, resumeTag } = position;
-  yield { afterEventId: index < 0 ? `${revision}` : `${revision}.${index}`, resumeTag };
+  const { revision, index, within, stateTag, changeTag } = position;
+  yield { afterEventId: index < 0 ? `${revision}` : `${revision}.${index}`, resumeTag: stateTag + changeTag };
   let cancel = () => {};
   // The delay is jittered: one watcher writes a marker first, and the others restart their timers when they see it.
   const markLater = () => {
@@ -45,11 +45,12 @@ export async function* eventsWithProgress(
   };
   markLater();
   try {
-    for await (const event of eventsFrom(deps, position, signal, mark)) {
+    for await (const sourced of eventsFrom(deps, position, signal, mark)) {
+      const { event } = sourced;
       if (JSON.stringify(deps.readable()) !== JSON.stringify(within))
         throw new CairnError('unavailable', "the caller's namespaces have changed");
       if (event.payload.case !== undefined) {
-        const visible = await visibleEvent(deps, within, event);
+        const visible = await visibleEvent(deps, within, sourced);
         if (visible !== undefined) yield { event: visible };
       } else if (event.nodeId === '') {
         markLater();

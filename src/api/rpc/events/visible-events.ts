@@ -5,7 +5,7 @@ import { errorCode } from '../../../base/errors.js';
 import { isWithin } from '../../../base/names/namespace.js';
 import { ChangeType, type Event, FileEventSchema } from '../../../gen/cairn/v1/event_service_pb.js';
 import { decodeFileRow, fileKeys } from '../../../names/file/file-rows.js';
-import type { EventSourceDeps } from './event-source.js';
+import type { EventSourceDeps, SourcedEvent } from './event-source.js';
 
 /**
  * Returns the event as the caller sees it, if at all. A file that has moved out of the caller's namespaces appears as deleted.
@@ -14,16 +14,16 @@ import type { EventSourceDeps } from './event-source.js';
 export async function visibleEvent(
   { kv }: Pick<EventSourceDeps, 'kv'>,
   within: readonly string[] | undefined,
-  event: Event,
+  { event, mayBeMove }: SourcedEvent,
 ): Promise<Event | undefined> {
   if (within === undefined) return event;
-  const { payload, eventId, nodeId } = event;
+  const { payload, eventId } = event;
   if (payload.case === 'stream') return isWithin(within, payload.value.streamKey) ? event : undefined;
   if (payload.case !== 'file' || payload.value.file === undefined) return undefined;
   const { fileId, name } = payload.value.file;
   if (name !== '' && isWithin(within, name)) return event;
-  // The event of a deletion has only the id. An update that a client has sent has moved nothing.
-  const mayHaveLeft = name === '' || (payload.value.type === ChangeType.UPDATED && nodeId === '');
+  // The event of a deletion has only the id.
+  const mayHaveLeft = name === '' || mayBeMove;
   const before = mayHaveLeft ? await nameBefore(kv, fileId, Number.parseInt(eventId, 10)) : undefined;
   if (before === undefined || !isWithin(within, before)) return undefined;
   if (name === '') return event;

@@ -1,10 +1,10 @@
 import { create } from '@bufbuild/protobuf';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { positionAfter } from '../../../../src/api/rpc/events/event-position.js';
-import { sendEvent, sendMark } from '../../../../src/api/rpc/events/event-source.js';
+import { sendEvent, sendMark, streamEvent } from '../../../../src/api/rpc/events/event-source.js';
 import { eventMarkMilliseconds, eventsWithProgress } from '../../../../src/api/rpc/events/events-with-progress.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { EventSchema } from '../../../../src/gen/cairn/v1/event_service_pb.js';
+import { type Event, EventSchema } from '../../../../src/gen/cairn/v1/event_service_pb.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import { seededRandom } from '../../../support/random.js';
 import { openMemoryKv } from '../../../support/retained.js';
@@ -56,4 +56,30 @@ it('ends when its caller gains a namespace, and cannot be resumed with its tag',
   expect(await positionAfter(deps, progress).catch(errorCode)).toBe('out_of_range');
   expect(await positionAfter(deps, { ...progress, resumeTag: '' })).toMatchObject({ within });
   await kv.close();
+});
+
+it.each([
+  { name: 'the same event', change: 'lost', want: 'resumed' },
+  { name: 'another event', change: 'other', want: 'out_of_range' },
+  { name: 'no event', change: undefined, want: 'out_of_range' },
+])('resumes only if the history has the last event, where it has $name', async ({ change, want }) => {
+  const never = new AbortController().signal;
+  async function history(streamKey: string | undefined) {
+    const kv = await openMemoryKv();
+    onTestFinished(() => kv.close());
+    const nodes = { find: () => undefined };
+    const deps = { kv, clock: new ManualClock(), random: seededRandom(1), nodes, readable: () => undefined };
+    const unwatched = { kind: 'put', key: Buffer.from('bucket/session'), value: Buffer.alloc(0) } as const;
+    await kv.txn({ success: [streamKey === undefined ? unwatched : streamEvent('started', streamKey, 1)] });
+    await kv.txn({ success: [streamEvent('started', 'resumed', 2)] });
+    return async (position: { afterEventId: string; resumeTag: string }): Promise<Event> => {
+      for await (const item of eventsWithProgress(deps, await positionAfter(deps, position), never))
+        if ('event' in item) return item.event;
+      throw new Error('the watch has ended');
+    };
+  }
+  const [original, restored] = [await history('lost'), await history(change)];
+  const { eventId, resumeTag } = await original({ afterEventId: '0.0', resumeTag: '' });
+  const keyOf = ({ payload }: Event) => payload.case === 'stream' && payload.value.streamKey;
+  expect(await restored({ afterEventId: eventId, resumeTag }).then(keyOf, errorCode)).toBe(want);
 });
