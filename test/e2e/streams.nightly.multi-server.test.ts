@@ -1,12 +1,13 @@
 // Live streams and numbered files on three servers, one of which is killed. Also plays a stream in a browser.
 
 import { type IncomingMessage, request } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { browserProgram, servePage, whileOpen } from '../support/browser.js';
-import { startCairnServer } from '../support/cairn-process.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
 import type { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
@@ -25,6 +26,34 @@ describe('three servers', () => {
     const first = group.urlOf(name)!;
     return connect([first, ...group.urls.filter((url) => url !== first)]);
   };
+
+  it('continue a stream through a server in maintenance, while the collector runs', async () => {
+    const client = connect(group.urlOf('master-2')!);
+    const cairn = (...args: string[]) => runCairn(args, { server: group.urlOf('master-2')! });
+    expect(await cairn('cluster', 'maintenance', 'master-2', 'on')).toMatchObject({ code: 0 });
+    let collections = 0;
+    const collecting = (async () => {
+      for (; collections < 10; collections++) await cairn('gc');
+    })();
+    let size = 0;
+    async function* lines() {
+      while (collections < 10) {
+        const line = `${size}\n`;
+        size += line.length;
+        yield line;
+        await sleep(20);
+      }
+    }
+    try {
+      const end = await (await client.streams()).publish('log', lines());
+      expect(end.size).toBe(size);
+    } finally {
+      await collecting;
+      await cairn('cluster', 'maintenance', 'master-2', 'off');
+      client.close();
+    }
+    await group.settled();
+  });
 
   it("continue a stream when the publisher's server dies, without disturbing readers", async () => {
     const clients = group.names.map(clientOf);

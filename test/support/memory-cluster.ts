@@ -66,7 +66,11 @@ export class MemoryCluster {
     this.names = names;
     this.placement = placement;
     this.kv = kv;
-    this.staleMarks = new StaleMarks({ kv, clock, map: { placementRevision: 0, onChange: () => () => {} } });
+    this.staleMarks = new StaleMarks({
+      kv,
+      clock,
+      map: { self: '', placementRevision: 0, isStale: () => false, onChange: () => () => {} },
+    });
     this.tombstones = new Tombstones({ kv, map: this.mapAt(''), random: seededRandom(1) });
     this.#clock = clock;
     for (const name of names) this.stores.set(name, openStore());

@@ -87,10 +87,17 @@ export async function storeRecords(
     tail: next,
     async commit(before) {
       const compares = [tailUnchanged({ tail, revision: before })];
-      const { succeeded, revision } = await retention.commitRoot(
-        () => stored.refuseDeleted(),
-        (writer) => writer.txn({ compares, success }),
-      );
+      const commitRoot = () =>
+        retention.commitRoot(
+          () => stored.refuseDeleted(),
+          (writer) => writer.txn({ compares, success }),
+        );
+      // To a publisher, `conflict` means that it was replaced. A piece that seems deleted only needs another write.
+      const { succeeded, revision } = await commitRoot().catch(async (error: unknown) => {
+        if (errorCode(error) !== 'conflict') throw error;
+        await stored.write(whole, { expect });
+        return commitRoot();
+      });
       if (!succeeded) return undefined;
       pieces.remember(tail.id, { ...piece, start: tail.end, marks: added }, bytes);
       if (earlier.replaced.length > 0) retention.release(piecesReferrer(earlier.replaced));

@@ -1,9 +1,11 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { FollowedRows } from '../../../src/meta/followed-rows.js';
 import { prefixRange } from '../../../src/meta/keys.js';
 import { streamNoSpaceRetryMilliseconds } from '../../../src/names/stream/live-streams.js';
 import { streamKeys } from '../../../src/names/stream/stream-rows.js';
+import { NewBlobs } from '../../../src/store/gc/new-blobs.js';
 import { liveStreamsSuite } from '../../conformance/live-streams.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryStore } from '../../support/memory-store.js';
@@ -40,6 +42,17 @@ it('drops an append whose caller leaves while it waits for another', async () =>
   await expect(second).rejects.toMatchObject({ code: 'canceled' });
   await first;
   expect((await streams.status(await streams.find('log'))).size).toBe(3);
+  await streams.close();
+});
+
+it('writes a piece again that was deleted before its commit', async () => {
+  const streams = await (await openRetained()).streamsOf('n0');
+  const refuseDeleted = vi.spyOn(NewBlobs.prototype, 'refuseDeleted');
+  const write = vi.spyOn(NewBlobs.prototype, 'write');
+  onTestFinished(() => void vi.restoreAllMocks());
+  refuseDeleted.mockRejectedValueOnce(new CairnError('conflict', 'deleted during the write'));
+  expect(await streams.append('log', [record('one')])).toMatchObject({ end: 3 });
+  expect(write).toHaveBeenCalledTimes(2);
   await streams.close();
 });
 

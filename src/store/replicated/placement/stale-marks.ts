@@ -25,7 +25,7 @@ export interface PartitionReplica {
 
 export interface StaleMarksDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  readonly map: Pick<ClusterMap, 'placementRevision' | 'onChange'>;
+  readonly map: Pick<ClusterMap, 'self' | 'placementRevision' | 'isStale' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
 }
 
@@ -36,7 +36,7 @@ export const unclaimedMark: Uint8Array = new Uint8Array(0);
 
 export class StaleMarks {
   readonly #kv: Pick<KvStore, 'txn'>;
-  readonly #map: Pick<ClusterMap, 'placementRevision' | 'onChange'>;
+  readonly #map: StaleMarksDeps['map'];
   readonly #clock: Pick<Clock, 'after'>;
   /** Marks that arrive during a write form the next batch, and fail with it. */
   readonly #batcher = new Batcher<() => readonly PartitionReplica[], void>({
@@ -61,7 +61,8 @@ export class StaleMarks {
   async #writeAll(waiting: readonly (() => readonly PartitionReplica[])[]): Promise<void> {
     for (let isDone = false; !isDone; ) {
       const { placementRevision } = this.#map;
-      const keys = [...new Set(waiting.flatMap((missed) => missed().map(staleMarkKey)))].map(textKey);
+      const replicas = waiting.flatMap((missed) => missed());
+      const keys = [...new Set(replicas.map(staleMarkKey))].map(textKey);
       isDone = true;
       // One compare is reserved for the placement.
       const countMax = metadataLimits.kvOperationsCountMax - 1;
@@ -73,11 +74,17 @@ export class StaleMarks {
           return write();
         });
       }
-      if (isDone) return;
-      const isNewer = () => this.#map.placementRevision !== placementRevision;
-      const onChange = (listener: () => void) => this.#map.onChange(listener);
-      await untilTrue(isNewer, onChange, this.#clock, clusterLimits.placementLagMilliseconds);
+      // Until its map has its own marks, this node would take its replica's lack of a blob for the cluster's.
+      const own = replicas.filter(({ nodeId }) => nodeId === this.#map.self);
+      if (isDone)
+        await this.#untilMap(() => own.every(({ nodeId, partition }) => this.#map.isStale(nodeId, partition)));
+      else await this.#untilMap(() => this.#map.placementRevision !== placementRevision);
     }
+  }
+
+  async #untilMap(isTrue: () => boolean): Promise<void> {
+    const onChange = (listener: () => void) => this.#map.onChange(listener);
+    await untilTrue(isTrue, onChange, this.#clock, clusterLimits.placementLagMilliseconds);
   }
 
   /** Returns false if the placement has changed. */

@@ -7,6 +7,7 @@ import { FollowedRows } from '../../../../src/meta/followed-rows.js';
 import { textKey } from '../../../../src/meta/keys.js';
 import { encodePlacement, placementKey } from '../../../../src/store/replicated/placement/placement.js';
 import { countStale, StaleMarks } from '../../../../src/store/replicated/placement/stale-marks.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
 it('a failed transaction fails all marks of its batch', async () => {
@@ -16,12 +17,31 @@ it('a failed transaction fails all marks of its batch', async () => {
         throw new CairnError('unavailable', 'there is no leader');
       },
     },
-    map: { placementRevision: 0, onChange: () => () => {} },
+    map: { self: '', placementRevision: 0, isStale: () => false, onChange: () => () => {} },
     clock: systemClock,
   });
   const marking = [0, 1, 2].map((partition) => staleMarks.mark(() => [{ nodeId: 'a', partition }]));
   const outcomes = await Promise.allSettled(marking);
   expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
+});
+
+it("waits until the node's map has its own mark, but not those of others", async () => {
+  const [clock, map] = [new ManualClock(), { isMarked: false, changed: () => {} }];
+  const onChange = (listener: () => void) => {
+    map.changed = listener;
+    return () => {};
+  };
+  const staleMarks = new StaleMarks({
+    kv: { txn: async () => ({ succeeded: true, revision: 1, results: [] }) },
+    map: { self: 'a', placementRevision: 0, isStale: () => map.isMarked, onChange },
+    clock,
+  });
+  await staleMarks.mark(() => [{ nodeId: 'b', partition: 0 }]);
+  const marking = staleMarks.mark(() => [{ nodeId: 'a', partition: 0 }]).then(() => map.isMarked);
+  await expect.poll(() => clock.waiting).toBe(1);
+  map.isMarked = true;
+  map.changed();
+  expect(await marking).toBe(true);
 });
 
 it('counts stale replicas and joining nodes, but not leaving nodes', async () => {
