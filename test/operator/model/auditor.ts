@@ -60,15 +60,18 @@ export class Auditor {
     const calls = outcomes.map(({ call }) => call);
     const orders = outcomes.length === 1 ? [outcomes] : [outcomes, outcomes.toReversed()];
     const start = this.allowingEviction(world.state, calls);
-    const states = orders.flatMap((order) =>
-      order.reduce((before, outcome) => before.flatMap((state) => this.#after(state, outcome, calls)), [start]),
-    );
+    const step = (before: State[], outcome: Outcome) => {
+      const after = before.flatMap((state) => this.#after(state, outcome, calls));
+      // A caller may also know what it could read between two calls.
+      for (const state of after) world.updateKnowledge(state);
+      return after;
+    };
+    const states = orders.flatMap((order) => order.reduce(step, [start]));
     const slots = [...new Set(calls.flatMap((call) => call.slots))];
     if (states.length === 0) throw new Error(`nothing explains this outcome in the state\n${describe(start, slots)}`);
     const before = world.state;
     await this.#adopt(states, slots, false);
     this.#checkQuotas(before);
-    for (const state of states) world.updateKnowledge(state);
     for (const { caller } of outcomes) this.checkResponses(caller);
   }
 
