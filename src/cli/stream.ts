@@ -48,7 +48,7 @@ export function addStreamCommand(program: Command): void {
   });
   const add = (name: string, help: CommandHelp) => addClientCommand(stream, name, help);
   const keyHelp = 'stream name';
-  const outageHelp = `Once begun, it waits up to ${formatDuration(outageSecondsMax)} for a server that is unavailable.`;
+  const outageHelp = `Once it has reached a server, it waits up to ${formatDuration(outageSecondsMax)} through an outage.`;
   add('publish', {
     summary: 'append input to a stream, creating it if needed',
     details: ['At the end of the input, ends the stream and prints its digest.', outageHelp],
@@ -227,12 +227,16 @@ async function removeMatching(
   for await (const status of streams.list({ prefix, signal })) {
     // A server before 0.10.0 does not say when a live stream was last written.
     if ((status.changedAt ?? status.stoppedAt ?? clock.now()) > latest) continue;
-    if (status.isLive && !abandoned) liveCount++;
-    else if (dryRun || (yes && (await removeIfUnchanged(streams, status, signal)))) await printRow(context, status);
-    else matchingCount++;
+    if (status.isLive && !abandoned) {
+      liveCount++;
+      continue;
+    }
+    matchingCount++;
+    if (dryRun || (yes && (await removeIfUnchanged(streams, status, signal)))) await printRow(context, status);
   }
   if (liveCount > 0)
     log(`skipped ${count(liveCount, 'live stream', 'live streams')}: --older-than with --abandoned deletes idle ones`);
+  if (matchingCount === 0) return log('no stream that you may read matches');
   if (yes || dryRun) return;
   const message = `this would permanently delete ${count(matchingCount, 'stream', 'streams')}: confirm with --yes`;
   throw new CairnError('failed_precondition', message);

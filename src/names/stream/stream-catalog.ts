@@ -264,7 +264,10 @@ export function noStream(key: string): CairnError {
 }
 
 export function takenOver(key: string): CairnError {
-  return new CairnError('conflict', `stream ${JSON.stringify(key)} was stopped or taken over by another publisher`);
+  return new CairnError(
+    'conflict',
+    `stream ${JSON.stringify(key)} was stopped, deleted or taken over by another publisher`,
+  );
 }
 
 function checkStreamKey(key: string): void {

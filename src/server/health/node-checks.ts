@@ -128,7 +128,8 @@ export function diskSpaceCheck(
 
 const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
   failure: 'fix the cause; eviction resumes automatically',
-  names: 'delete names or abort unfinished uploads (`cairn du` shows both), or raise --cache or --max-size',
+  names:
+    'delete names or abort unfinished uploads (`cairn du` shows both), lower the quotas that reserve space, or raise --cache or --max-size',
   compaction: 'see the task store-upkeep in `cairn status --tasks`, and check the free space of the disk',
   unclassified: unclassifiedRemedy,
   leases:

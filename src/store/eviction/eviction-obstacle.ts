@@ -27,7 +27,7 @@ export function describeObstacle(obstacle: Obstacle): string {
     case 'failure':
       return `the cache is full, and eviction is failing: ${obstacle.error.message}`;
     case 'names':
-      return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} cannot be evicted, because files, trees or other names reference them; "cairn cache save" stores directories that can be evicted`;
+      return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} cannot be evicted, because files, trees or other names reference them, or quotas reserve them; "cairn cache save" stores directories that can be evicted`;
     case 'unclassified':
       return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} are unclassified blobs of Cairn 0.2.0`;
     case 'leases':
