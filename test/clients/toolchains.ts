@@ -1,7 +1,7 @@
 // Toolchains of other languages, and builds of the client programs in this directory.
 
 import { type ExecFileOptions, execFile, spawnSync } from 'node:child_process';
-import { copyFile, mkdir } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { projectRoot } from '../support/project-root.js';
@@ -50,8 +50,9 @@ export async function goProgram(name: string, goPackage: string): Promise<string
 export async function npmTools(): Promise<string> {
   const directory = join(madeDirectory, 'tools');
   await mkdir(directory, { recursive: true });
-  await copyFile(join(clientsDirectory, 'tools/package.json'), join(directory, 'package.json'));
-  await run('npm', ['install', '--prefix', directory, '--ignore-scripts', '--no-audit', '--no-fund']);
+  const install = 'cp "$1" "$0" && npm install --prefix "$0" --ignore-scripts --no-audit --no-fund';
+  // Several test files call this at once.
+  await run('flock', [directory, 'sh', '-c', install, directory, join(clientsDirectory, 'tools/package.json')]);
   return join(directory, 'node_modules');
 }
 

@@ -542,6 +542,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
       run('bash', strict, exampleWith(text, 'docs/operating/backup.md').replaceAll('/backup/cairn', '/tmp/backup'));
     await run('bash', strict, 'printf hello | cairn put -');
     expect(await withRepository('cairn backup')).toMatch(/^(1\t\S+Z\t\d+\t\S+\n){2}(\w+\t.+\n)+/);
+    await withRepository('--take-back');
     await server.stop();
     await bash('cairn fsck', 'docs/operating/integrity.md');
     await rm(store, { recursive: true });
