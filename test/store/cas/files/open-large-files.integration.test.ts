@@ -32,20 +32,24 @@ class WatchedFiles {
   readonly paths: string[] = [];
   /** The number of times a large blob's file was opened for reading. */
   opened = 0;
+  /** Those that are open for reading. The store also opens such a file at any time, to sync it. */
+  large = 0;
 
   readonly fs: FileSystem = {
     ...nodeFileSystem,
     create: async (path) => this.#watched(await nodeFileSystem.create(path)),
     open: async (path, mode) => {
       const file = await nodeFileSystem.open(path, mode);
-      if (file !== undefined && mode === 'read' && isLarge(path)) this.opened++;
-      return file && this.#watched(file);
+      const isCounted = file !== undefined && mode === 'read' && isLarge(path);
+      if (isCounted) this.opened++;
+      return file && this.#watched(file, isCounted);
     },
   };
 
-  #watched(file: OpenFile): OpenFile {
+  #watched(file: OpenFile, isCounted = false): OpenFile {
     const { paths } = this;
     paths.push(file.path);
+    if (isCounted) this.large++;
     let isOpen = true;
     return {
       path: file.path,
@@ -56,16 +60,13 @@ class WatchedFiles {
       write: (pieces, position) => file.write(pieces, position),
       truncate: (length) => file.truncate(length),
       sync: () => file.sync(),
-      async close() {
+      close: async () => {
+        if (isOpen && isCounted) this.large--;
         if (isOpen) paths.splice(paths.indexOf(file.path), 1);
         isOpen = false;
         await file.close();
       },
     };
-  }
-
-  get large(): number {
-    return this.paths.filter(isLarge).length;
   }
 }
 
