@@ -37,7 +37,8 @@ export function membersOf(node: RaftNode): Members {
       const progress = duplicates.length > 1 ? await node.requests.progress() : [];
       const matchOf = ({ id }: Member) => progress.find((each) => each.id === id)?.matchIndex ?? 0;
       const member = duplicates.sort((a, b) => matchOf(a) - matchOf(b))[0] ?? find(name);
-      if (`${node.group?.configuration.voters}` === `${member.id}`)
+      const voters = node.group?.configuration.voters ?? [];
+      if (voters.length === 1 && voters[0] === member.id)
         throw new CairnError('invalid_argument', `${name} is the only voter, so it cannot leave the group`);
       return listed(await node.requests.changeMembers([{ kind: 'remove', member }]));
     },

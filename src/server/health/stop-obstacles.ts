@@ -76,7 +76,7 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
  */
 export function removalObstacle({ map, voters = [], responds, votes }: StopView, nodeId: string): string | undefined {
   // The group itself refuses to remove its last voter.
-  if (`${voters}` === nodeId) return undefined;
+  if (voters.length === 1 && voters[0] === nodeId) return undefined;
   const remaining = voters.includes(nodeId) ? voters.toSpliced(voters.indexOf(nodeId), 1) : voters;
   const unavailable = remaining.filter((name) => !votes(name));
   if (remaining !== voters && 2 * unavailable.length >= remaining.length)
