@@ -23,7 +23,8 @@ it('names a missing certificate during a slow start, without a stack', async () 
   expect(warn.mock.calls).toEqual([[{ reason: expect.stringContaining('absent.pem') }, expect.any(String)]]);
 });
 
-it('tells a scraper that the server is starting, and refuses the metrics to other callers', async () => {
+/** Returns the URL of a server that is still starting. */
+async function startingServer(): Promise<string> {
   const [clock, [port]] = [new ManualClock(), await freePorts(1)];
   const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: port! }];
   const config = { listen, tls: undefined, allowedHosts: [], corsOrigins: [] };
@@ -31,20 +32,18 @@ it('tells a scraper that the server is starting, and refuses the metrics to othe
   onTestFinished(() => listeners.close());
   listeners.openLater();
   clock.advance(startingListenMilliseconds);
-  const read = (accept: string) => fetch(`http://127.0.0.1:${port}/metrics`, { headers: { accept } });
+  return `http://127.0.0.1:${port}`;
+}
+
+it('tells a scraper that the server is starting, and refuses the metrics to other callers', async () => {
+  const url = await startingServer();
+  const read = (accept: string) => fetch(`${url}/metrics`, { headers: { accept } });
   await expect.poll(async () => (await read('text/plain;version=0.0.4')).text()).toContain('code="starting"');
   expect((await read('*/*')).status).toBe(503);
 });
 
 it('tells a gRPC client that the server is starting', async () => {
-  const [clock, [port]] = [new ManualClock(), await freePorts(1)];
-  const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: port! }];
-  const config = { listen, tls: undefined, allowedHosts: [], corsOrigins: [] };
-  const listeners = new StartupListeners({ config, clock, logger: createLogger('silent') });
-  onTestFinished(() => listeners.close());
-  listeners.openLater();
-  clock.advance(startingListenMilliseconds);
-  const url = `http://127.0.0.1:${port}`;
+  const url = await startingServer();
   await expect.poll(async () => (await fetch(`${url}/livez`)).status).toBe(200);
   const client = connect(url, { retryCount: 0 });
   onTestFinished(() => client.close());
