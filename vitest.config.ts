@@ -6,11 +6,11 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
 import { progressReporter } from './test/ci/progress-reporter.js';
 import { coreFiles, type Tier } from './test/ci/tiers.js';
 import { reportWriter } from './test/ci/vitest-report.js';
-import { cheapPasswords } from './test/support/cheap-passwords.js';
-import { compiledSource } from './test/support/compiled-source.js';
-import { LongestFirst } from './test/support/longest-first.js';
-import { recyclingPool } from './test/support/recycling-pool.js';
-import { compileCache, testProcessFlags } from './test/support/v8-flags.js';
+import { cheapPasswords } from './test/support/runner/cheap-passwords.js';
+import { compiledSource } from './test/support/runner/compiled-source.js';
+import { LongestFirst } from './test/support/runner/longest-first.js';
+import { recyclingPool } from './test/support/runner/recycling-pool.js';
+import { compileCache, testProcessFlags } from './test/support/runner/v8-flags.js';
 
 // With this variable, every start of Node loads those certificates, and the tests start Node a thousand times.
 // Only npm gets it back, from `run` in test/clients/toolchains.ts, because its registry may need them.
@@ -53,7 +53,11 @@ function project(tier: Tier, groupOrder: number, part?: 'nightly' | 'core'): Tes
       // Servers that compete for the processors miss their heartbeats and elect new leaders. The soak wants such chances.
       ...(tier === 'multi-server' && process.env.CAIRN_SECONDS === undefined && { maxWorkers: multiServerFiles }),
       tags,
-      setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts', 'test/support/watch-buffers.ts'],
+      setupFiles: [
+        'test/support/runner/equal-bytes.ts',
+        'test/support/runner/watch-tests.ts',
+        'test/support/runner/watch-buffers.ts',
+      ],
       testTimeout: timeout,
       hookTimeout: timeout,
       expect: {
@@ -82,7 +86,7 @@ export default defineConfig({
     reporters: report === undefined ? ['minimal', progressReporter()] : ['default', reportWriter(report)],
     silent: 'passed-only',
     sequence: { sequencer: LongestFirst },
-    globalSetup: ['test/support/bundle-command.ts'],
+    globalSetup: ['test/support/runner/bundle-command.ts'],
     tags,
     projects: [
       project('unit', 0),

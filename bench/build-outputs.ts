@@ -2,7 +2,7 @@
 
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { nodeCodePath } from '../test/support/node-code.js';
+import { nodeCodePath } from '../test/support/content/node-code.js';
 import { type GrpcCall, grpcCall } from './grpc-load.js';
 import { byteStreamWrite, type Sha256Digest, writeMessages } from './peers/remote-execution.js';
 

@@ -2,7 +2,7 @@
 // popular, and some lookups follow a change, which gives the target a new action and new outputs.
 
 import { createHash } from 'node:crypto';
-import { seededRandom } from '../test/support/random.js';
+import { seededRandom } from '../test/support/simulation/random.js';
 import { nodeExecutable } from './build-outputs.js';
 import type { Sha256Digest } from './peers/remote-execution.js';
 

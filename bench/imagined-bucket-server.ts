@@ -13,7 +13,7 @@ import { PostgresKv } from '../src/meta/postgres/postgres-kv.js';
 import { encodeObjectRow, objectKey } from '../src/store/bucket/format/commit-log-rows.js';
 import { logFolder, logName } from '../src/store/bucket/format/log-names.js';
 import { encodeLogObject } from '../src/store/bucket/format/log-object.js';
-import { MemoryObjectStore } from '../test/support/memory-object-store.js';
+import { MemoryObjectStore } from '../test/support/bucket/memory-object-store.js';
 import { untilTaskRests } from './server-tasks.js';
 
 // Only the built server finds its package's files.

@@ -6,7 +6,7 @@ import { connect } from '../src/client/client.js';
 import { textKey } from '../src/meta/keys.js';
 import type { KvStore } from '../src/meta/kv.js';
 import { decodePlacement, placementKey } from '../src/store/replicated/placement/placement.js';
-import { freePorts } from '../test/support/free-ports.js';
+import { freePorts } from '../test/support/network/free-ports.js';
 import { type ServerProcess, spawnCairn } from './processes.js';
 
 export interface MetadataServer {

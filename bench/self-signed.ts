@@ -2,7 +2,7 @@
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { newKeys, signCertificate } from '../test/support/x509.js';
+import { newKeys, signCertificate } from '../test/support/network/x509.js';
 
 /** Paths of PEM files. */
 export interface Certificate {

@@ -6,7 +6,7 @@ import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { freePorts } from '../../test/support/free-ports.js';
+import { freePorts } from '../../test/support/network/free-ports.js';
 import { concurrently } from '../harness.js';
 import { cairn } from '../processes.js';
 import type { Tool } from './trace.js';

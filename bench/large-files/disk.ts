@@ -3,7 +3,7 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { mib } from '../../src/base/units.js';
-import { makeSmallDisk, type SmallDisk, smallDisks } from '../../test/support/small-disk.js';
+import { makeSmallDisk, type SmallDisk, smallDisks } from '../../test/support/disk/small-disk.js';
 import { curl } from '../load.js';
 import { counterOf, type ServerProcess, spawnCairn } from '../processes.js';
 import { formatBudget, formatLimit, formatNumber } from '../report.js';

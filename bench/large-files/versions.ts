@@ -4,7 +4,7 @@
 import { mkdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { mib } from '../../src/base/units.js';
-import { type EditedContent, writeVersions } from '../../test/support/delta-shapes.js';
+import { type EditedContent, writeVersions } from '../../test/support/content/delta-shapes.js';
 import { bytesIn } from '../less-data/corpus.js';
 import { cairn, spawnCairn } from '../processes.js';
 import { describeMissing, missingPrograms, type Program } from '../programs.js';

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../test/support/free-ports.js';
+import { freePorts } from '../../test/support/network/free-ports.js';
 import { cairn, type ServerProcess, spawnCairn, spawnPeer } from '../processes.js';
 import { defaultThreads } from '../servers.js';
 import type { Link } from './link.js';

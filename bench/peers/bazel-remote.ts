@@ -3,7 +3,7 @@
 // turns it on: that is its faster setting for the random bytes that most scenarios use.
 
 import { mkdir } from 'node:fs/promises';
-import { freePorts } from '../../test/support/free-ports.js';
+import { freePorts } from '../../test/support/network/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
 
 export interface BazelRemote extends ServerProcess {

@@ -3,8 +3,8 @@
 import { randomInt } from 'node:crypto';
 import { Agent, type OutgoingHttpHeaders, request } from 'node:http';
 import aws4 from 'aws4';
-import { freePorts } from '../../test/support/free-ports.js';
-import { startMinio } from '../../test/support/minio.js';
+import { startMinio } from '../../test/support/bucket/minio.js';
+import { freePorts } from '../../test/support/network/free-ports.js';
 import { seaweedPortsCount, seaweedServer } from '../../tools/processes/engine-processes.js';
 import { closeAll, type Measured } from '../processes.js';
 import { findProgram } from '../programs.js';

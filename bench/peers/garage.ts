@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../test/support/free-ports.js';
+import { freePorts } from '../../test/support/network/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
 
 const hex = (bytes: number) => randomBytes(bytes).toString('hex');

@@ -3,7 +3,7 @@
 
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../test/support/free-ports.js';
+import { freePorts } from '../../test/support/network/free-ports.js';
 import { type ServerProcess, spawnPeer } from '../processes.js';
 import type { Certificate } from '../self-signed.js';
 

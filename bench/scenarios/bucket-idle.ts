@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { postgresPrograms, startPostgres } from '../../test/support/postgres.js';
+import { postgresPrograms, startPostgres } from '../../test/support/metadata/postgres.js';
 import { longestTurn, spawnMetered } from '../longest-turn.js';
 import { processorSeconds } from '../processes.js';
 import { describeMissing } from '../programs.js';

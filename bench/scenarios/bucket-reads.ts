@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../test/support/free-ports.js';
+import { freePorts } from '../../test/support/network/free-ports.js';
 import { seaweedPortsCount, seaweedServer, seaweedVariables } from '../../tools/processes/engine-processes.js';
 import { type BigBlob, makeBigBlob, writeDurably } from '../big-blob.js';
 import type { Effort, Subject } from '../harness.js';

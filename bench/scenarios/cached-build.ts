@@ -9,7 +9,7 @@ import {
   grpcCache,
   printSlice,
   remoteHits,
-} from '../../test/support/bazel-workspace.js';
+} from '../../test/support/build-caches/bazel-workspace.js';
 import type { Effort, Scenario, Subject } from '../harness.js';
 import { spawnBazelRemote } from '../peers/bazel-remote.js';
 import { closeAll, type ServerProcess } from '../processes.js';

@@ -9,7 +9,7 @@ import { EtcdKv } from '../../src/meta/etcd/etcd-kv.js';
 import { textKey } from '../../src/meta/keys.js';
 import type { KvStore, ReadOptions } from '../../src/meta/kv.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { etcdProgram, startEtcd } from '../../test/support/etcd.js';
+import { etcdProgram, startEtcd } from '../../test/support/metadata/etcd.js';
 import { concurrently, type Scenario, type Subject } from '../harness.js';
 import { leaderOf, type MetadataServer, startGroup, startServer } from '../metadata-servers.js';
 import type { Measured } from '../processes.js';

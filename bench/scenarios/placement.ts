@@ -5,7 +5,7 @@ import { nextPlacement } from '../../src/store/replicated/placement/next-placeme
 import type { Placement } from '../../src/store/replicated/placement/placement.js';
 import { firstPlacement } from '../../src/store/replicated/placement/placement-events.js';
 import type { DataNode, PlacementTarget } from '../../src/store/replicated/placement/placement-target.js';
-import { type SeededRandom, seededRandom } from '../../test/support/random.js';
+import { type SeededRandom, seededRandom } from '../../test/support/simulation/random.js';
 
 const replicationFactor = 3;
 /** For the comparison with copyset replication: the number of copysets that each node belongs to. */

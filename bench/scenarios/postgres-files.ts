@@ -2,7 +2,7 @@
 
 import { randomBytes, randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { type Postgres, postgresPrograms, startPostgres } from '../../test/support/postgres.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../../test/support/metadata/postgres.js';
 import { concurrently, type Effort, measure, type Subject } from '../harness.js';
 import { formRequest, openConnections } from '../http1-client.js';
 import { closeAll, type ServerProcess, spawnCairn } from '../processes.js';

@@ -7,7 +7,7 @@ import {
   bazelProgram,
   grpcCache,
   remoteHits,
-} from '../../test/support/bazel-workspace.js';
+} from '../../test/support/build-caches/bazel-workspace.js';
 import type { Effort, Subject } from '../harness.js';
 import { startLatencyProxy } from '../latency-proxy.js';
 import { Link } from '../less-data/link.js';

@@ -8,8 +8,8 @@ import { metadataLimits } from '../../src/base/limits/metadata.js';
 import { systemRandom } from '../../src/base/random.js';
 import { textKey } from '../../src/meta/keys.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
-import { ManualClock } from '../support/manual-clock.js';
-import { openMemoryKv } from '../support/retained.js';
+import { openMemoryKv } from '../support/servers/retained.js';
+import { ManualClock } from '../support/time/manual-clock.js';
 
 async function start() {
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];

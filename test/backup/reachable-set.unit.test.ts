@@ -4,7 +4,7 @@ import { type BlobHash, hashesEqual } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { dataKinds as kinds } from '../../src/server/data-kinds.js';
 import { describeRoot } from '../../src/store/gc/root.js';
-import { openOriginal } from '../support/backups.js';
+import { openOriginal } from '../support/stores/backups.js';
 
 it('finds each root that needs a lost blob, and no other', async () => {
   const { files, plain: store, kv } = await openOriginal();

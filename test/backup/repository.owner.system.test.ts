@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { runCairn } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
-import { serve } from '../support/served.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { serve } from '../support/servers/served.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 it('takes the backups of a server that was restored from it, but of no other server', () =>
   withDirectory(async (directory) => {

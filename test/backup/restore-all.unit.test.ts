@@ -7,10 +7,10 @@ import { nodesOf } from '../../src/format/tree/node-source.js';
 import { decodeNode } from '../../src/format/tree/tree-node.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
-import { backUp, contentsOf, openOriginal, openRepositoryIn, restored } from '../support/backups.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { seededRandom } from '../support/random.js';
-import { openMemoryKv } from '../support/retained.js';
+import { openMemoryKv } from '../support/servers/retained.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { backUp, contentsOf, openOriginal, openRepositoryIn, restored } from '../support/stores/backups.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 it.each([0, 100])('restores no other blob in place of a lost node, with %i standalone blobs', async (count) => {
   const [original, repository, random] = [await openOriginal(), await openRepositoryIn(), seededRandom(1)];

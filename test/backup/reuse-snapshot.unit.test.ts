@@ -7,7 +7,14 @@ import type { BackupSource } from '../../src/backup/take-backup.js';
 import { CairnError } from '../../src/base/errors.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { keyText, textKey } from '../../src/meta/keys.js';
-import { backUp, contentsOf, type Original, openOriginal, openRepositoryIn, restored } from '../support/backups.js';
+import {
+  backUp,
+  contentsOf,
+  type Original,
+  openOriginal,
+  openRepositoryIn,
+  restored,
+} from '../support/stores/backups.js';
 
 const [alone, chunk] = [Buffer.from('alone'), Buffer.from('chunk')];
 

@@ -3,8 +3,8 @@
 import { expect, it } from 'vitest';
 import { nextShare, shareBytes } from '../../src/backup/scrub-share.js';
 import type { Digest } from '../../src/base/digest.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { openMemoryKv } from '../support/retained.js';
+import { openMemoryKv } from '../support/servers/retained.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 it.each([
   { mib: 2048, hours: 0, want: 4 },

@@ -6,10 +6,10 @@ import { treeBlobs } from '../../src/format/tree/tree-blobs.js';
 import type { TreeItem } from '../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../src/format/tree/tree-reader.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
-import { backUp, openOriginal, openRepositoryIn, restored } from '../support/backups.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { seededRandom } from '../support/random.js';
-import { openMemoryKv } from '../support/retained.js';
+import { openMemoryKv } from '../support/servers/retained.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { backUp, openOriginal, openRepositoryIn, restored } from '../support/stores/backups.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 /** A repository with one snapshot. `saved` has each list that it would have written. */
 async function backUpOnce() {

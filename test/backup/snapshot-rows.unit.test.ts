@@ -2,10 +2,10 @@ import { expect } from 'vitest';
 import { encodePage, pagesOf } from '../../src/backup/metadata-pages.js';
 import { SnapshotRows } from '../../src/backup/snapshot-rows.js';
 import { everyKey, textKey } from '../../src/meta/keys.js';
-import { itRandom } from '../support/it-random.js';
-import { MemoryStore } from '../support/memory-store.js';
-import type { SeededRandom } from '../support/random.js';
-import { openMemoryKv } from '../support/retained.js';
+import { openMemoryKv } from '../support/servers/retained.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 const randomKey = (random: SeededRandom) => textKey(String(random.below(3000)));
 

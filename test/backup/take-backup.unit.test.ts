@@ -7,6 +7,8 @@ import { CairnError } from '../../src/base/errors.js';
 import { buildTree } from '../../src/format/tree/build-tree.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { encodeAlias, encodeTarget } from '../../src/names/cache-key/target.js';
+import { file } from '../support/content/trees.js';
+import { seededRandom } from '../support/simulation/random.js';
 import {
   backUp,
   contentsOf,
@@ -15,9 +17,7 @@ import {
   openRepositoryIn,
   restored,
   restoreInto,
-} from '../support/backups.js';
-import { seededRandom } from '../support/random.js';
-import { file } from '../support/trees.js';
+} from '../support/stores/backups.js';
 
 const present = async () => {};
 

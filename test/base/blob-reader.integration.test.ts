@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { mib } from '../../src/base/units.js';
 import { connect, storeFiles, uploadToLink } from '../../src/client/browser.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { startTeams, type Teams } from '../support/teams.js';
+import { startTeams, type Teams } from '../support/access/teams.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('changed-files');
 let teams: Teams;

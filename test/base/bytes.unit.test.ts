@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { concatBytes } from '../../src/base/bytes.js';
-import { itRandom } from '../support/it-random.js';
-import { randomSplit } from '../support/random.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { randomSplit } from '../support/simulation/random.js';
 
 describe('concatBytes', () => {
   it('returns an empty array for no pieces', () => {

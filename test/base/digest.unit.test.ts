@@ -16,7 +16,7 @@ import {
 } from '../../src/base/digest.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom } from '../support/simulation/it-random.js';
 
 const hex = 'af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262';
 const invalid = expect.objectContaining({ code: 'invalid_argument' });

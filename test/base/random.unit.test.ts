@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { systemRandom, uniqueName } from '../../src/base/random.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 describe('systemRandom', () => {
   it.each([0, 1, 16, 1000, 65_536])('gives %d bytes', (count) => {

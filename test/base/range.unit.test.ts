@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
 import { type ByteRange, resolveRange } from '../../src/base/range.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 type Size = number | bigint;
 

@@ -4,9 +4,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import * as browser from '../../src/client/browser.js';
 import { type CairnClient, connect, type FileClient } from '../../src/client/client.js';
-import { runCairn } from '../support/cairn-process.js';
-import { type CallOptions, FileServer } from '../support/file-server.js';
-import { type FormFile, formHeaders, formOf } from '../support/multipart.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { type FormFile, formHeaders, formOf } from '../support/protocols/multipart.js';
+import { type CallOptions, FileServer } from '../support/servers/file-server.js';
 
 let server: FileServer;
 let client: CairnClient;

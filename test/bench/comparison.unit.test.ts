@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { drawChart } from '../../bench/chart.js';
 import { compareWithPeers, formatComparison } from '../../bench/comparison.js';
 import { chartFile, resultsFile } from '../../bench/report.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
 
 const recorded = compareWithPeers(readProjectFile(resultsFile));
 

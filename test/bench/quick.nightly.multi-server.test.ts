@@ -3,9 +3,9 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { bundledCairn } from '../support/cairn-process.js';
-import { projectRoot } from '../support/project-root.js';
-import { quickNode } from '../support/v8-flags.js';
+import { bundledCairn } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { quickNode } from '../support/runner/v8-flags.js';
 
 // It starts the servers of all scenarios, while other test files run.
 it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { summarize } from '../../bench/summary.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
 
 const results = readProjectFile('bench/RESULTS.md');
 

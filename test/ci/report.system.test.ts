@@ -4,16 +4,22 @@ import { execFile } from 'node:child_process';
 import { cp, mkdir, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { withDirectory } from '../support/local-store.js';
-import { projectRoot } from '../support/project-root.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { withDirectory } from '../support/stores/local-store.js';
 import { failedSeedLines } from './soak-plan.js';
 import { parseTestList } from './test-lists.js';
 import { judge } from './verdict.js';
 import { readReport } from './vitest-report.js';
 
-const support = ['it-random', 'project-root', 'random', 'server-defaults', 'shared', 'watch-tests', 'watchdog'].map(
-  (name) => `support/${name}.ts`,
-);
+const support = [
+  'simulation/it-random',
+  'simulation/random',
+  'servers/server-defaults',
+  'runner/project-root',
+  'runner/shared',
+  'runner/watch-tests',
+  'runner/watchdog',
+].map((name) => `support/${name}.ts`);
 const imports = "import { it } from 'vitest'; import { itRandom } from './support/it-random.js';\n";
 
 /** Runs one test file. */
@@ -23,7 +29,7 @@ function runVitest(code: string, { seeds = '', env = {} } = {}) {
     await symlink(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
     for (const path of [...support, 'ci/test-lists.ts', 'ci/tiers.ts', 'ci/vitest-report.ts'])
       await cp(join(projectRoot, 'test', path), join(root, 'test', path));
-    const test = { setupFiles: ['test/support/watch-tests.ts'], tags: [{ name: 'random' }], cache: false };
+    const test = { setupFiles: ['test/support/runner/watch-tests.ts'], tags: [{ name: 'random' }], cache: false };
     const config = `import { reportWriter } from './test/ci/vitest-report.ts';
       export default { test: { ...${JSON.stringify(test)}, reporters: [reportWriter('report.json')] } };`;
     await writeFile(join(root, 'vitest.config.mjs'), config);

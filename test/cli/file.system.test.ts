@@ -8,9 +8,9 @@ import { formatHash } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const directory = suiteDirectory('file');
 let server: CairnServerProcess;

@@ -7,6 +7,8 @@ import { commandLimits } from '../../src/base/limits/command.js';
 import type { TransferCounts } from '../../src/cli/delta/transfer-meter.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { type CuttingProxy, startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { flipInSevens } from '../support/network/flip-in-sevens.js';
 import {
   bundledCairn,
   type CairnServerProcess,
@@ -14,11 +16,9 @@ import {
   runCairn,
   spawnCairn,
   startCairnServer,
-} from '../support/cairn-process.js';
-import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
-import { flipInSevens } from '../support/flip-in-sevens.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+} from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 /** Larger than one range request. */
 const bytes = seededRandom(3).bytes(9_000_000);

@@ -2,9 +2,14 @@ import { chmodSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:f
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
-import { type CairnServerProcess, type RunOptions, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { silentUrl } from '../support/silent-address.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { silentUrl } from '../support/network/silent-address.js';
+import {
+  type CairnServerProcess,
+  type RunOptions,
+  runCairn,
+  startCairnServer,
+} from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const password = 'correct horse';
 const work = suiteDirectory('login');

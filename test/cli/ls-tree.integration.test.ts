@@ -3,9 +3,9 @@ import { formatHash } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('ls');
 let server: CairnServerProcess;

@@ -6,10 +6,16 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, finished, runCairn, spawnCairn, startCairnServer } from '../support/cairn-process.js';
-import { seededRandom } from '../support/random.js';
-import { silentUrl } from '../support/silent-address.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { silentUrl } from '../support/network/silent-address.js';
+import {
+  type CairnServerProcess,
+  finished,
+  runCairn,
+  spawnCairn,
+  startCairnServer,
+} from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const directory = suiteDirectory('cli');
 let server: CairnServerProcess;

@@ -4,10 +4,16 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, finished, runCairn, spawnCairn, startCairnServer } from '../support/cairn-process.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import {
+  type CairnServerProcess,
+  finished,
+  runCairn,
+  spawnCairn,
+  startCairnServer,
+} from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const directory = suiteDirectory('put-test');
 let server: CairnServerProcess;

@@ -2,9 +2,15 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
-import { type CairnServerProcess, finished, runCairn, spawnCairn, startCairnServer } from '../support/cairn-process.js';
-import { silentUrl } from '../support/silent-address.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { silentUrl } from '../support/network/silent-address.js';
+import {
+  type CairnServerProcess,
+  finished,
+  runCairn,
+  spawnCairn,
+  startCairnServer,
+} from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const work = suiteDirectory('stream');
 let server: CairnServerProcess;

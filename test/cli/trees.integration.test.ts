@@ -5,7 +5,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 
 let directory: string;
 let work: string;

@@ -6,10 +6,10 @@ import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { type CuttingProxy, startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const bytes = seededRandom(8).bytes(2_500_000);
 const name = formatHash(digestBlob(bytes).hash);

@@ -6,9 +6,9 @@ import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as browser from '../../src/client/browser.js';
 import { type CairnClient, connect, digestBlob, FileClient, formatHash } from '../../src/client/client.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { type Served, serve } from '../support/served.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { type Served, serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 let served: Served;
 let client: CairnClient;

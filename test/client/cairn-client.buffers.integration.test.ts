@@ -7,10 +7,10 @@ import { clientLimits } from '../../src/base/limits/client.js';
 import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { freedAfterUse } from '../../src/client/local/freed-after-use.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { seededRandom } from '../support/random.js';
-import { textBytes, withInsertion } from '../support/text-bytes.js';
-import { startTestServer, testDirectory } from '../support/tiers.js';
+import { textBytes, withInsertion } from '../support/content/text-bytes.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { startTestServer, testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const random = seededRandom(1);
 const content = Buffer.concat([random.bytes(5_000_000), textBytes(random, 2_000_000)]);

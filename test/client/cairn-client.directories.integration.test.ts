@@ -5,10 +5,10 @@ import { mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { type CairnClient, connect, digestBlob, formatDigest, formatHash } from '../../src/client/client.js';
-import { password } from '../support/accounts.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { snapshot } from '../support/file-tree.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { password } from '../support/access/accounts.js';
+import { snapshot } from '../support/disk/file-tree.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const work = suiteDirectory('library');
 let server: CairnServerProcess;

@@ -7,8 +7,8 @@ import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { codeOf } from '../conformance/blob-store-kit.js';
-import { seededRandom } from '../support/random.js';
-import { type Served, serve, WatchedStore } from '../support/served.js';
+import { type Served, serve, WatchedStore } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 let store: WatchedStore;
 let served: Served;

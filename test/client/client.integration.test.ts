@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { projectRoot } from '../support/project-root.js';
+import { projectRoot } from '../support/runner/project-root.js';
 
 function names(program: string, ...flags: string[]): string {
   return execFileSync(process.execPath, [...flags, '-e', program], { cwd: projectRoot, encoding: 'utf8' }).trim();

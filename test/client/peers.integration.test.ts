@@ -9,7 +9,7 @@ import { clusterLimits } from '../../src/base/limits/cluster.js';
 import type { KeyRecord } from '../../src/base/store/key-record-store.js';
 import { Peers } from '../../src/client/peers.js';
 import { startRpcServer } from '../api/rpc/rpc-server.js';
-import { MemoryStore } from '../support/memory-store.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 const keyOf = (number: number) => toHash(new Uint8Array(32).fill(number));
 const movedKey = 255;

@@ -10,15 +10,15 @@ import { errorCode } from '../../src/base/errors.js';
 import { CairnClient } from '../../src/client/cairn-client.js';
 import { connect, FileClient } from '../../src/client/client.js';
 import { openNodeTransport } from '../../src/client/node-transport.js';
-import { finished } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
-import { ManualClock } from '../support/manual-clock.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { projectRoot } from '../support/project-root.js';
-import { seededRandom } from '../support/random.js';
-import { startScriptedServer } from '../support/scripted-server.js';
-import { type Served, serve } from '../support/served.js';
-import { silentUrl } from '../support/silent-address.js';
+import { silentUrl } from '../support/network/silent-address.js';
+import { finished } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { startScriptedServer } from '../support/servers/scripted-server.js';
+import { type Served, serve } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
+import { ManualClock } from '../support/time/manual-clock.js';
 
 function startProgram(url: string, code: string) {
   const program = `import { connect, FileClient } from 'cairn'; const url = '${url}'; ${code}`;

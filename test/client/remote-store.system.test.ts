@@ -4,8 +4,8 @@ import { connect } from '../../src/client/client.js';
 import { RemoteStore } from '../../src/client/remote-store.js';
 import { blobStoreSuite } from '../conformance/blob-store.js';
 import type { OpenedStore } from '../conformance/blob-store-kit.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { serve } from '../support/served.js';
+import { serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 async function openRemote(): Promise<OpenedStore> {
   const served = await serve(new MemoryStore());

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { manifestOf } from '../../tools/project.js';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { oldestNode } from '../support/oldest-node.js';
-import { projectRoot } from '../support/project-root.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
+import { oldestNode } from '../support/processes/oldest-node.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
 import { run } from './toolchains.js';
 
 const tools = ['esbuild@0.28.2', 'jest@30.5.2', 'next@16.5.3', 'react@19.3.1', 'react-dom@19.3.1'];

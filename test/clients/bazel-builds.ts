@@ -12,9 +12,9 @@ import {
   bearer,
   printSlice,
   remoteHits,
-} from '../support/bazel-workspace.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { describeWith } from '../support/shared.js';
+} from '../support/build-caches/bazel-workspace.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
 import { installed, run } from './toolchains.js';
 
 export const largeBytes = 5_000_000;

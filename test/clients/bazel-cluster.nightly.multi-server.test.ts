@@ -2,9 +2,9 @@
 
 import { join } from 'node:path';
 import { it, onTestFinished } from 'vitest';
-import { grpcCache } from '../support/bazel-workspace.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { RaftProcesses } from '../support/raft-processes.js';
+import { grpcCache } from '../support/build-caches/bazel-workspace.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
 import { describeBazel } from './bazel-builds.js';
 
 describeBazel('sha256', (bazel) => {

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.js';
-import { grpcCache, remoteHits } from '../support/bazel-workspace.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { grpcCache, remoteHits } from '../support/build-caches/bazel-workspace.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 import { describeBazel, httpCache } from './bazel-builds.js';
 
 /** As for bazel-remote with `--htpasswd_file` and `--allow_unauthenticated_reads`. */

@@ -6,8 +6,8 @@ import { createClient } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { expect, it } from 'vitest';
 import { Capabilities } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { grpcCache, remoteHits } from '../support/bazel-workspace.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { grpcCache, remoteHits } from '../support/build-caches/bazel-workspace.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
 import { actions, describeBazel, httpCache, largeBytes } from './bazel-builds.js';
 
 for (const digestFunction of ['sha256', 'blake3'] as const) {

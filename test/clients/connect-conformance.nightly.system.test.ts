@@ -5,8 +5,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build } from 'rolldown';
 import { expect, it } from 'vitest';
-import { projectRoot } from '../support/project-root.js';
-import { describeWith } from '../support/shared.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
 import { clientsDirectory, goProgram, installed, madeDirectory, run } from './toolchains.js';
 
 const suiteModule = 'connectrpc.com/conformance';

@@ -6,8 +6,8 @@ import { formatHash } from '../../src/base/digest.js';
 import { listChunks } from '../../src/format/delta/chunk-list.js';
 import type { TreeItem } from '../../src/format/tree/tree-item.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { readProjectFile } from '../support/source-tree.js';
-import { emptyDirectory, link, NodeShelf, sorted } from '../support/trees.js';
+import { emptyDirectory, link, NodeShelf, sorted } from '../support/content/trees.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
 
 interface Entry {
   path: string;

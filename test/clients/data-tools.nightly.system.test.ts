@@ -4,13 +4,13 @@
 import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { password } from '../support/accounts.js';
-import { type CairnServerProcess, cairnScript, startCairnServer } from '../support/cairn-process.js';
-import { useAuthority } from '../support/certificates.js';
-import { freePorts } from '../support/free-ports.js';
-import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { password } from '../support/access/accounts.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { type CairnServerProcess, cairnScript, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { clientsDirectory, installed, pythonProgram, type Ran, run } from './toolchains.js';
 
 const guide = readProjectFile('docs/guides/data-tools.md');

@@ -8,12 +8,12 @@ import { storeLimits } from '../../src/base/limits/store.js';
 import { kib, mib } from '../../src/base/units.js';
 import { connect, FileClient } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { type EditedContent, writeVersions } from '../support/delta-shapes.js';
-import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { type EditedContent, writeVersions } from '../support/content/delta-shapes.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { installed } from './toolchains.js';
 import { sdkClients } from './transfer-clients.js';
 

@@ -13,12 +13,12 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { parseChunking } from '../../src/server/config/parse-settings.js';
-import { basic } from '../support/accounts.js';
-import type { CertificateFile } from '../support/certificates.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { serve } from '../support/served.js';
-import { silentAddress } from '../support/silent-address.js';
+import { basic } from '../support/access/accounts.js';
+import type { CertificateFile } from '../support/network/certificates.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { silentAddress } from '../support/network/silent-address.js';
+import { serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 export interface FaultyServer {
   readonly address: string;

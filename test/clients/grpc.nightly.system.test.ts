@@ -6,9 +6,9 @@ import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { FindMissingRequestSchema, FindMissingResponseSchema } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { freshBlob } from '../conformance/wire-blobs.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { type Served, serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
+import { describeWith } from '../support/runner/shared.js';
+import { type Served, serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 import { clientsDirectory, goProgram, installed, pythonProgram, run, rustProgram } from './toolchains.js';
 
 interface Ended {

@@ -3,10 +3,10 @@
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { useAuthority } from '../support/certificates.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { describeWith } from '../support/runner/shared.js';
+import { serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 import { installed, madeDirectory, run } from './toolchains.js';
 
 const program = 'github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible';

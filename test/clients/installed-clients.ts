@@ -3,7 +3,7 @@
 
 import { cp, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { projectRoot } from '../support/project-root.js';
+import { projectRoot } from '../support/runner/project-root.js';
 import { clientsDirectory, pythonProgram, run } from './toolchains.js';
 
 export async function installTypeScript(cwd: string): Promise<string[]> {

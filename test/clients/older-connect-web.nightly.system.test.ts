@@ -1,8 +1,8 @@
 // Pages keep the client with which they were built. This release of connect-web has no WebSocket.
 
 import { expect, it, onTestFinished } from 'vitest';
-import { browserPath, openPage, startBrowser } from '../support/open-page.js';
-import { describeWith } from '../support/shared.js';
+import { browserPath, openPage, startBrowser } from '../support/browser/open-page.js';
+import { describeWith } from '../support/runner/shared.js';
 import { startStockApplication, tourResults } from './stock-clients.js';
 
 describeWith('connect-web 2.1.2', 'chromium', browserPath, (path) => {

@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { bundledCairn } from '../support/cairn-process.js';
-import { describeWith } from '../support/shared.js';
+import { bundledCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
 import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
 
 describeWith('the Python client', 'python3', installed('python3'), () => {

@@ -12,12 +12,12 @@ import { transferLimits } from '../../src/base/limits/transfer.js';
 import { connect } from '../../src/client/connect.js';
 import { slowLinkSamplesCount } from '../../src/client/transport/link-meter.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { finished, spawnCairn } from '../support/cairn-process.js';
-import { type LockstepProxy, startLockstepProxy, threadStates } from '../support/lockstep-proxy.js';
-import { lowerLimits } from '../support/lower-limits.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { type Served, serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
+import { type LockstepProxy, startLockstepProxy, threadStates } from '../support/network/lockstep-proxy.js';
+import { finished, spawnCairn } from '../support/processes/cairn-process.js';
+import { lowerLimits } from '../support/runner/lower-limits.js';
+import { describeWith } from '../support/runner/shared.js';
+import { type Served, serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 import { clientsDirectory, installed, pythonProgram } from './toolchains.js';
 
 const kib = 1024;

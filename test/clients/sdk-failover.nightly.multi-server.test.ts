@@ -4,9 +4,9 @@ import { createHash } from 'node:crypto';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { programClients } from './program-clients.js';
 import { installed } from './toolchains.js';
 

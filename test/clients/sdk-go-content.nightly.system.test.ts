@@ -4,10 +4,10 @@ import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { password } from '../support/accounts.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { projectRoot } from '../support/project-root.js';
-import { describeWith } from '../support/shared.js';
+import { password } from '../support/access/accounts.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
 import { clientsDirectory, installed, run } from './toolchains.js';
 
 describeWith('the Go package cas', 'go', installed('go'), () => {

@@ -2,10 +2,10 @@
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { MemoryStore } from '../support/memory-store.js';
-import { projectRoot } from '../support/project-root.js';
-import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
+import { serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
 
 describeWith('Python', 'python3', installed('python3'), () => {

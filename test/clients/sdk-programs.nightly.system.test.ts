@@ -6,10 +6,10 @@ import { copyFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { readLumeoDocument } from '../support/lumeo-document.js';
-import { projectRoot } from '../support/project-root.js';
-import { describeShared, describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { readLumeoDocument } from '../support/protocols/lumeo-document.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeShared, describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
 import { goAdditions } from './go-additions.js';
 import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
 

@@ -4,13 +4,13 @@ import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { password } from '../support/accounts.js';
-import { servePage } from '../support/browser.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { documentedFlags } from '../support/documented-proxies.js';
-import { installedCairn } from '../support/open-page.js';
-import { projectRoot } from '../support/project-root.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { password } from '../support/access/accounts.js';
+import { servePage } from '../support/browser/browser.js';
+import { installedCairn } from '../support/browser/open-page.js';
+import { documentedFlags } from '../support/network/documented-proxies.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
 import { run } from './toolchains.js';
 
 /** What the functions of stock-page.js return. */

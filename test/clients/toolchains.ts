@@ -4,7 +4,7 @@ import { type ExecFileOptions, execFile, spawnSync } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { projectRoot } from '../support/project-root.js';
+import { projectRoot } from '../support/runner/project-root.js';
 
 export const clientsDirectory = join(projectRoot, 'test/clients');
 /** The directory for all build outputs. */

@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { errorCode } from '../../src/base/errors.js';
 import { FileClient as BrowserFileClient } from '../../src/client/browser.js';
 import { FileClient } from '../../src/client/client.js';
-import { runCairn } from '../support/cairn-process.js';
+import { runCairn } from '../support/processes/cairn-process.js';
 import { clientsDirectory, madeDirectory, pythonProgram, run } from './toolchains.js';
 
 type Step = readonly [action: 'put' | 'get' | 'cp', name: string, pathOrNewName: string];

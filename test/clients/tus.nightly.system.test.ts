@@ -4,9 +4,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { FileServer } from '../support/file-server.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+import { describeWith } from '../support/runner/shared.js';
+import { FileServer } from '../support/servers/file-server.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
 
 const content = Buffer.from(seededRandom(5).bytes(2_500_000));

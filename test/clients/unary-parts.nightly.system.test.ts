@@ -7,10 +7,10 @@ import { expect, it, onTestFinished } from 'vitest';
 import { type Digest, hashHex } from '../../src/base/digest.js';
 import { mib } from '../../src/base/units.js';
 import { createHasher } from '../../src/lib/blake3/hasher.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { browserPath, startBrowser } from '../support/open-page.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+import { browserPath, startBrowser } from '../support/browser/open-page.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { sendBodiesAsBlobs, startStockApplication } from './stock-clients.js';
 
 const mebibytes = Number(process.env.CAIRN_PAGE_MIB ?? 48);

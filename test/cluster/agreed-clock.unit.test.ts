@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
 import { AgreedClock } from '../../src/cluster/agreed-clock.js';
-import { ManualClock } from '../support/manual-clock.js';
-import { settle } from '../support/settle.js';
+import { ManualClock } from '../support/time/manual-clock.js';
+import { settle } from '../support/time/settle.js';
 
 const day = 86_400_000;
 /** The error of a clock in days, or why it cannot be read. */

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { systemRandom } from '../../src/base/random.js';
 import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { withDirectory } from '../support/local-store.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 it('nodes that create the cluster id concurrently agree on it', () =>
   withDirectory(async (directory) => {

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { SimulatedCluster, type SimulatedNode } from '../support/cluster-nodes.js';
+import { SimulatedCluster, type SimulatedNode } from '../support/cluster/cluster-nodes.js';
 
 let cluster: SimulatedCluster;
 afterEach(() => cluster.close());

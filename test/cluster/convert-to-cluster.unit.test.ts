@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { convertToCluster } from '../../src/cluster/convert-to-cluster.js';
 import { encodeSettings } from '../../src/cluster/settings.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
-import { memoryKv } from '../support/accounts.js';
+import { memoryKv } from '../support/access/accounts.js';
 
 it('forgets the old node id, and enables replication unless settings exist', async () => {
   const kv = await memoryKv();

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { MaintenanceStore } from '../../src/cluster/maintenance-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../support/memory-store.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 const bytes = Buffer.from('hello');
 const digest = digestBlob(bytes);

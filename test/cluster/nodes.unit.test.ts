@@ -3,7 +3,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { Nodes } from '../../src/cluster/nodes.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
-import { openMemoryKv } from '../support/retained.js';
+import { openMemoryKv } from '../support/servers/retained.js';
 
 it('rejects writes for the cluster only when all nodes are in maintenance', async () => {
   const kv = await openMemoryKv();

@@ -5,7 +5,7 @@ import { CairnError, errorCode } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import { systemRandom } from '../../src/base/random.js';
 import { Recovery, recoveryTasksWaitingCountMax } from '../../src/cluster/recovery.js';
-import { WatchedStore } from '../support/served.js';
+import { WatchedStore } from '../support/servers/served.js';
 
 async function setUp(count = 3) {
   const store = new WatchedStore();

@@ -5,8 +5,8 @@ import { type BlobHash, type Digest, hashesEqual, hashHex, toHash } from '../../
 import { CairnError, type ErrorCode, errorCode } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobHandle, BlobStore, Durability } from '../../src/base/store/blob-store.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { seededRandom } from '../support/random.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 export interface OpenedStore {
   readonly store: BlobStore;

@@ -5,7 +5,7 @@ import { emptyDigest } from '../../src/base/digest.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { liveUsage } from '../support/live-usage.js';
+import { liveUsage } from '../support/stores/live-usage.js';
 import {
   blobOf,
   codeOf,

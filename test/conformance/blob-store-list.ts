@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import { type BlobHash, emptyDigest, hashHex, toHash } from '../../src/base/digest.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { liveUsage } from '../support/live-usage.js';
+import { liveUsage } from '../support/stores/live-usage.js';
 import { blobOf, edgeSizes, itOn, listAll, type StoreUnderTest } from './blob-store-kit.js';
 
 const lowest = toHash(new Uint8Array(32));

@@ -5,9 +5,9 @@ import { type Digest, hashHex, toHash } from '../../src/base/digest.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobHandle, BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { itRandom } from '../support/it-random.js';
-import { liveUsage } from '../support/live-usage.js';
-import { randomSplit, type SeededRandom } from '../support/random.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { randomSplit, type SeededRandom } from '../support/simulation/random.js';
+import { liveUsage } from '../support/stores/live-usage.js';
 import {
   blobOf,
   codeOf,

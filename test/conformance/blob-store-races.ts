@@ -3,7 +3,7 @@
 import { expect } from 'vitest';
 import { storeLimits } from '../../src/base/limits/store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { liveUsage } from '../support/live-usage.js';
+import { liveUsage } from '../support/stores/live-usage.js';
 import {
   blobOf,
   codeOf,

@@ -5,7 +5,7 @@ import { expect } from 'vitest';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobHandle } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 import {
   blobOf,
   edgeSizes,

@@ -7,7 +7,7 @@ import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobStore, NamedBlob } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { coalescedPayloadBytesMax } from '../../src/lib/log/append-batch.js';
-import { liveUsage } from '../support/live-usage.js';
+import { liveUsage } from '../support/stores/live-usage.js';
 import {
   blobOf,
   codeOf,

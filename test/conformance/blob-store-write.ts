@@ -6,8 +6,8 @@ import { CairnError } from '../../src/base/errors.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobSource, BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { liveUsage } from '../support/live-usage.js';
-import { randomSplit, seededRandom } from '../support/random.js';
+import { randomSplit, seededRandom } from '../support/simulation/random.js';
+import { liveUsage } from '../support/stores/live-usage.js';
 import {
   blobOf,
   codeOf,

@@ -16,8 +16,8 @@ import type {
 } from '../../src/base/store/blob-store.js';
 import { ForwardingStore } from '../../src/base/store/forwarding-store.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
-import { cut, noPause, readBlob, storeAsChunks } from '../support/converted-blobs.js';
-import { MemoryStore } from '../support/memory-store.js';
+import { cut, noPause, readBlob, storeAsChunks } from '../support/content/converted-blobs.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 export class ConvertingStore extends ForwardingStore {
   /** `store` is `local`, or a worker's view of it. */

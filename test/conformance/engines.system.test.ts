@@ -9,10 +9,10 @@ import { EtcdKv } from '../../src/meta/etcd/etcd-kv.js';
 import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { type EtcdCluster, etcdProgram, startEtcd } from '../support/etcd.js';
-import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
-import { bootstrapGroup, type StartedNode } from '../support/raft-nodes.js';
-import { describeWith } from '../support/shared.js';
+import { bootstrapGroup, type StartedNode } from '../support/cluster/raft-nodes.js';
+import { type EtcdCluster, etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { describeWith } from '../support/runner/shared.js';
 import { liveStreamsSuite } from './live-streams.js';
 import { numberedFilesSuite } from './numbered-files.js';
 

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { EtcdKv } from '../../src/meta/etcd/etcd-kv.js';
 import { textKey } from '../../src/meta/keys.js';
-import { type EtcdCluster, etcdProgram, startEtcd } from '../support/etcd.js';
-import { describeWith } from '../support/shared.js';
+import { type EtcdCluster, etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { describeWith } from '../support/runner/shared.js';
 import { kvSuite } from './kv.js';
 
 describeWith('with a real etcd', 'etcd', etcdProgram, (program) => {

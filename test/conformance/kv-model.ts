@@ -2,9 +2,9 @@
 
 import { expect } from 'vitest';
 import type { KvStore, WatchBatch } from '../../src/meta/kv.js';
-import { itRandom } from '../support/it-random.js';
-import { KvModel, outcomeOf, plain, RandomTxns } from '../support/kv-model.js';
-import type { SeededRandom } from '../support/random.js';
+import { KvModel, outcomeOf, plain, RandomTxns } from '../support/metadata/kv-model.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { expectCode, iterate, type KvTest, type KvUnderTest, onStore, take } from './kv-kit.js';
 
 export function modelTests(subject: KvUnderTest): void {

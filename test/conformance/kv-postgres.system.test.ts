@@ -1,8 +1,8 @@
 // The metadata suite over a real PostgreSQL.
 
 import { afterAll, beforeAll } from 'vitest';
-import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
-import { describeWith } from '../support/shared.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { describeWith } from '../support/runner/shared.js';
 import { kvSuite } from './kv.js';
 
 describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {

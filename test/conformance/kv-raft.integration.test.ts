@@ -8,8 +8,8 @@ import { afterAll, beforeAll } from 'vitest';
 import { metadataLimits } from '../../src/base/limits/metadata.js';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../src/meta/raft/raft-node.js';
-import { changeLimits } from '../support/lower-limits.js';
-import { bootstrapGroup, type StartedNode } from '../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode } from '../support/cluster/raft-nodes.js';
+import { changeLimits } from '../support/runner/lower-limits.js';
 import { kvSuite } from './kv.js';
 
 let directory: string;

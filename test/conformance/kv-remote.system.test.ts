@@ -1,7 +1,7 @@
 // The metadata suite over MetaService, end to end from a client to a server's store.
 
-import { MemoryStore } from '../support/memory-store.js';
-import { serve } from '../support/served.js';
+import { serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 import { kvSuite } from './kv.js';
 import { openRemoteKv } from './kv-kit.js';
 

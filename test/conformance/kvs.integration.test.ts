@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { MemoryRowDb } from '../support/memory-row-db.js';
+import { MemoryRowDb } from '../support/metadata/memory-row-db.js';
 import { kvSuite } from './kv.js';
 import type { OpenedKv } from './kv-kit.js';
 

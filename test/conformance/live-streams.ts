@@ -12,9 +12,9 @@ import type { PlacedRecord } from '../../src/names/stream/stream-reader.js';
 import type { StreamRecord } from '../../src/names/stream/stream-record.js';
 import { streamKeys } from '../../src/names/stream/stream-rows.js';
 import type { StreamWriter } from '../../src/names/stream/stream-writer.js';
-import { itRandom } from '../support/it-random.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { openRetained } from '../support/retained.js';
+import { openRetained } from '../support/servers/retained.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 const opened: LiveStreams[] = [];
 

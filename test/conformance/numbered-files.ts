@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest';
 import type { KvStore } from '../../src/meta/kv.js';
 import { blockIndexEnd } from '../../src/names/block/block-tree.js';
 import type { NumberedFiles } from '../../src/names/block/numbered-files.js';
-import { itRandom } from '../support/it-random.js';
-import { openRetained } from '../support/retained.js';
+import { openRetained } from '../support/servers/retained.js';
+import { itRandom } from '../support/simulation/it-random.js';
 
 const bytesOf = (text: string) => Buffer.from(text);
 

@@ -1,9 +1,9 @@
 // The object store suite on real S3 servers.
 
 import { afterAll, beforeAll } from 'vitest';
-import { objectStores } from '../support/object-stores.js';
-import type { Seaweed } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { objectStores } from '../support/bucket/object-stores.js';
+import type { Seaweed } from '../support/bucket/seaweedfs.js';
+import { describeWith } from '../support/runner/shared.js';
 import { objectStoreSuite } from './objects.js';
 
 for (const { title, needs, found, start } of objectStores) {

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
 import type { ObjectStore } from '../../src/lib/object-store/object-store.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 export interface ObjectStoreUnderTest {
   readonly name: string;

@@ -1,9 +1,9 @@
 // The object store suite on the in-memory store, plain and behind the fault injector with all faults off.
 
 import { systemClock } from '../../src/base/clock.js';
-import { FaultyObjectStore, type ObjectFaults } from '../support/faulty-object-store.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { seededRandom } from '../support/random.js';
+import { FaultyObjectStore, type ObjectFaults } from '../support/bucket/faulty-object-store.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { objectStoreSuite } from './objects.js';
 
 const calm: ObjectFaults = {

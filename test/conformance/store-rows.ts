@@ -22,11 +22,11 @@ import { MeteredStore } from '../../src/store/cas/metered-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
 import { SharedStore } from '../../src/store/cas/shared-store.js';
 import { emptyDisk } from '../fault/machine.js';
-import { openStoreOn } from '../support/converted-blobs.js';
-import { openStoreIn } from '../support/local-store.js';
-import { MemoryCluster, roundPlacement } from '../support/memory-cluster.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { VerifyingStore } from '../support/verifying-store.js';
+import { MemoryCluster, roundPlacement } from '../support/cluster/memory-cluster.js';
+import { openStoreOn } from '../support/content/converted-blobs.js';
+import { openStoreIn } from '../support/stores/local-store.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
+import { VerifyingStore } from '../support/stores/verifying-store.js';
 import type { OpenedStore, StoreSupports } from './blob-store-kit.js';
 import { BufferingStore, ConvertingStore } from './converting-store.js';
 

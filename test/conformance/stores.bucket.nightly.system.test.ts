@@ -6,9 +6,9 @@ import type { BlobStore, WriteResult } from '../../src/base/store/blob-store.js'
 import { ForwardingStore } from '../../src/base/store/forwarding-store.js';
 import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
 import { compressedBlobBytesMin } from '../../src/store/cas/encoding/compress-blob.js';
-import { convertToChunks, noPause, readBytes } from '../support/bucket-chunks.js';
-import { BucketNodes, inTurns } from '../support/bucket-nodes.js';
-import { bucketWorker } from '../support/bucket-worker.js';
+import { convertToChunks, noPause, readBytes } from '../support/bucket/bucket-chunks.js';
+import { BucketNodes, inTurns } from '../support/bucket/bucket-nodes.js';
+import { bucketWorker } from '../support/bucket/bucket-worker.js';
 import { blobStoreSuite } from './blob-store.js';
 import { memory } from './store-rows.js';
 

@@ -3,7 +3,7 @@
 import { Code } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
 import { emptyDigest } from '../../src/base/digest.js';
-import { openSlice } from '../support/slices.js';
+import { openSlice } from '../support/content/slices.js';
 import { collect, freshBlob, uploadMessages } from './wire-blobs.js';
 import { expectCode, type WireCaller, wireDigest } from './wire-caller.js';
 

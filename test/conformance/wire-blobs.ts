@@ -5,7 +5,7 @@ import type { Digest } from '../../src/base/digest.js';
 import type { DigestSchema } from '../../src/gen/zako/v1/digest/digest_pb.js';
 import type { UploadRequestSchema } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 export interface TestBlob {
   readonly bytes: Uint8Array;

@@ -3,7 +3,7 @@
 import type { BlobHash } from '../../src/base/digest.js';
 import { buildTree } from '../../src/format/tree/build-tree.js';
 import type { TreeItem } from '../../src/format/tree/tree-item.js';
-import { sorted } from '../support/trees.js';
+import { sorted } from '../support/content/trees.js';
 import { namedBlob, type TestBlob } from './wire-blobs.js';
 import type { WireCaller } from './wire-caller.js';
 

@@ -3,7 +3,7 @@
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import { callLimits } from '../../src/base/limits/call.js';
-import { file, sorted } from '../support/trees.js';
+import { file, sorted } from '../support/content/trees.js';
 import { freshBlob } from './wire-blobs.js';
 import type { WireCaller } from './wire-caller.js';
 import { plantTree } from './wire-plant.js';

@@ -8,7 +8,7 @@ import { protocolLimits } from '../../src/base/limits/protocol.js';
 import type { TreeItem } from '../../src/format/tree/tree-item.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
 import type { VirtualFsItem } from '../../src/gen/zako/v1/fs/fs_pb.js';
-import { emptyDirectory, file, link, sorted } from '../support/trees.js';
+import { emptyDirectory, file, link, sorted } from '../support/content/trees.js';
 import { freshBlob, namedBlob, type TestBlob } from './wire-blobs.js';
 import { expectCode, type WireCaller, wireDigest } from './wire-caller.js';
 import { type BuiltTree, builtTree, keepBlobs, plantTree } from './wire-plant.js';

@@ -8,11 +8,11 @@ import { errorCode, unfinishedUploadsHeader } from '../../src/base/errors.js';
 import { mib } from '../../src/base/units.js';
 import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { collect } from '../conformance/wire-blobs.js';
-import { runCairn } from '../support/cairn-process.js';
-import { content, created, namedOperations, treeNode, tus } from '../support/named-operations.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { startTeams, type TeamCaller, type Teams } from '../support/teams.js';
+import { content, created, namedOperations, treeNode, tus } from '../support/access/named-operations.js';
+import { startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const directory = suiteDirectory('rules');
 const random = seededRandom(1);

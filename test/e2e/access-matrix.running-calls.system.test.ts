@@ -6,11 +6,11 @@ import { rulesOf } from '../../src/api/rpc/call/method-rules.js';
 import { deferred } from '../../src/base/async/deferred.js';
 import type { AccountClient } from '../../src/client/services/account-client.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
-import { content, namedOperations, textOf, treeNode } from '../support/named-operations.js';
-import { methods } from '../support/permission-table.js';
-import { labelOf, promisedOutcome } from '../support/route-differences.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { everything, startTeams, type Teams } from '../support/teams.js';
+import { content, namedOperations, textOf, treeNode } from '../support/access/named-operations.js';
+import { methods } from '../support/access/permission-table.js';
+import { labelOf, promisedOutcome } from '../support/access/route-differences.js';
+import { everything, startTeams, type Teams } from '../support/access/teams.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('running-calls');
 const tokenSeconds = 600;

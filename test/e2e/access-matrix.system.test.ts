@@ -11,7 +11,7 @@ import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
 import { UploadRelayService } from '../../src/gen/cairn/v1/upload_relay_service_pb.js';
-import { libraryOperations } from '../support/library-operations.js';
+import { libraryOperations } from '../support/access/library-operations.js';
 import {
   content,
   contentPath,
@@ -19,12 +19,12 @@ import {
   type NamedOperation,
   namedOperations,
   treeNode,
-} from '../support/named-operations.js';
-import { methods, readRouteRules, routeRules, ruleOf, rulesThat } from '../support/permission-table.js';
-import { promisedOutcome } from '../support/route-differences.js';
-import { prepareSecrets, storeSecret } from '../support/secrets.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { everything, type Probe, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
+} from '../support/access/named-operations.js';
+import { methods, readRouteRules, routeRules, ruleOf, rulesThat } from '../support/access/permission-table.js';
+import { promisedOutcome } from '../support/access/route-differences.js';
+import { prepareSecrets, storeSecret } from '../support/access/secrets.js';
+import { everything, type Probe, startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const local = suiteDirectory('matrix-local');
 

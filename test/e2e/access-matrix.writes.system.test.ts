@@ -7,7 +7,7 @@ import { deferred } from '../../src/base/async/deferred.js';
 import { rowCost } from '../../src/base/names/namespace.js';
 import { Holds } from '../../src/store/gc/holds.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
-import { clientsOf, libraryOperations, methodsOf, otherMethods } from '../support/library-operations.js';
+import { clientsOf, libraryOperations, methodsOf, otherMethods } from '../support/access/library-operations.js';
 import {
   type Condition,
   clientWriters,
@@ -19,13 +19,13 @@ import {
   ok,
   routeWriters,
   storeNothing,
-} from '../support/name-writers.js';
-import { content, namedOperations, treeNode } from '../support/named-operations.js';
-import { methods, readRouteRules, routeRules } from '../support/permission-table.js';
-import { seededRandom } from '../support/random.js';
-import { differences, isSituation, labelOf, promisedOutcome } from '../support/route-differences.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { everything, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
+} from '../support/access/name-writers.js';
+import { content, namedOperations, treeNode } from '../support/access/named-operations.js';
+import { methods, readRouteRules, routeRules } from '../support/access/permission-table.js';
+import { differences, isSituation, labelOf, promisedOutcome } from '../support/access/route-differences.js';
+import { everything, startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const directory = suiteDirectory('writes');
 const random = seededRandom(1);

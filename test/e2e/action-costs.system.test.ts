@@ -2,11 +2,11 @@
 
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
-import { bazelCalls } from '../support/bazel-calls.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { startCountedServer } from '../support/counted-server.js';
-import { seededRandom } from '../support/random.js';
-import { testDirectory } from '../support/tiers.js';
+import { bazelCalls } from '../support/build-caches/bazel-calls.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { startCountedServer } from '../support/processes/counted-server.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 it.runIf(process.platform === 'linux')(
   'takes one sync and one message to the main thread for a write, and none for a hit',

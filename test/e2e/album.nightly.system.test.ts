@@ -7,18 +7,18 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { mib } from '../../src/base/units.js';
 import { run } from '../clients/toolchains.js';
-import { password } from '../support/accounts.js';
-import { type CairnServerProcess, cairnScript, startCairnServer } from '../support/cairn-process.js';
-import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
-import { freePorts } from '../support/free-ports.js';
-import { type Proxy as Nginx, nginxProgram, startNginx } from '../support/nginx.js';
-import { browserPath, openPage, startBrowser } from '../support/open-page.js';
-import { projectRoot } from '../support/project-root.js';
-import { reachable } from '../support/reachable.js';
-import { describeWith } from '../support/shared.js';
-import { projectFiles, readProjectFile } from '../support/source-tree.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { TeamCaller } from '../support/teams.js';
+import { password } from '../support/access/accounts.js';
+import { TeamCaller } from '../support/access/teams.js';
+import { browserPath, openPage, startBrowser } from '../support/browser/open-page.js';
+import { type CuttingProxy, startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { type Proxy as Nginx, nginxProgram, startNginx } from '../support/network/nginx.js';
+import { reachable } from '../support/network/reachable.js';
+import { type CairnServerProcess, cairnScript, startCairnServer } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
+import { projectFiles, readProjectFile } from '../support/runner/source-tree.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const blockWith = (text: string) =>
   [...readProjectFile('docs/guides/web-application.md').matchAll(/^```\w+\n(.*?)^```/gms)].find(([block]) =>

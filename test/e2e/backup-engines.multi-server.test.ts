@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import { keepBusy } from '../support/busy-client.js';
-import { runCairn } from '../support/cairn-process.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { withDirectory } from '../support/local-store.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { keepBusy } from '../support/protocols/busy-client.js';
+import { describeWith } from '../support/runner/shared.js';
+import { serve } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 /**
  * Checks that a backup restores on an empty machine with every file intact, including all that existed before it began.

@@ -4,13 +4,13 @@ import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { concatBytes } from '../../src/base/bytes.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { withDirectory } from '../support/local-store.js';
-import { seededRandom } from '../support/random.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 type Run = (...args: string[]) => Promise<string>;
 

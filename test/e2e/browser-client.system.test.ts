@@ -4,11 +4,11 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { browserProgram, type Page, servePage, whileOpen } from '../support/browser.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { flipInSevens } from '../support/flip-in-sevens.js';
-import { describeWith } from '../support/shared.js';
+import { browserProgram, type Page, servePage, whileOpen } from '../support/browser/browser.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { flipInSevens } from '../support/network/flip-in-sevens.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
 
 const account = { user: 'bob', password: 'correct horse' };
 let url = '';

@@ -7,12 +7,12 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type StockApplication, startStockApplication, tourResults } from '../clients/stock-clients.js';
 import { installed } from '../clients/toolchains.js';
 import { freshBlob } from '../conformance/wire-blobs.js';
-import { password } from '../support/accounts.js';
-import { useAuthority } from '../support/certificates.js';
-import { documentedProxies } from '../support/documented-proxies.js';
-import { nginxProgram, type Proxy as RunningProxy } from '../support/nginx.js';
-import { describeWith } from '../support/shared.js';
-import { DrivenBrowser, drivers } from '../support/web-driver.js';
+import { password } from '../support/access/accounts.js';
+import { DrivenBrowser, drivers } from '../support/browser/web-driver.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { documentedProxies } from '../support/network/documented-proxies.js';
+import { nginxProgram, type Proxy as RunningProxy } from '../support/network/nginx.js';
+import { describeWith } from '../support/runner/shared.js';
 
 const pdf = `%PDF-1.1
 1 0 obj<</Pages<</Kids[2 0 R]/Count 1>>>>endobj

@@ -4,9 +4,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { browserProgram, documentAt } from '../support/browser.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { describeWith } from '../support/shared.js';
+import { browserProgram, documentAt } from '../support/browser/browser.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
 
 describeWith('Chromium', 'chromium', browserProgram, (program) => {
   it('logs in after an authentication challenge', async () => {

@@ -5,13 +5,13 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { openObjectStore } from '../../src/lib/object-store/open-object-store.js';
-import { findUncached } from '../support/bazel-calls.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { workCounter } from '../support/counted-server.js';
-import { withDirectory } from '../support/local-store.js';
-import { type Minio, minioProgram, startMinio } from '../support/minio.js';
-import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { type Minio, minioProgram, startMinio } from '../support/bucket/minio.js';
+import { findUncached } from '../support/build-caches/bazel-calls.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { workCounter } from '../support/processes/counted-server.js';
+import { describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 describeWith('with MinIO', 'minio', minioProgram, (program) => {
   let minio: Minio;

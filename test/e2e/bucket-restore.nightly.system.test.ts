@@ -8,13 +8,13 @@ import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../src/client/connect.js';
 import { etcdMembers } from '../../tools/processes/engine-processes.js';
 import { cairnServer } from '../../tools/processes/local-process.js';
-import { bundledCairn, runCairn } from '../support/cairn-process.js';
-import { etcdProgram } from '../support/etcd.js';
-import { freePorts } from '../support/free-ports.js';
-import { withDirectory } from '../support/local-store.js';
-import { seededRandom } from '../support/random.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { etcdProgram } from '../support/metadata/etcd.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { bundledCairn, runCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const programs =
   etcdProgram === undefined || weedProgram === undefined ? undefined : { etcd: etcdProgram, weed: weedProgram };

@@ -3,15 +3,15 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { cairnServer, type LocalProcess } from '../../tools/processes/local-process.js';
-import { bundledCairn, runCairn } from '../support/cairn-process.js';
-import { ClusterLoad } from '../support/cluster-load.js';
-import { findMissing } from '../support/cluster-replicas.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { freePorts } from '../support/free-ports.js';
-import { withDirectory } from '../support/local-store.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { ClusterLoad } from '../support/cluster/cluster-load.js';
+import { findMissing } from '../support/cluster/cluster-replicas.js';
+import { etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { bundledCairn, runCairn } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const needed = etcdProgram && weedProgram ? findRelease('0.9.0') : undefined;
 

@@ -3,14 +3,14 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
 import { connect } from '../../src/client/client.js';
-import { jobWith, listing } from '../support/cache-jobs.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { freePorts } from '../support/free-ports.js';
-import { minioProgram, startMinio } from '../support/minio.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { useCluster } from '../support/shared-cluster.js';
-import { testDirectory } from '../support/tiers.js';
+import { minioProgram, startMinio } from '../support/bucket/minio.js';
+import { jobWith, listing } from '../support/build-caches/cache-jobs.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const entryKibibytes = 400;
 const cacheFor = (entriesCount: number) => `--cache=${entriesCount * entryKibibytes}KiB`;

@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { blobFileOf, flipByte } from '../support/damage-blobs.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { testDirectory } from '../support/tiers.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { blobFileOf, flipByte } from '../support/disk/damage-blobs.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 it('a cluster limits the size of a blob, drops one that no replica has, and accepts the loss of a log', async () => {
   const directory = await testDirectory();

@@ -9,11 +9,11 @@ import { BuildTrace } from '../../bench/build-trace.js';
 import { GrpcConnection, GrpcFailure } from '../../bench/grpc-load.js';
 import { cacheDefaults } from '../../bench/servers.js';
 import { type Caller, TraceClient, WrongBytes } from '../../bench/trace-client.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { type Chaos, itChaos } from '../support/it-random.js';
-import { withDirectory } from '../support/local-store.js';
-import { projectRoot } from '../support/project-root.js';
-import { RaftProcesses } from '../support/raft-processes.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { type Chaos, itChaos } from '../support/simulation/it-random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const mib = 2 ** 20;
 const clientsCount = 16;

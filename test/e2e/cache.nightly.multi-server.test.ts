@@ -11,11 +11,11 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { ActionCache } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { type Chaos, itChaos } from '../support/it-random.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { type Chaos, itChaos } from '../support/simulation/it-random.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const mib = 2 ** 20;
 const bytesMax = 16 * mib;

@@ -3,9 +3,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { runCairn } from '../support/cairn-process.js';
-import { type Chaos, itChaos } from '../support/it-random.js';
-import { withDirectory } from '../support/local-store.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import {
   type Host,
   isInOwnNetwork,
@@ -13,10 +11,12 @@ import {
   makeHosts,
   ownNetworks,
   runInOwnNetwork,
-} from '../support/own-network.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+} from '../support/network/own-network.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { type Chaos, itChaos } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 interface Fault {
   readonly what: string;

@@ -4,16 +4,16 @@
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { ClusterLoad } from '../support/cluster-load.js';
-import { findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
-import { clusterTroubles, type Trouble } from '../support/cluster-troubles.js';
-import { type Chaos, itChaos } from '../support/it-random.js';
-import { withDirectory } from '../support/local-store.js';
-import { type Host, isInOwnNetwork, makeHosts, ownNetworks, runInOwnNetwork } from '../support/own-network.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/small-disk.js';
+import { ClusterLoad } from '../support/cluster/cluster-load.js';
+import { findMissing, findWrongReplicas } from '../support/cluster/cluster-replicas.js';
+import { clusterTroubles, type Trouble } from '../support/cluster/cluster-troubles.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { type Host, isInOwnNetwork, makeHosts, ownNetworks, runInOwnNetwork } from '../support/network/own-network.js';
+import { describeWith } from '../support/runner/shared.js';
+import { type Chaos, itChaos } from '../support/simulation/it-random.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 /** Three, four or five. */
 const serversCountOf = (seed: number) => 3 + ((seed + 2) % 3);

@@ -5,11 +5,11 @@ import { expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { runCairn } from '../support/cairn-process.js';
-import { few, transferEdits } from '../support/delta-edits.js';
-import { expectRelayed } from '../support/expect-relayed.js';
-import { expectResumed } from '../support/expect-resumed.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { few, transferEdits } from '../support/content/delta-edits.js';
+import { expectRelayed } from '../support/network/expect-relayed.js';
+import { expectResumed } from '../support/network/expect-resumed.js';
+import { runCairn } from '../support/processes/cairn-process.js';
 
 const key = '/cache/team/ac/key';
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');

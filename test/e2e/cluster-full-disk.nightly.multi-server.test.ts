@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { withDirectory } from '../support/local-store.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { makeSmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 describeWith('a cluster', 'root and unshare', smallDisks, () => {
   it('keeps serving when the disk of one server is full', async () => {

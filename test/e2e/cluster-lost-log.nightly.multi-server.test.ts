@@ -3,10 +3,10 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { runCairn } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 it.each([
   { name: 'is backfilled from the other replicas', count: 3, sizes: [100, 100_000] },

@@ -6,11 +6,11 @@ import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { runCairn } from '../support/cairn-process.js';
-import type { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { useCluster } from '../support/shared-cluster.js';
-import { uploadTree } from '../support/upload-tree.js';
+import type { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const random = seededRandom(36);
 let directory: string;

@@ -1,9 +1,9 @@
 // A cluster grows from one node to five, and shrinks to one, by the steps of docs/operating/cluster.md.
 
 import { expect, it, onTestFinished } from 'vitest';
-import { runCairn } from '../support/cairn-process.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('cluster-resize');
 const patiently = { interval: 500, timeout: 120_000 };

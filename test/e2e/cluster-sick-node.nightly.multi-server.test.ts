@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { HealthReport } from '../../src/base/monitoring/health.js';
-import { runCairn } from '../support/cairn-process.js';
-import { ClusterLoad } from '../support/cluster-load.js';
-import { findMissing, findWrongReplicas } from '../support/cluster-replicas.js';
-import { type Chaos, itChaos } from '../support/it-random.js';
-import { withDirectory } from '../support/local-store.js';
+import { ClusterLoad } from '../support/cluster/cluster-load.js';
+import { findMissing, findWrongReplicas } from '../support/cluster/cluster-replicas.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { makeStallingDisks, stallingDisks } from '../support/disk/stalling-disks.js';
 import {
   isInOwnNetwork,
   losePackets,
@@ -18,13 +18,13 @@ import {
   ownNetworks,
   runInOwnNetwork,
   throttle,
-} from '../support/own-network.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/small-disk.js';
-import { makeStallingDisks, stallingDisks } from '../support/stalling-disks.js';
+} from '../support/network/own-network.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { type Chaos, itChaos } from '../support/simulation/it-random.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 interface Sickness {
   /** The condition that the other nodes must report. */

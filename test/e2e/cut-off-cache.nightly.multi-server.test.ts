@@ -6,7 +6,7 @@ import { Code, type ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { expect, it, onTestFinished } from 'vitest';
 import { ActionCache } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
 
 const sha256 = (text: string) => createHash('sha256').update(text).digest('hex');
 

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { spliced } from '../support/edits.js';
-import { withDirectory } from '../support/local-store.js';
-import { seededRandom } from '../support/random.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { describeWith } from '../support/shared.js';
+import { spliced } from '../support/content/edits.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 describeWith('a server of release 0.2.0', 'the whole git history', findRelease('0.2.0'), (release) => {
   it('gets whole files, without an error', () =>

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { type CuttingProxy, startCuttingProxy } from '../support/cutting-proxy.js';
-import { spliced } from '../support/edits.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { spliced } from '../support/content/edits.js';
+import { type CuttingProxy, startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const size = 2_000_000;
 /** An edit costs a few chunks and the list. */

@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { ask, type LocalProcess, localProcess } from '../../tools/processes/local-process.js';
-import { cairnScript, runCairn } from '../support/cairn-process.js';
-import { findProgram } from '../support/find-program.js';
-import { freePorts } from '../support/free-ports.js';
-import { withDirectory } from '../support/local-store.js';
-import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { cairnScript, runCairn } from '../support/processes/cairn-process.js';
+import { findProgram } from '../support/runner/find-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const read = (path: string) => readProjectFile(`deploy/${path}`);
 const between = (text: string, start: string, end: string) => text.split(start)[1]!.split(end)[0]!;

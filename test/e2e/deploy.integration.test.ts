@@ -2,10 +2,10 @@
 
 import { validate } from 'dockerfile-utils';
 import { expect, it } from 'vitest';
-import { runCairn } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
-import { serve } from '../support/served.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { serve } from '../support/servers/served.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const read = (path: string) => readProjectFile(`deploy/${path}`);
 const alerts = read('prometheus/alerts.yml');

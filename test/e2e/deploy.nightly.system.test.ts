@@ -9,13 +9,13 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.js';
-import { findProgram } from '../support/find-program.js';
-import { freePorts } from '../support/free-ports.js';
-import { withDirectory } from '../support/local-store.js';
-import { projectRoot } from '../support/project-root.js';
-import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { findProgram } from '../support/runner/find-program.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { serve } from '../support/servers/served.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const dashboard = readProjectFile('deploy/grafana/cairn.json');
 

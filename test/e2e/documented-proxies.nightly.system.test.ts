@@ -11,13 +11,13 @@ import { UploadRequestSchema } from '../../src/gen/zako/v1/transport/transport_p
 import { type StockApplication, startStockApplication, tourResults } from '../clients/stock-clients.js';
 import { installed, run } from '../clients/toolchains.js';
 import { freshBlob, uploadMessages } from '../conformance/wire-blobs.js';
-import { password } from '../support/accounts.js';
-import { useAuthority } from '../support/certificates.js';
-import { documentedProxies } from '../support/documented-proxies.js';
-import { type Proxy as RunningProxy, startNginx } from '../support/nginx.js';
-import { browserPath, openPage, startBrowser } from '../support/open-page.js';
-import { describeWith } from '../support/shared.js';
-import { openCall } from '../support/web-socket-call.js';
+import { password } from '../support/access/accounts.js';
+import { browserPath, openPage, startBrowser } from '../support/browser/open-page.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { documentedProxies } from '../support/network/documented-proxies.js';
+import { type Proxy as RunningProxy, startNginx } from '../support/network/nginx.js';
+import { openCall } from '../support/protocols/web-socket-call.js';
+import { describeWith } from '../support/runner/shared.js';
 
 const uploadPath = '/zako.v1.transport.Transport/Upload';
 

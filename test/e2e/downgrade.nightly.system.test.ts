@@ -3,13 +3,13 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { blobOf, type Upload, unreadable, upload, uploadsOf } from '../fault/uploads.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { freePorts } from '../support/free-ports.js';
-import { seededRandom } from '../support/random.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { describeWith } from '../support/shared.js';
-import { testDirectory } from '../support/tiers.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 describeWith('a directory of this version', 'the whole git history', findRelease('0.9.0'), (release) => {
   it.each([

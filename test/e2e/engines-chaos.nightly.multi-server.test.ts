@@ -5,18 +5,18 @@
 import { expect } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { cairnServer, type LocalProcess } from '../../tools/processes/local-process.js';
-import { bundledCairn } from '../support/cairn-process.js';
-import { ClusterLoad } from '../support/cluster-load.js';
-import { findMissing } from '../support/cluster-replicas.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { startFaultyProxy } from '../support/faulty-proxy.js';
-import { freePorts } from '../support/free-ports.js';
-import { itChaos } from '../support/it-random.js';
-import { withDirectory } from '../support/local-store.js';
-import { postgresPrograms, startPostgres } from '../support/postgres.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { ClusterLoad } from '../support/cluster/cluster-load.js';
+import { findMissing } from '../support/cluster/cluster-replicas.js';
+import { etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { startFaultyProxy } from '../support/network/faulty-proxy.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { bundledCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { itChaos } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 /** Each starts the processes of a metadata engine. */
 const engines = {

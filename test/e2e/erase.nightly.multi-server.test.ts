@@ -4,12 +4,12 @@ import { randomBytes } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
-import { testDirectory } from '../support/tiers.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const procedure = /^```\n([^`]*)\n```$/m.exec(readProjectFile('docs/operating/erase.md'))![1]!.split('\n');
 const [deletes, erase] = [procedure.slice(0, -1), procedure.at(-1)!];

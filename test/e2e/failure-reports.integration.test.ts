@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, FileClient } from '../../src/client/client.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const lost = { code: 'corrupt', reason: 'content_lost' };
 const cwd = suiteDirectory('failures');

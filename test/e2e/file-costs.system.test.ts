@@ -4,14 +4,14 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { startCountedServer } from '../support/counted-server.js';
-import { ask } from '../support/http-client.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
-import { testDirectory } from '../support/tiers.js';
+import { makeSmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
+import { startCountedServer } from '../support/processes/counted-server.js';
+import { ask } from '../support/protocols/http-client.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 async function start(...flags: string[]) {
   const directory = await testDirectory();

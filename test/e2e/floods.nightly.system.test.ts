@@ -3,10 +3,10 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';
 import { operationOf } from '../../src/api/auth/principal.js';
-import { floods } from '../support/floods.js';
-import { readRouteRules, rulesThat } from '../support/permission-table.js';
-import { everything, startTeams } from '../support/teams.js';
-import { testDirectory } from '../support/tiers.js';
+import { floods } from '../support/access/floods.js';
+import { readRouteRules, rulesThat } from '../support/access/permission-table.js';
+import { everything, startTeams } from '../support/access/teams.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const mib = 2 ** 20;
 const cache = { bytesMax: 8 * mib, keepSeconds: 3600, whenFull: 'evict' } as const;

@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { hashFile } from '../../src/client/local/hash-file.js';
-import { finished } from '../support/cairn-process.js';
-import { useAuthority } from '../support/certificates.js';
-import { projectRoot } from '../support/project-root.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
-import { testDirectory } from '../support/tiers.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { finished } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const authority = useAuthority();
 const mebibytes = 384;

@@ -5,10 +5,10 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { ask } from '../support/http-client.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
+import { ask } from '../support/protocols/http-client.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('hostile');
 let server: CairnServerProcess;

@@ -2,8 +2,7 @@
 
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { type RunOptions, startCairnServer } from '../support/cairn-process.js';
-import { flipInLog } from '../support/damage-blobs.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import {
   bytesReadBy,
   checkVersions,
@@ -14,11 +13,12 @@ import {
   storedBytesOf,
   succeed,
   syncImage,
-} from '../support/image-versions.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { describeWith } from '../support/shared.js';
-import { testDirectory } from '../support/tiers.js';
+} from '../support/content/image-versions.js';
+import { flipInLog } from '../support/disk/damage-blobs.js';
+import { type RunOptions, startCairnServer } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const flags = [...imageFlags, '--workers', '0'];
 

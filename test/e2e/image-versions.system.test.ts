@@ -5,8 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { flipWherever } from '../support/damage-blobs.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
 import {
   checkVersions,
   type Image,
@@ -19,12 +18,13 @@ import {
   storedBytesOf,
   succeed,
   syncImage,
-} from '../support/image-versions.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { startTestServer } from '../support/tiers.js';
+} from '../support/content/image-versions.js';
+import { flipWherever } from '../support/disk/damage-blobs.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { startTestServer } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const directory = suiteDirectory('image-versions');
 const [data, repository] = [join(directory, 'data'), join(directory, 'backup')];

@@ -11,10 +11,10 @@ import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { findRuntime, platform } from '../../tools/release/node-runtime.js';
 import { run } from '../clients/toolchains.js';
-import { projectRoot } from '../support/project-root.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { projectFiles, readProjectFile } from '../support/source-tree.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
+import { projectFiles, readProjectFile } from '../support/runner/source-tree.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const bytesMax = 60_000_000;
 const large = Buffer.from(seededRandom(1).bytes(2_000_000)).toString('hex');

@@ -11,10 +11,10 @@ import { type Digest, formatHash, hashHex } from '../../src/base/digest.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { Ledger, type Presence } from '../fault/ledger.js';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { ask } from '../support/http-client.js';
-import { itRandom } from '../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
+import { ask } from '../support/protocols/http-client.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 
 const kills = 4;
 const clientCount = 8;

@@ -14,12 +14,12 @@ import {
   ListResponseSchema,
   UploadRequestSchema,
 } from '../../src/gen/cairn/lmof/v2/lmof_pb.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { ask } from '../support/http-client.js';
-import { LmofClient } from '../support/lmof-client.js';
-import { misfits, readLumeoDocument } from '../support/lumeo-document.js';
-import { seededRandom } from '../support/random.js';
-import { describeShared } from '../support/shared.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { ask } from '../support/protocols/http-client.js';
+import { LmofClient } from '../support/protocols/lmof-client.js';
+import { misfits, readLumeoDocument } from '../support/protocols/lumeo-document.js';
+import { describeShared } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 let directory: string;
 let server: CairnServerProcess;

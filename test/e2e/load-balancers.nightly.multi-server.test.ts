@@ -15,15 +15,15 @@ import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type StockApplication, sendBodiesAsBlobs, startStockApplication } from '../clients/stock-clients.js';
 import { installed } from '../clients/toolchains.js';
-import { password } from '../support/accounts.js';
-import { runCairn } from '../support/cairn-process.js';
-import { useAuthority } from '../support/certificates.js';
-import { documentedFlags, documentedProxies } from '../support/documented-proxies.js';
-import { expectRelayed } from '../support/expect-relayed.js';
-import { browserPath, startBrowser } from '../support/open-page.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { describeWith } from '../support/shared.js';
-import { TeamCaller } from '../support/teams.js';
+import { password } from '../support/access/accounts.js';
+import { TeamCaller } from '../support/access/teams.js';
+import { browserPath, startBrowser } from '../support/browser/open-page.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { documentedFlags, documentedProxies } from '../support/network/documented-proxies.js';
+import { expectRelayed } from '../support/network/expect-relayed.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
 
 const victim = 'master-2';
 /** The deadline that the manual advises. */

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { projectRoot } from '../support/project-root.js';
-import { startTestServer, testDirectory } from '../support/tiers.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { startTestServer, testDirectory } from '../support/servers/tiers.js';
 
 async function setUp() {
   const [server, directory] = [await startTestServer({}), await testDirectory()];

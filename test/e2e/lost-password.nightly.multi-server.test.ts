@@ -1,10 +1,10 @@
 // The procedure of docs/operating/accounts.md for a cluster without TLS. `pages.*` follows the one with TLS.
 
 import { expect, it, onTestFinished } from 'vitest';
-import { runCairn } from '../support/cairn-process.js';
-import { useAuthority } from '../support/certificates.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { testDirectory } from '../support/tiers.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const authority = useAuthority();
 

@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { freePorts } from '../support/free-ports.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 
 const slowly = { interval: 500 };
 

@@ -9,11 +9,11 @@ import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { lumeoNames } from '../../src/api/common/error-map.js';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { ask, type TestResponse } from '../support/http-client.js';
-import { type Block, misfits, readLumeoDocument } from '../support/lumeo-document.js';
-import { type OpenApi, responseChecker } from '../support/openapi.js';
-import { describeShared, describeWith } from '../support/shared.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
+import { ask, type TestResponse } from '../support/protocols/http-client.js';
+import { type Block, misfits, readLumeoDocument } from '../support/protocols/lumeo-document.js';
+import { describeShared, describeWith } from '../support/runner/shared.js';
+import { type OpenApi, responseChecker } from '../support/servers/openapi.js';
 
 const curl = process.env.PATH?.split(delimiter).find((folder) => existsSync(join(folder, 'curl')));
 const content = 'Hello LumeoFS\n';

@@ -9,8 +9,8 @@ import { expect } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { itRandom } from '../support/it-random.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
+import { itRandom } from '../support/simulation/it-random.js';
 
 const kills = 3;
 const clients = 8;

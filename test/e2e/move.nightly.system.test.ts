@@ -6,12 +6,12 @@ import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { cairnServer } from '../../tools/processes/local-process.js';
-import { bundledCairn, type Finished, finished, runCairn, spawnCairn } from '../support/cairn-process.js';
-import { freePorts } from '../support/free-ports.js';
-import { withDirectory } from '../support/local-store.js';
-import { seededRandom } from '../support/random.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { bundledCairn, type Finished, finished, runCairn, spawnCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const mib = 2 ** 20;
 

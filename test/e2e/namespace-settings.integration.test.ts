@@ -12,10 +12,10 @@ import {
   DigestFunction_Value,
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { runCairn } from '../support/cairn-process.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { startTeams, type TeamCaller, type Teams } from '../support/teams.js';
-import { startTier } from '../support/tiers.js';
+import { startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { startTier } from '../support/servers/tiers.js';
 
 let data: string;
 let teams: Teams;

@@ -11,15 +11,15 @@ import {
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { TreeService } from '../../src/gen/cairn/v1/tree_service_pb.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
-import { basic } from '../support/accounts.js';
-import { runCairn } from '../support/cairn-process.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { remoteDigest } from '../support/floods.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { seededRandom } from '../support/random.js';
-import { everything, startTeams, type TeamCaller } from '../support/teams.js';
-import { startTier, testDirectory } from '../support/tiers.js';
-import { file, leaf } from '../support/trees.js';
+import { basic } from '../support/access/accounts.js';
+import { remoteDigest } from '../support/access/floods.js';
+import { everything, startTeams, type TeamCaller } from '../support/access/teams.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { file, leaf } from '../support/content/trees.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { startTier, testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 async function start(settings: Partial<ServerConfig> = {}, ...namespaces: readonly NamespaceSettings[]) {
   const teams = await startTeams(await testDirectory(), settings);

@@ -5,10 +5,10 @@ import { statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
-import { testDirectory } from '../support/tiers.js';
+import { makeSmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const blockBytes = 128 * kib;
 

@@ -6,11 +6,11 @@ import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { freePorts } from '../support/free-ports.js';
-import { oldestNode } from '../support/oldest-node.js';
-import { projectRoot } from '../support/project-root.js';
-import { describeWith } from '../support/shared.js';
-import { ShellTerminal, terminalProgram } from '../support/shell-terminal.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { oldestNode } from '../support/processes/oldest-node.js';
+import { ShellTerminal, terminalProgram } from '../support/processes/shell-terminal.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
 
 /** A wildcard in expected output. It matches within one line. */
 const some = '…';

@@ -5,10 +5,10 @@ import { connect } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
 import { createProtocolListener } from '../../src/api/listener/protocol-listener.js';
 import { installed } from '../clients/toolchains.js';
-import { useAuthority } from '../support/certificates.js';
-import { documentedProxies } from '../support/documented-proxies.js';
-import { describeWith } from '../support/shared.js';
-import { listenerDeps } from '../support/stream-memory.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { documentedProxies } from '../support/network/documented-proxies.js';
+import { describeWith } from '../support/runner/shared.js';
+import { listenerDeps } from '../support/servers/stream-memory.js';
 
 const statuses = {
   '/cairn.v1.BlobService/UploadPart': 504,

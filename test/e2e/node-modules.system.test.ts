@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Digest, parseHash, toDigest } from '../../src/base/digest.js';
 import { connect } from '../../src/client/client.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { projectRoot } from '../support/project-root.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 /** How many files are compared in one batch. */
 const comparedCountMax = 500;

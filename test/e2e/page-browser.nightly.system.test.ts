@@ -11,10 +11,10 @@ import type { CairnClient } from '../../src/client/cairn-client.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { browserPath, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
-import { type Served, serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
-import { type TestTree, uploadTree } from '../support/upload-tree.js';
+import { browserPath, expectAccessible, openPage, startBrowser } from '../support/browser/open-page.js';
+import { type TestTree, uploadTree } from '../support/content/upload-tree.js';
+import { describeWith } from '../support/runner/shared.js';
+import { type Served, serve } from '../support/servers/served.js';
 
 const login = { user: 'ann', password: 'correct horse' };
 const picture = '<svg xmlns="http://www.w3.org/2000/svg" width="640" height="320" onload="alert(1)"/>';

@@ -3,11 +3,11 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.js';
-import { withDirectory } from '../support/local-store.js';
-import { browserPath, installedCairn, openPage, startBrowser } from '../support/open-page.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+import { browserPath, installedCairn, openPage, startBrowser } from '../support/browser/open-page.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
   it('shows a killed node as offline, and its replicas as stale until they are repaired', () =>

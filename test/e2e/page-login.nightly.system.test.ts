@@ -5,14 +5,14 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import { withDirectory } from '../support/local-store.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { browserPath, openPage, startBrowser } from '../support/open-page.js';
-import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
-import { everything, startTeams } from '../support/teams.js';
-import { testDirectory } from '../support/tiers.js';
+import { everything, startTeams } from '../support/access/teams.js';
+import { browserPath, openPage, startBrowser } from '../support/browser/open-page.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { describeWith } from '../support/runner/shared.js';
+import { serve } from '../support/servers/served.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { withDirectory } from '../support/stores/local-store.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 /** Fills in ann's password whenever the native login dialog opens. Returns the paths that triggered it. */
 async function fillDialogs(page: Page): Promise<string[]> {

@@ -4,11 +4,11 @@ import { randomBytes } from 'node:crypto';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { FileClient } from '../../src/client/files/file-client.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { browserPath, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
-import { describeWith } from '../support/shared.js';
-import { everything, startTeams } from '../support/teams.js';
-import { startTestServer, testDirectory } from '../support/tiers.js';
+import { everything, startTeams } from '../support/access/teams.js';
+import { browserPath, expectAccessible, openPage, startBrowser } from '../support/browser/open-page.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { describeWith } from '../support/runner/shared.js';
+import { startTestServer, testDirectory } from '../support/servers/tiers.js';
 
 const narrowAndDark = { viewport: { width: 375, height: 700 }, colorScheme: 'dark' } as const;
 

@@ -7,12 +7,12 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { formatHash, hashHex } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import type { CairnClient, FileClient } from '../../src/client/client.js';
-import { browserPath, openPage, startBrowser } from '../support/open-page.js';
-import { projectRoot } from '../support/project-root.js';
-import { describeWith } from '../support/shared.js';
-import { startTeams, type Teams } from '../support/teams.js';
-import { testDirectory } from '../support/tiers.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { startTeams, type Teams } from '../support/access/teams.js';
+import { browserPath, openPage, startBrowser } from '../support/browser/open-page.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 /** A server, and a record of all that a case has put there. */
 class Store {

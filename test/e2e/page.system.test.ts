@@ -6,12 +6,12 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import { freePorts } from '../support/free-ports.js';
-import { withDirectory } from '../support/local-store.js';
-import { browserPath, expectAccessible, openPage, startBrowser } from '../support/open-page.js';
-import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { browserPath, expectAccessible, openPage, startBrowser } from '../support/browser/open-page.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { describeWith } from '../support/runner/shared.js';
+import { serve } from '../support/servers/served.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const dayMilliseconds = 24 * 3600 * 1000;
 

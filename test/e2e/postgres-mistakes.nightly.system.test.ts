@@ -5,10 +5,10 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { readReachedRevision } from '../../src/store/trust/metadata-progress.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
-import { describeWith } from '../support/shared.js';
-import { testDirectory } from '../support/tiers.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 async function start(...flags: string[]) {
   const server = await startCairnServer(flags, { ownProcess: true });

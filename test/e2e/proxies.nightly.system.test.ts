@@ -18,13 +18,13 @@ import {
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { StorageService } from '../../src/gen/hugo/v1/storage/storage_pb.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { useAuthority } from '../support/certificates.js';
-import { documentedProxies } from '../support/documented-proxies.js';
-import { freePorts } from '../support/free-ports.js';
-import { nginxProgram, startNginx } from '../support/nginx.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { documentedProxies } from '../support/network/documented-proxies.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { nginxProgram, startNginx } from '../support/network/nginx.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const content = Buffer.from(seededRandom(5).bytes(3_000_000));
 const authority = useAuthority();

@@ -4,9 +4,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { isLinearizable } from '../sim/linearizability.js';
-import { itRandom } from '../support/it-random.js';
-import { RegisterClient } from '../support/register-client.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { RegisterClient } from '../support/cluster/register-client.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { itRandom } from '../support/simulation/it-random.js';
 
 const kills = 2;
 const clientsPerKey = 3;

@@ -8,12 +8,12 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { parseHash } from '../../src/base/digest.js';
 import { type ConnectOptions, connect, FileClient } from '../../src/client/client.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { unlistedEntries } from '../support/data-entries.js';
-import { freePorts } from '../support/free-ports.js';
-import { packDirectory, unpackDirectory } from '../support/packed-directory.js';
-import { type Connected, readAll, type StoredNames, storeAll } from '../support/released-data.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { unlistedEntries } from '../support/disk/data-entries.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { packDirectory, unpackDirectory } from '../support/releases/packed-directory.js';
+import { type Connected, readAll, type StoredNames, storeAll } from '../support/releases/released-data.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const archives = fileURLToPath(new URL('released/', import.meta.url));
 const account = { user: 'admin', password: 'correct horse 1' };

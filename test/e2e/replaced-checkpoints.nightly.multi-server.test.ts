@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
-import { testDirectory } from '../support/tiers.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { makeSmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const [diskBytes, checkpointBytes, imageBytes] = [640 * mib, 16 * mib, 32 * mib];
 const sha1 = (bytes: Uint8Array) => createHash('sha1').update(bytes).digest('hex');

@@ -11,16 +11,16 @@ import { encodeSettings, settingsKey } from '../../src/cluster/settings.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { textKey } from '../../src/meta/keys.js';
 import { placementKey } from '../../src/store/replicated/placement/placement.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { sha256Of } from '../support/cluster-load.js';
-import { withDirectory } from '../support/local-store.js';
-import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
-import { putNamed, rangeReader } from '../support/named-content.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { useCluster } from '../support/shared-cluster.js';
-import { TeamCaller } from '../support/teams.js';
-import { TraceCollector } from '../support/trace-collector.js';
+import { TeamCaller } from '../support/access/teams.js';
+import { sha256Of } from '../support/cluster/cluster-load.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { putNamed, rangeReader } from '../support/content/named-content.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
+import { killWorker, mortalWorkers } from '../support/processes/mortal-workers.js';
+import { TraceCollector } from '../support/servers/trace-collector.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const random = seededRandom(3);
 

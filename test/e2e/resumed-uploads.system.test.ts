@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { mib, stepBytes } from '../support/cut-uploads.js';
-import { expectResumed } from '../support/expect-resumed.js';
-import { testDirectory } from '../support/tiers.js';
+import { mib, stepBytes } from '../support/network/cut-uploads.js';
+import { expectResumed } from '../support/network/expect-resumed.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 async function abandonUpload(url: string): Promise<void> {
   const content = randomBytes(4 * mib);

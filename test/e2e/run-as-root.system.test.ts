@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { LevelDb } from '../../src/lib/leveldb/level-db.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const service = 65534;
 let directory: string;

@@ -9,10 +9,10 @@ import { ReadHolds } from '../../src/api/trees/read-holds.js';
 import { CairnError } from '../../src/base/errors.js';
 import { type CairnClient, digestBlob } from '../../src/client/client.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
-import { seededRandom } from '../support/random.js';
-import { startTeams } from '../support/teams.js';
-import { testDirectory } from '../support/tiers.js';
-import { type TestTree, uploadTree } from '../support/upload-tree.js';
+import { startTeams } from '../support/access/teams.js';
+import { type TestTree, uploadTree } from '../support/content/upload-tree.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const noise = (seed: number, bytes: number) =>
   Buffer.alloc(bytes, seededRandom(seed).bytes(Math.min(bytes, 1_000_003)));

@@ -9,13 +9,13 @@ import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { savedMarksCountMin } from '../../src/store/gc/marks-saver.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { freePorts } from '../support/free-ports.js';
-import { minioProgram, startMinio } from '../support/minio.js';
-import { postgresPrograms, startPostgres } from '../support/postgres.js';
-import { describeWith } from '../support/shared.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { minioProgram, startMinio } from '../support/bucket/minio.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
 
 /** Each name of a tree has its own marks. */
 const namesCount = 20;

@@ -12,12 +12,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { beforeAll, describe, expect } from 'vitest';
 import { connect } from '../../src/client/connect.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { useAuthority } from '../support/certificates.js';
-import { type Download, storeForDownloads } from '../support/content-routes.js';
-import { itRandom, roundsFor } from '../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
+import { type Download, storeForDownloads } from '../support/protocols/content-routes.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { itRandom, roundsFor } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 
 const authority = useAuthority();
 const downloads: Download[] = [];

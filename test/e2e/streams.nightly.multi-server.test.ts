@@ -6,13 +6,13 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { browserProgram, servePage, whileOpen } from '../support/browser.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
-import type { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { browserProgram, servePage, whileOpen } from '../support/browser/browser.js';
+import type { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 describe('three servers', () => {
   let group: RaftProcesses;

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const modules = fileURLToPath(new URL('../../node_modules', import.meta.url));
 const parts = ['.bin', '@connectrpc', '@types', 'commander', 'piscina'];

@@ -5,18 +5,18 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { installed, npmTools, run } from '../clients/toolchains.js';
-import { basic, password } from '../support/accounts.js';
-import { BazelWorkspace, bazelProgram, grpcCache, remoteHits } from '../support/bazel-workspace.js';
-import { cairnScript, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { startIssuer } from '../support/oidc-provider.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
-import { readProjectFile } from '../support/source-tree.js';
-import { TeamCaller } from '../support/teams.js';
-import { testDirectory } from '../support/tiers.js';
+import { basic, password } from '../support/access/accounts.js';
+import { startIssuer } from '../support/access/oidc-provider.js';
+import { TeamCaller } from '../support/access/teams.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { BazelWorkspace, bazelProgram, grpcCache, remoteHits } from '../support/build-caches/bazel-workspace.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { cairnScript, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const blocksOf = (page: string, language: string) =>
   [...readProjectFile(`docs/operating/${page}.md`).matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms'))].map(

@@ -1,8 +1,8 @@
 // A real cluster in `npm test`. Other tests run beside it, so each step may wait for an election.
 
 import { expect, it, vi } from 'vitest';
-import { noise } from '../support/edits.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { noise } from '../support/content/edits.js';
 
 const cluster = useCluster();
 const retried = <T>(step: () => Promise<T>) => vi.waitFor(step, { timeout: 120_000, interval: 200 });

@@ -8,9 +8,9 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { madeDirectory, run } from '../clients/toolchains.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { projectRoot } from '../support/project-root.js';
-import { testDirectory } from '../support/tiers.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const agent = '@opentelemetry/auto-instrumentations-node';
 

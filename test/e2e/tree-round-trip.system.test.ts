@@ -5,11 +5,11 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, vi } from 'vitest';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { snapshot } from '../support/file-tree.js';
-import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { snapshot } from '../support/disk/file-tree.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 
 const directory = suiteDirectory('round-trip');
 let server: CairnServerProcess;

@@ -9,9 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Upload } from 'tus-js-client';
 import { expect, it, onTestFinished } from 'vitest';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { freePorts } from '../support/free-ports.js';
-import { startSlowProxy } from '../support/slow-proxy.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { startSlowProxy } from '../support/network/slow-proxy.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
 
 const mib = 1024 * 1024;
 const fileMebibytes = 160;

@@ -4,10 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
-import { runCairn } from '../support/cairn-process.js';
-import { itChaos } from '../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { itChaos } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 import { Churn } from './unattended/churn.js';
 import { type Deployment, deploymentPrograms, startDeployment } from './unattended/deployment.js';
 

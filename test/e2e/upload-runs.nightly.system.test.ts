@@ -3,8 +3,8 @@ import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { largeUploadRunsCount, uploadRunBytes } from '../../src/names/file/upload-runs.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { testDirectory } from '../support/tiers.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const sha1 = (bytes: Uint8Array) => createHash('sha1').update(bytes).digest('hex');
 

@@ -2,12 +2,12 @@
 // for byte.
 
 import { expect, it } from 'vitest';
-import { browserProgram, servePage, whileOpen } from '../support/browser.js';
-import { FileServer } from '../support/file-server.js';
-import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
+import { browserProgram, servePage, whileOpen } from '../support/browser/browser.js';
+import { describeWith } from '../support/runner/shared.js';
+import { FileServer } from '../support/servers/file-server.js';
+import { seededRandom } from '../support/simulation/random.js';
 
-/** What test/support/uppy-page.js reports. */
+/** What test/support/browser/uppy-page.js reports. */
 interface PageReport {
   /** The file ids, from the responses that created the files. */
   readonly fileIds: readonly string[];

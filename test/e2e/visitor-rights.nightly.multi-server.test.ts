@@ -3,14 +3,14 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { mib } from '../../src/base/units.js';
 import { connect, type LinkTarget, uploadToLink } from '../../src/client/client.js';
-import { password } from '../support/accounts.js';
-import { runCairn } from '../support/cairn-process.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { seededRandom } from '../support/random.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { describeWith } from '../support/shared.js';
-import { TeamCaller } from '../support/teams.js';
-import { testDirectory } from '../support/tiers.js';
+import { password } from '../support/access/accounts.js';
+import { TeamCaller } from '../support/access/teams.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 describeWith('a cluster in a rolling upgrade', 'the git history', findRelease('0.5.0'), (release) => {
   it('honors old and new links and tokens, grants no more than they name, and ends them with their parent', async () => {

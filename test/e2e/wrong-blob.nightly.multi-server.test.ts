@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/connect.js';
-import { useCluster } from '../support/shared-cluster.js';
-import { expectUnreadable, rightBytes, scrubWhole, storeWrongBlob } from '../support/wrong-blob.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { expectUnreadable, rightBytes, scrubWhole, storeWrongBlob } from '../support/disk/wrong-blob.js';
 
 const cluster = useCluster(() => ({ flags: ['--workers', '1'] }));
 

@@ -4,14 +4,14 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { cairnServer } from '../../tools/processes/local-process.js';
-import { bundledCairn, runCairn } from '../support/cairn-process.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { freePorts } from '../support/free-ports.js';
-import { postgresPrograms, startPostgres } from '../support/postgres.js';
-import { RaftProcesses } from '../support/raft-processes.js';
-import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
-import { testDirectory } from '../support/tiers.js';
+import { startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { RaftProcesses } from '../support/cluster/raft-processes.js';
+import { etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { bundledCairn, runCairn } from '../support/processes/cairn-process.js';
+import { describeWith } from '../support/runner/shared.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 /** Adds the days in the file `days` to the clock of one node, in all its threads. */
 async function skewOf(directory: string, nodeId: string) {

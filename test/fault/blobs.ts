@@ -6,7 +6,7 @@ import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
 import { storeLimits } from '../../src/base/limits/store.js';
 import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 export interface TestBlob {
   readonly digest: Digest;

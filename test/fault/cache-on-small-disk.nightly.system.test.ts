@@ -4,9 +4,9 @@ import { hash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
-import { startTestServer } from '../support/tiers.js';
+import { makeSmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { describeWith } from '../support/runner/shared.js';
+import { startTestServer } from '../support/servers/tiers.js';
 
 const mib = 2 ** 20;
 

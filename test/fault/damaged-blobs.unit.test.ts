@@ -12,9 +12,9 @@ import type { OpenFile } from '../../src/lib/log/file-system.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
 import { SharedStore } from '../../src/store/cas/shared-store.js';
-import { itRandom } from '../support/it-random.js';
-import { openStoreIn } from '../support/local-store.js';
-import { seededRandom } from '../support/random.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { openStoreIn } from '../support/stores/local-store.js';
 import { damage } from './damage.js';
 import { crashDisk, type Disk, emptyDisk, Machine } from './machine.js';
 

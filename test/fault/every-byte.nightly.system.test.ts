@@ -30,10 +30,10 @@ import { shareLeases } from '../../src/store/eviction/leases.js';
 import { readLeases, saveLeases } from '../../src/store/eviction/leases-file.js';
 import { evidenceFiles } from '../../src/store/trust/evidence-files.js';
 import { knownMetadataFile } from '../../src/store/trust/known-metadata.js';
-import { serveDirectory } from '../support/full-store.js';
-import { itRandom } from '../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { serveDirectory } from '../support/disk/full-store.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 
 /** Files whose content does not matter. */
 const harmless: readonly { readonly files: RegExp; readonly reason: string }[] = [

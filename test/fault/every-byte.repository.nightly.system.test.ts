@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect } from 'vitest';
 import { openRepository } from '../../src/server/offline/backup/open-repository.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom } from '../support/simulation/it-random.js';
 import { copy } from './entries.js';
 import { backUpThrice, check, noLoss, restoreNamingLosses } from './repositories.js';
 

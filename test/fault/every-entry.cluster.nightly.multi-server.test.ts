@@ -8,10 +8,10 @@ import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { staleMarksPrefix } from '../../src/store/replicated/placement/stale-marks.js';
-import { runCairn } from '../support/cairn-process.js';
-import { flipStored, hasStored } from '../support/damage-blobs.js';
-import { seededRandom } from '../support/random.js';
-import { useCluster } from '../support/shared-cluster.js';
+import { useCluster } from '../support/cluster/shared-cluster.js';
+import { flipStored, hasStored } from '../support/disk/damage-blobs.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { moveAside } from './entries.js';
 import { awaitFileCheck, blobOf, hasNoticedFiles, type Upload, unreadable, upload, uploadsOf } from './uploads.js';
 

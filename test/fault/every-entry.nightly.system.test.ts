@@ -14,10 +14,10 @@ import { connect, FileClient } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { openRepository } from '../../src/server/offline/backup/open-repository.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { seededRandom } from '../support/random.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { copy, groupsOf } from './entries.js';
 
 const root = await mkdtemp(join(tmpdir(), 'cairn-every-entry-'));

@@ -12,8 +12,8 @@ import { systemRandom } from '../../src/base/random.js';
 import { createLogger } from '../../src/server/config/logger.js';
 import { openBucketBackup } from '../../src/server/offline/backup/bucket-backup.js';
 import { openRepository } from '../../src/server/offline/backup/open-repository.js';
-import { openRepositoryIn } from '../support/backups.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { openRepositoryIn } from '../support/stores/backups.js';
 import { copy } from './entries.js';
 import { type BackedUp, backUpThrice, check, expectRepaired, noLoss, restoreNamingLosses } from './repositories.js';
 

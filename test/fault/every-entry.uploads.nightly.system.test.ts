@@ -10,12 +10,12 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { unlistedEntries } from '../support/data-entries.js';
-import { freePorts } from '../support/free-ports.js';
-import { itRandom } from '../support/it-random.js';
-import { seededRandom } from '../support/random.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { unlistedEntries } from '../support/disk/data-entries.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { copy, groupsOf, moveAside, putBack } from './entries.js';
 import { awaitFileCheck, blobOf, hasNoticedFiles, type Upload, unreadable, upload, uploadsOf } from './uploads.js';
 

@@ -9,10 +9,10 @@ import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { fsck } from '../../src/server/offline/fsck/fsck.js';
-import { fillStore, film, letter, serveDirectory } from '../support/full-store.js';
-import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { fillStore, film, letter, serveDirectory } from '../support/disk/full-store.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 
 /** Only the length of `reserve` matters. The metrics' `history`, and LevelDB's LOG and LOG.old, are diagnostics. */
 const meaningless = /(^|\/)(reserve|history|outboards\/.*|LOG(\.old)?)$/;

@@ -15,11 +15,11 @@ import { openStores } from '../../src/server/backend/open-stores.js';
 import { serverConfig } from '../../src/server/config/config.js';
 import { createLogger } from '../../src/server/config/logger.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
-import { openStoreIn } from '../support/local-store.js';
-import { seededRandom } from '../support/random.js';
-import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/small-disk.js';
+import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { describeWith } from '../support/runner/shared.js';
+import { serve } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { openStoreIn } from '../support/stores/local-store.js';
 import { readWhole } from './blobs.js';
 
 describeWith('a small real disk', 'root and unshare', smallDisks, () => {

@@ -1,6 +1,6 @@
 import { describe, expect } from 'vitest';
 import { CairnError, errorCode } from '../../src/base/errors.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom } from '../support/simulation/it-random.js';
 import { blobs, freshBlobs } from './blobs.js';
 import { inspect, presences } from './inspect.js';
 import { Ledger } from './ledger.js';

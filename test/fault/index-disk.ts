@@ -4,8 +4,8 @@
 import type { CairnError } from '../../src/base/errors.js';
 import type { LogPosition } from '../../src/lib/log/record.js';
 import type { IndexChange, IndexDb, IndexHome } from '../../src/store/cas/rows/index-db.js';
-import { MemoryIndex } from '../support/memory-index.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
+import { MemoryIndex } from '../support/stores/memory-index.js';
 
 interface Batch {
   readonly changes: readonly IndexChange[];

@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { checkBlobs } from '../../src/store/cas/fsck/check-blobs.js';
 import { SegmentUsage } from '../../src/store/cas/rows/segment-usage.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { blobs, freshBlobs, readWhole, type TestBlob } from './blobs.js';
 import type { Allowed, Presence } from './ledger.js';
 import type { Machine } from './machine.js';

@@ -3,9 +3,9 @@
 
 import { expect } from 'vitest';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { withinAMinute } from '../support/hang.js';
-import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
+import { withinAMinute } from '../support/simulation/hang.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { blobs } from './blobs.js';
 import { crashDisk, type Disk, emptyDisk, lastOn, Machine } from './machine.js';
 import { loiter } from './slow-file-system.js';

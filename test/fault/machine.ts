@@ -6,8 +6,8 @@ import type { Durability } from '../../src/base/store/blob-store.js';
 import { parseSegmentFileName } from '../../src/lib/log/segment.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { openLocalStore } from '../../src/store/cas/open-local-store.js';
-import { FaultFileSystem } from '../support/fault-file-system.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
+import { FaultFileSystem } from '../support/disk/fault-file-system.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 import { IndexDisk } from './index-disk.js';
 import { loiter, type ProcessFileSystem, slowFileSystem } from './slow-file-system.js';
 

@@ -7,10 +7,10 @@ import { BackupSnapshot } from '../../src/backup/snapshot.js';
 import { type Digest, hashHex } from '../../src/base/digest.js';
 import { type CairnError, errorCode } from '../../src/base/errors.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
-import { backUp, type Contents, contentsOf, type Original, openOriginal } from '../support/backups.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { seededRandom } from '../support/random.js';
-import { openMemoryKv } from '../support/retained.js';
+import { openMemoryKv } from '../support/servers/retained.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { backUp, type Contents, contentsOf, type Original, openOriginal } from '../support/stores/backups.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 export interface BackedUp {
   readonly original: Original;

@@ -5,8 +5,8 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect } from '../../src/client/connect.js';
-import { password } from '../support/accounts.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { password } from '../support/access/accounts.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 
 const [filesCount, treesCount, batchCount] = [1200, 5, 400];
 

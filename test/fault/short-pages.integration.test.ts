@@ -2,10 +2,10 @@
 
 import { expect, it, onTestFinished } from 'vitest';
 import { metadataLimits } from '../../src/base/limits/metadata.js';
-import { lowerLimits } from '../support/lower-limits.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { startTeams } from '../support/teams.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { startTeams } from '../support/access/teams.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { lowerLimits } from '../support/runner/lower-limits.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('short-pages');
 

@@ -4,8 +4,8 @@
 
 import { setImmediate } from 'node:timers/promises';
 import type { FileLock, FileSystem, OpenFile } from '../../src/lib/log/file-system.js';
-import { killedWork } from '../support/killed-work.js';
-import type { SeededRandom } from '../support/random.js';
+import { killedWork } from '../support/simulation/killed-work.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 
 export async function loiter(random: SeededRandom): Promise<void> {
   for (let turns = random.pick([0, 1, 1, 2, 5]); turns > 0; turns--) await setImmediate();

@@ -10,11 +10,11 @@ import { NamedFiles } from '../../src/names/file/named-files.js';
 import { UploadSessions } from '../../src/names/file/session/upload-sessions.js';
 import { UploadRuns } from '../../src/names/file/upload-runs.js';
 import { StagingFiles } from '../../src/store/cas/files/staging-files.js';
-import { ManualClock } from '../support/manual-clock.js';
-import type { MemoryRowDb } from '../support/memory-row-db.js';
-import { noWriteHooks } from '../support/no-hooks.js';
-import type { SeededRandom } from '../support/random.js';
-import { withoutDeletions } from '../support/without-deletions.js';
+import type { MemoryRowDb } from '../support/metadata/memory-row-db.js';
+import type { SeededRandom } from '../support/simulation/random.js';
+import { noWriteHooks } from '../support/stores/no-hooks.js';
+import { withoutDeletions } from '../support/stores/without-deletions.js';
+import { ManualClock } from '../support/time/manual-clock.js';
 import { type Disk, Machine } from './machine.js';
 
 export interface Setting {

@@ -3,10 +3,10 @@
 
 import { describe, expect } from 'vitest';
 import type { Durability } from '../../src/base/store/blob-store.js';
-import { withinAMinute } from '../support/hang.js';
-import { itRandom } from '../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { watchAssertions } from '../support/watch-assertions.js';
+import { withinAMinute } from '../support/simulation/hang.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
+import { watchAssertions } from '../support/simulation/watch-assertions.js';
 import { blobs, freshBlobs } from './blobs.js';
 import { inspect, inspectFiles, inspectLog, presences } from './inspect.js';
 import { type Allowed, Ledger, type Presence } from './ledger.js';

@@ -13,10 +13,10 @@ import type { LocalStore } from '../../src/store/cas/local-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
 import type { BlobRow } from '../../src/store/cas/rows/blob-table.js';
 import { SharedStore } from '../../src/store/cas/shared-store.js';
-import { FaultFileSystem } from '../support/fault-file-system.js';
-import { liveUsage } from '../support/live-usage.js';
-import { openStoreIn } from '../support/local-store.js';
-import { seededRandom } from '../support/random.js';
+import { FaultFileSystem } from '../support/disk/fault-file-system.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { liveUsage } from '../support/stores/live-usage.js';
+import { openStoreIn } from '../support/stores/local-store.js';
 import { crashDisk, type Disk, emptyDisk } from './machine.js';
 
 const large = storeLimits.packedBlobBytesMax + 1;

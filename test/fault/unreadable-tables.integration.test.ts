@@ -17,10 +17,10 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { openLevelRowDb } from '../../src/meta/level-row-db.js';
 import { writeSnapshot } from '../../src/meta/raft/snapshot-file.js';
 import { comparePartition } from '../../src/store/replicated/repair/compare-partition.js';
-import { openStoreIn } from '../support/local-store.js';
-import { lowerLimits } from '../support/lower-limits.js';
-import { splitIntoTables, withoutTable } from '../support/many-tables.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { splitIntoTables, withoutTable } from '../support/metadata/many-tables.js';
+import { lowerLimits } from '../support/runner/lower-limits.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { openStoreIn } from '../support/stores/local-store.js';
 
 const directory = suiteDirectory('tables');
 const [rowsCount, pageCount, tablesCount] = [300, 20, 9];

@@ -4,13 +4,13 @@
 import { cp, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { limitsVariable } from '../support/adjustable-limits.js';
-import { startCairnServer } from '../support/cairn-process.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { type FailingOpens, failingOpens, makeFailingOpens, splitIntoTables } from '../support/many-tables.js';
-import { postgresPrograms, startPostgres } from '../support/postgres.js';
-import { describeWith } from '../support/shared.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { type FailingOpens, failingOpens, makeFailingOpens, splitIntoTables } from '../support/metadata/many-tables.js';
+import { postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { startCairnServer } from '../support/processes/cairn-process.js';
+import { limitsVariable } from '../support/runner/adjustable-limits.js';
+import { describeWith } from '../support/runner/shared.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { FailedCommand, fillStore, type ScanJob, scanJobs } from './scan-jobs.js';
 
 const tablesCount = 9;

@@ -2,11 +2,11 @@
 // data. Acknowledged bytes are durable: the session resumes at its offset, and the file has the bytes that were sent.
 
 import { describe, expect } from 'vitest';
-import { bytesOf, streamOf } from '../support/file-service.js';
-import { withinAMinute } from '../support/hang.js';
-import { itRandom } from '../support/it-random.js';
-import { MemoryRowDb } from '../support/memory-row-db.js';
-import { randomSplit, type SeededRandom, seededRandom } from '../support/random.js';
+import { MemoryRowDb } from '../support/metadata/memory-row-db.js';
+import { bytesOf, streamOf } from '../support/servers/file-service.js';
+import { withinAMinute } from '../support/simulation/hang.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { randomSplit, type SeededRandom, seededRandom } from '../support/simulation/random.js';
 import { crashDisk, emptyDisk } from './machine.js';
 import { type Running, type Setting, startFiles } from './start-files.js';
 

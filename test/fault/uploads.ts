@@ -3,8 +3,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import type { SeededRandom } from '../support/random.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 
 export interface Upload {
   /** Where a GET finds it. */

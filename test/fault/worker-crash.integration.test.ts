@@ -22,14 +22,14 @@ import { uploadProxy, uploadService } from '../../src/server/threads/upload-prox
 import { valueProxy, valueService } from '../../src/server/threads/value-proxy.js';
 import type { MainThreadChannel, WorkerChannel } from '../../src/server/threads/worker-services.js';
 import { SharedStore } from '../../src/store/cas/shared-store.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { bytesOf, streamOf } from '../support/file-service.js';
-import { itRandom } from '../support/it-random.js';
-import { ManualClock } from '../support/manual-clock.js';
-import { MemoryRowDb } from '../support/memory-row-db.js';
-import { noWriteHooks } from '../support/no-hooks.js';
-import type { SeededRandom } from '../support/random.js';
-import { withoutDeletions } from '../support/without-deletions.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { MemoryRowDb } from '../support/metadata/memory-row-db.js';
+import { bytesOf, streamOf } from '../support/servers/file-service.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
+import { noWriteHooks } from '../support/stores/no-hooks.js';
+import { withoutDeletions } from '../support/stores/without-deletions.js';
+import { ManualClock } from '../support/time/manual-clock.js';
 import { crashDisk, type Disk, emptyDisk } from './machine.js';
 import { startFiles } from './start-files.js';
 

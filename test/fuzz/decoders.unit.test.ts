@@ -39,8 +39,8 @@ import {
   encodeRowKey,
   encodeState,
 } from '../../src/store/cas/rows/index-row.js';
-import { itRandom, roundsFor } from '../support/it-random.js';
-import { seededRandom } from '../support/random.js';
+import { itRandom, roundsFor } from '../support/simulation/it-random.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { mutateBytes, mutateText, tryDecode } from './fuzzing.js';
 
 const rounds = roundsFor({ usual: 1000, all: 2000 });

@@ -4,9 +4,9 @@
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect } from 'vitest';
-import { FileServer } from '../support/file-server.js';
-import { itRandom } from '../support/it-random.js';
-import { formHeaders, formOf } from '../support/multipart.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { FileServer } from '../support/servers/file-server.js';
+import { itRandom } from '../support/simulation/it-random.js';
 import { mutateBytes, mutateText } from './fuzzing.js';
 
 let server: FileServer;

@@ -1,7 +1,7 @@
 // Shared fuzzing helpers: mutators for bytes and text, and the definition of a clean rejection.
 
 import { CairnError, type ErrorCode } from '../../src/base/errors.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 
 const interesting = [0, 1, 2, 0x7f, 0x80, 0xff];
 const words = [0n, 1n, 0x7fff_ffffn, 0x8000_0000n, 0xffff_ffffn, 2n ** 53n - 1n, 2n ** 53n, 2n ** 63n, 2n ** 64n - 1n];

@@ -9,9 +9,9 @@ import { afterAll, beforeAll, expect } from 'vitest';
 import { HeaderDecoder } from '../../src/lib/http2/header-decoder.js';
 import { ConnectionError, errorCodes, frameFlags, frameHeadBytes, frameTypes } from '../../src/lib/http2/protocol.js';
 import { requestHeaders } from '../../src/lib/http2/request-headers.js';
-import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
-import { frame, preface, RawHttp2 } from '../support/raw-http2.js';
+import { frame, preface, RawHttp2 } from '../support/protocols/raw-http2.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { mutateBytes, mutateText } from './fuzzing.js';
 
 /** The headers that Node's server has read on the current connection, by stream. */

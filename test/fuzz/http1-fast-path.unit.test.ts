@@ -8,9 +8,9 @@ import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { GetFastPathConnections } from '../../src/api/common/get-fast-path-connections.js';
-import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
-import { rethrow } from '../support/stream-memory.js';
+import { rethrow } from '../support/servers/stream-memory.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { mutateBytes } from './fuzzing.js';
 
 interface Read {

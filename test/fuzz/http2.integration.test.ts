@@ -3,10 +3,10 @@
 import { afterAll, beforeAll, expect } from 'vitest';
 import { createProtocolListener, type ProtocolListener } from '../../src/api/listener/protocol-listener.js';
 import { frameFlags, frameTypes } from '../../src/lib/http2/protocol.js';
-import { itRandom } from '../support/it-random.js';
-import { randomSplit } from '../support/random.js';
-import { data, frame, numbers, preface, RawHttp2, request, setting } from '../support/raw-http2.js';
-import { listenerDeps } from '../support/stream-memory.js';
+import { data, frame, numbers, preface, RawHttp2, request, setting } from '../support/protocols/raw-http2.js';
+import { listenerDeps } from '../support/servers/stream-memory.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { randomSplit } from '../support/simulation/random.js';
 import { mutateBytes } from './fuzzing.js';
 
 let port: ProtocolListener;

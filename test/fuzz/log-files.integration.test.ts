@@ -7,9 +7,9 @@ import { systemClock } from '../../src/base/clock.js';
 import { Log } from '../../src/lib/log/log.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import type { RecordPlace, ScannedRecord } from '../../src/lib/log/record.js';
-import { itRandom } from '../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 import { mutateBytes, tryDecodeAsync } from './fuzzing.js';
 
 interface Written {

@@ -6,9 +6,9 @@ import { parseChunkId } from '../../src/format/chunk/chunk.js';
 import { ManifestBuilder } from '../../src/format/chunk/manifest-builder.js';
 import { decodeManifestNode, encodeBranch, encodeLeaf } from '../../src/format/chunk/manifest-node.js';
 import { checkFileName } from '../../src/names/file/file-name.js';
-import { itRandom } from '../support/it-random.js';
-import { MemoryStore } from '../support/memory-store.js';
-import type { SeededRandom } from '../support/random.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 import { mutateBytes, mutateText, tryDecode } from './fuzzing.js';
 
 function someChunks(random: SeededRandom) {

@@ -4,9 +4,9 @@
 import { expect } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
 import { MultipartReader } from '../../src/base/node/multipart-reader.js';
-import { itRandom, roundsFor } from '../support/it-random.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { randomSplit } from '../support/random.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { itRandom, roundsFor } from '../support/simulation/it-random.js';
+import { randomSplit } from '../support/simulation/random.js';
 import { mutateBytes, mutateText, tryDecodeAsync } from './fuzzing.js';
 
 const boundary = formHeaders['content-type'].split('boundary=')[1]!;

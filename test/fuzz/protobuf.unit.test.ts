@@ -23,9 +23,9 @@ import { BatchWriteRequestSchema, FindMissingRequestSchema } from '../../src/gen
 import { TreeSchema } from '../../src/gen/cairn/v1/tree_pb.js';
 import { WriteRequestSchema } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { UploadRequestSchema } from '../../src/gen/zako/v1/transport/transport_pb.js';
-import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
-import { leaf, randomItems, sorted } from '../support/trees.js';
+import { leaf, randomItems, sorted } from '../support/content/trees.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { mutateBytes, tryDecode } from './fuzzing.js';
 import { randomMessage } from './random-message.js';
 import { services } from './services.js';

@@ -2,7 +2,7 @@
 // first validation of its method.
 
 import { create, type DescField, type DescMessage, type MessageShape, ScalarType } from '@bufbuild/protobuf';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { mutateBytes, mutateText } from './fuzzing.js';
 
 /**

@@ -16,14 +16,22 @@ import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
 import { UploadRelayService } from '../../src/gen/cairn/v1/upload_relay_service_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { frameFlags, frameTypes, settingNames } from '../../src/lib/http2/protocol.js';
-import { basic, password } from '../support/accounts.js';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { withinAMinute } from '../support/hang.js';
-import { itRandom } from '../support/it-random.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { projectRoot } from '../support/project-root.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { data, frame, numbers, preface, RawHttp2, request as requestFrame, setting } from '../support/raw-http2.js';
+import { basic, password } from '../support/access/accounts.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import {
+  data,
+  frame,
+  numbers,
+  preface,
+  RawHttp2,
+  request as requestFrame,
+  setting,
+} from '../support/protocols/raw-http2.js';
+import { projectRoot } from '../support/runner/project-root.js';
+import { withinAMinute } from '../support/simulation/hang.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 import { mutateBytes, mutateText } from './fuzzing.js';
 import { services } from './services.js';
 import {

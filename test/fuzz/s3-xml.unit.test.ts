@@ -4,8 +4,8 @@
 import { expect } from 'vitest';
 import { escapeXml } from '../../src/base/text/escape-xml.js';
 import { parseXml, type XmlElement } from '../../src/lib/object-store/s3/xml.js';
-import { itRandom } from '../support/it-random.js';
-import type { SeededRandom } from '../support/random.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { mutateText, tryDecode } from './fuzzing.js';
 
 function randomElement(random: SeededRandom, depth: number): XmlElement {

@@ -5,10 +5,10 @@ import { afterAll, beforeAll, describe, expect } from 'vitest';
 import { internalMessage } from '../../src/api/common/error-map.js';
 import { formatHash } from '../../src/base/digest.js';
 import { blobOf, expectSameBytes } from '../conformance/blob-store-kit.js';
-import { itRandom } from '../support/it-random.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { type Served, serve } from '../support/served.js';
+import { type Served, serve } from '../support/servers/served.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 import { mutateBytes, mutateText } from './fuzzing.js';
 
 let served: Served;

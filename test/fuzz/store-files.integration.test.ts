@@ -10,10 +10,10 @@ import { BlobFilter } from '../../src/store/cas/rows/blob-filter.js';
 import { BlobTable } from '../../src/store/cas/rows/blob-table.js';
 import { loadTable, saveTable } from '../../src/store/cas/rows/table-file.js';
 import { openStoreFile } from '../../src/store/cas/store-file.js';
-import { itRandom } from '../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { tableSource } from '../support/table-source.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
+import { tableSource } from '../support/stores/table-source.js';
 import { mutateBytes, tryDecodeAsync } from './fuzzing.js';
 
 const root = suiteDirectory('fuzz');

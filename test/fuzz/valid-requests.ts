@@ -11,9 +11,9 @@ import { envelopeOf } from '../../src/base/network/envelope.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
 import * as lmof from '../../src/gen/cairn/lmof/v2/lmof_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import type { SeededRandom } from '../support/random.js';
-import { file, leaf } from '../support/trees.js';
+import { file, leaf } from '../support/content/trees.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { mutateBytes } from './fuzzing.js';
 import { type KnownValues, randomMessage } from './random-message.js';
 

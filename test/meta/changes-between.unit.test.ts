@@ -5,9 +5,9 @@ import { textKey } from '../../src/meta/keys.js';
 import type { KvEvent, KvStore } from '../../src/meta/kv.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { ManualClock } from '../support/manual-clock.js';
-import { MemoryRowDb } from '../support/memory-row-db.js';
-import { all } from '../support/trees.js';
+import { all } from '../support/content/trees.js';
+import { MemoryRowDb } from '../support/metadata/memory-row-db.js';
+import { ManualClock } from '../support/time/manual-clock.js';
 
 const nameOf = (event: KvEvent) => Buffer.from(event.kind === 'put' ? event.item.key : event.key).toString();
 

@@ -7,7 +7,7 @@ import { CairnError } from '../../src/base/errors.js';
 import { HeadFilteredDb } from '../../src/meta/head-filter.js';
 import { textKey } from '../../src/meta/keys.js';
 import { headKey, stateKey } from '../../src/meta/rows.js';
-import { MemoryRowDb } from '../support/memory-row-db.js';
+import { MemoryRowDb } from '../support/metadata/memory-row-db.js';
 
 const head = (name: string) => headKey(textKey(name));
 const value = Uint8Array.of(1);

@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest';
 import { compareKeys, keyName } from '../../src/meta/keys.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom } from '../support/simulation/it-random.js';
 
 itRandom("key order and names agree with Node's Buffer", 300, (random) => {
   const shared = random.bytes(random.below(400));

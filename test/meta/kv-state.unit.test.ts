@@ -7,11 +7,11 @@ import { everyKey, spanOf, textKey } from '../../src/meta/keys.js';
 import type { Operation, WatchBatch } from '../../src/meta/kv.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { put } from '../conformance/kv-kit.js';
-import { ForgetfulRowDb } from '../support/forgetful-row-db.js';
-import { itRandom } from '../support/it-random.js';
-import { KvModel, plain, RandomTxns } from '../support/kv-model.js';
-import { MemoryRowDb } from '../support/memory-row-db.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
+import { ForgetfulRowDb } from '../support/metadata/forgetful-row-db.js';
+import { KvModel, plain, RandomTxns } from '../support/metadata/kv-model.js';
+import { MemoryRowDb } from '../support/metadata/memory-row-db.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 
 interface Life {
   readonly entries: readonly KvEntry[];

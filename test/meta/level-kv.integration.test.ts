@@ -1,8 +1,8 @@
 import { it } from 'vitest';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { withinAMinute } from '../support/hang.js';
-import { MemoryRowDb } from '../support/memory-row-db.js';
+import { MemoryRowDb } from '../support/metadata/memory-row-db.js';
+import { withinAMinute } from '../support/simulation/hang.js';
 
 it('completes a call whenever it arrives, even just as the previous one completes', async () => {
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');

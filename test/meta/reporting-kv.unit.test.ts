@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { everyKey, prefixRange, present, textKey } from '../../src/meta/keys.js';
 import type { KeyRange, Operation } from '../../src/meta/kv.js';
 import { reportingKv } from '../../src/meta/reporting-kv.js';
-import { memoryKv } from '../support/accounts.js';
+import { memoryKv } from '../support/access/accounts.js';
 
 const put = (key: string): Operation => ({ kind: 'put', key: textKey(key), value: new Uint8Array(0) });
 const remove = (range: KeyRange): Operation => ({ kind: 'delete', range });

@@ -20,7 +20,7 @@ import {
   versionKey,
   versionsUpTo,
 } from '../../src/meta/rows.js';
-import { itRandom } from '../support/it-random.js';
+import { itRandom } from '../support/simulation/it-random.js';
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 

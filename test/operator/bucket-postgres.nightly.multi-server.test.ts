@@ -1,7 +1,7 @@
 import { afterAll, beforeAll } from 'vitest';
-import { postgresPrograms } from '../support/postgres.js';
-import { type Seaweed, startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { type Seaweed, startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { postgresPrograms } from '../support/metadata/postgres.js';
+import { describeWith } from '../support/runner/shared.js';
 import { bucket, bucketActions } from './bucket.js';
 import { describeOperator } from './rounds.js';
 

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll } from 'vitest';
-import { etcdProgram } from '../support/etcd.js';
-import { type Seaweed, startSeaweed, weedProgram } from '../support/seaweedfs.js';
-import { describeWith } from '../support/shared.js';
+import { type Seaweed, startSeaweed, weedProgram } from '../support/bucket/seaweedfs.js';
+import { etcdProgram } from '../support/metadata/etcd.js';
+import { describeWith } from '../support/runner/shared.js';
 import { bucket, bucketActions } from './bucket.js';
 import { describeOperator } from './rounds.js';
 

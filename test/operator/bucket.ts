@@ -9,11 +9,11 @@ import type { ObjectStore } from '../../src/lib/object-store/object-store.js';
 import { etcdMembers } from '../../tools/processes/engine-processes.js';
 import type { LocalProcess } from '../../tools/processes/local-process.js';
 import { postgresServer } from '../../tools/processes/postgres-process.js';
-import { etcdProgram } from '../support/etcd.js';
-import { freePorts } from '../support/free-ports.js';
-import { postgresPrograms } from '../support/postgres.js';
-import type { Seaweed } from '../support/seaweedfs.js';
-import { makeSmallDisk } from '../support/small-disk.js';
+import type { Seaweed } from '../support/bucket/seaweedfs.js';
+import { makeSmallDisk } from '../support/disk/small-disk.js';
+import { etcdProgram } from '../support/metadata/etcd.js';
+import { postgresPrograms } from '../support/metadata/postgres.js';
+import { freePorts } from '../support/network/free-ports.js';
 import {
   type Actions,
   backUp,

@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { SavedSpace } from '../../src/client/services/retention-client.js';
-import { textBytes, withInsertion } from '../support/text-bytes.js';
+import { textBytes, withInsertion } from '../support/content/text-bytes.js';
 import { fetchFrom } from './endpoint.js';
 import { interfaces, type PublicInterface } from './interfaces.js';
 import type { Item, Ledger } from './ledger.js';

@@ -1,6 +1,6 @@
 // Requests and commands to a server, with the operator's credentials.
 
-import { type RunOptions, runCairn } from '../support/cairn-process.js';
+import { type RunOptions, runCairn } from '../support/processes/cairn-process.js';
 
 export interface Endpoint {
   readonly url: string;

@@ -9,9 +9,9 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Condition } from '../../src/base/monitoring/health.js';
-import type { Finished, RunOptions } from '../support/cairn-process.js';
-import type { SeededRandom } from '../support/random.js';
-import { textBytes, withInsertion } from '../support/text-bytes.js';
+import { textBytes, withInsertion } from '../support/content/text-bytes.js';
+import type { Finished, RunOptions } from '../support/processes/cairn-process.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { type Endpoint, fetchFrom, runAt } from './endpoint.js';
 import { blake3Of, interfaces, type PublicInterface } from './interfaces.js';
 import { type Item, Ledger, type Tolerance } from './ledger.js';

@@ -1,7 +1,7 @@
 // Three servers with Raft metadata and replicated blobs, and the operator's actions on them.
 
 import { expect } from 'vitest';
-import { makeSmallDisk } from '../support/small-disk.js';
+import { makeSmallDisk } from '../support/disk/small-disk.js';
 import {
   type Actions,
   commonActions,

@@ -3,12 +3,12 @@
 // first, so that the other actions meet compressed and chunked ones.
 
 import { beforeAll } from 'vitest';
-import { itRandom } from '../support/it-random.js';
-import { withDirectory } from '../support/local-store.js';
-import type { SeededRandom } from '../support/random.js';
-import { compileRelease, findRelease } from '../support/released-program.js';
-import { describeWith } from '../support/shared.js';
-import { smallDisks } from '../support/small-disk.js';
+import { smallDisks } from '../support/disk/small-disk.js';
+import { compileRelease, findRelease } from '../support/releases/released-program.js';
+import { describeWith } from '../support/runner/shared.js';
+import { itRandom } from '../support/simulation/it-random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 import { type Actions, convertingAction, rollingRestart } from './common-actions.js';
 import { interfaces } from './interfaces.js';
 import { Operator, type Setup } from './operator.js';

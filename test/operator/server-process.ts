@@ -4,9 +4,9 @@ import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { spawnCairn } from '../support/cairn-process.js';
-import { freePorts } from '../support/free-ports.js';
-import type { SmallDisk } from '../support/small-disk.js';
+import type { SmallDisk } from '../support/disk/small-disk.js';
+import { freePorts } from '../support/network/free-ports.js';
+import { spawnCairn } from '../support/processes/cairn-process.js';
 
 export class ServerProcess {
   readonly name: string;

@@ -3,7 +3,7 @@
 import { cp, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { makeSmallDisk } from '../support/small-disk.js';
+import { makeSmallDisk } from '../support/disk/small-disk.js';
 import {
   type Actions,
   backUp,

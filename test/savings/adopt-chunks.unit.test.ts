@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
 import { putClaim } from '../../src/savings/claim-rows.js';
-import { named, readBlob, writeChunks } from '../support/converted-blobs.js';
-import { listClaims, noEdits } from '../support/saving-server.js';
+import { named, readBlob, writeChunks } from '../support/content/converted-blobs.js';
+import { listClaims, noEdits } from '../support/servers/saving-server.js';
 import { blobOfParts, runServer } from './running-server.js';
 
 const { digest, bytes, parts } = blobOfParts(0, 1, 2);

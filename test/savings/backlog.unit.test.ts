@@ -5,10 +5,10 @@ import { concatBytes } from '../../src/base/bytes.js';
 import { savingsLimits } from '../../src/base/limits/savings.js';
 import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import { Sketches } from '../../src/savings/sketches.js';
-import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
-import { lowerLimits } from '../support/lower-limits.js';
-import { seededRandom } from '../support/random.js';
-import type { SavingServerOptions } from '../support/saving-server.js';
+import { compressibleBytes, named, readBlob } from '../support/content/converted-blobs.js';
+import { lowerLimits } from '../support/runner/lower-limits.js';
+import type { SavingServerOptions } from '../support/servers/saving-server.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { runServer } from './running-server.js';
 
 const random = seededRandom(1);

@@ -3,11 +3,11 @@ import { defaultChunking } from '../../src/format/chunk/chunking.js';
 import { ChunkClaims } from '../../src/savings/chunk-claims.js';
 import { ChunkSharing } from '../../src/savings/chunk-sharing.js';
 import { bucketSavings } from '../../src/server/backend/bucket-backend.js';
-import { noPause, thirdsOf } from '../support/bucket-chunks.js';
-import { withTurningNodes } from '../support/bucket-nodes.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { seededRandom } from '../support/random.js';
-import { withoutDeletions } from '../support/without-deletions.js';
+import { noPause, thirdsOf } from '../support/bucket/bucket-chunks.js';
+import { withTurningNodes } from '../support/bucket/bucket-nodes.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
+import { withoutDeletions } from '../support/stores/without-deletions.js';
 
 it.each([
   { session: 'lasts', code: 'corrupt' },

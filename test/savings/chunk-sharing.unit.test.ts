@@ -3,7 +3,7 @@
 import { expect, it, vi } from 'vitest';
 import { ChunkSharing } from '../../src/savings/chunk-sharing.js';
 import { ChunkWritingStore } from '../../src/savings/chunk-writing-store.js';
-import { noEdits, savingsSettings } from '../support/saving-server.js';
+import { noEdits, savingsSettings } from '../support/servers/saving-server.js';
 import { blobOfParts, runServer } from './running-server.js';
 
 it('requires all replicas for the chunks that it finds or writes, and for the manifest', async () => {

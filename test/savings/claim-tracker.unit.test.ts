@@ -7,9 +7,9 @@ import { claimsPrefix, putClaim } from '../../src/savings/claim-rows.js';
 import type { SavingsBackend } from '../../src/savings/savings-backend.js';
 import type { ConfirmChunks } from '../../src/store/cas/missing-files.js';
 import { damage } from '../fault/damage.js';
-import { readBlob } from '../support/converted-blobs.js';
-import { streamOf } from '../support/file-service.js';
-import { listClaims, noEdits } from '../support/saving-server.js';
+import { readBlob } from '../support/content/converted-blobs.js';
+import { streamOf } from '../support/servers/file-service.js';
+import { listClaims, noEdits } from '../support/servers/saving-server.js';
 import { blobOfParts, type RunningServer, runServer } from './running-server.js';
 
 const [first, second, unrelated] = [blobOfParts(0, 1), blobOfParts(1, 2), blobOfParts(3, 4)];

@@ -7,8 +7,8 @@ import type { OtherNode, SavingsBackend } from '../../src/savings/savings-backen
 import { referrerOf } from '../../src/store/gc/retaining-store.js';
 import { damage } from '../fault/damage.js';
 import { emptyDisk } from '../fault/machine.js';
-import { seededRandom } from '../support/random.js';
-import { noEdits } from '../support/saving-server.js';
+import { noEdits } from '../support/servers/saving-server.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { blobOfParts, type RunningServer, runServer } from './running-server.js';
 
 function erase({ savings, collector, backend }: RunningServer) {

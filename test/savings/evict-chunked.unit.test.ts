@@ -3,9 +3,9 @@
 import { expect, it, vi } from 'vitest';
 import { deferred } from '../../src/base/async/deferred.js';
 import type { NamedBlob } from '../../src/base/store/blob-store.js';
-import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
-import { seededRandom } from '../support/random.js';
-import { spliced } from '../support/saving-server.js';
+import { compressibleBytes, named, readBlob } from '../support/content/converted-blobs.js';
+import { spliced } from '../support/servers/saving-server.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { blobOfParts, type RunningServer, runServer } from './running-server.js';
 
 const cache = { bytesMax: 2 * 2 ** 20, keepSeconds: 2 };

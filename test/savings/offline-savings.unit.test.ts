@@ -15,11 +15,11 @@ import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { localForms } from '../../src/store/copy/local-forms.js';
 import { inferredForms, type StoredForms } from '../../src/store/copy/stored-forms.js';
 import { type Disk, emptyDisk } from '../fault/machine.js';
-import { backUp, openRepositoryIn } from '../support/backups.js';
-import { compressibleBytes, named, openStoreOn, readBlob } from '../support/converted-blobs.js';
-import { seededRandom } from '../support/random.js';
-import { openMemoryKv } from '../support/retained.js';
-import { listClaims, spliced } from '../support/saving-server.js';
+import { compressibleBytes, named, openStoreOn, readBlob } from '../support/content/converted-blobs.js';
+import { openMemoryKv } from '../support/servers/retained.js';
+import { listClaims, spliced } from '../support/servers/saving-server.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { backUp, openRepositoryIn } from '../support/stores/backups.js';
 import { runServer } from './running-server.js';
 
 /** Each chunk has a file. */

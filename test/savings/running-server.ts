@@ -4,16 +4,16 @@ import { onTestFinished } from 'vitest';
 import { sleep } from '../../src/base/clock.js';
 import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import { emptyDisk } from '../fault/machine.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { seededRandom } from '../support/random.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
 import {
   listClaims,
   openSavingServer,
   type SavingServerOptions,
   type SplicedBlob,
   spliced,
-} from '../support/saving-server.js';
-import { TurnClock } from '../support/turn-clock.js';
+} from '../support/servers/saving-server.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { TurnClock } from '../support/time/turn-clock.js';
 
 const parts = Array.from({ length: 10 }, (_, seed) => compressibleBytes(seededRandom(seed), 40_000));
 

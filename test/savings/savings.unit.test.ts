@@ -2,9 +2,9 @@
 
 import { expect, it } from 'vitest';
 import { damage } from '../fault/damage.js';
-import { named, readBlob } from '../support/converted-blobs.js';
-import { streamOf } from '../support/file-service.js';
-import { seededRandom } from '../support/random.js';
+import { named, readBlob } from '../support/content/converted-blobs.js';
+import { streamOf } from '../support/servers/file-service.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { blobOfParts, runServer } from './running-server.js';
 
 const blob = blobOfParts(0, 1, 2);

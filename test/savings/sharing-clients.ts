@@ -12,10 +12,10 @@ import type { Savings } from '../../src/savings/savings.js';
 import { type BlobPiece, writeEdited } from '../../src/savings/write-edited.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { type RetainingStore, referrerOf } from '../../src/store/gc/retaining-store.js';
-import { compressibleBytes, readBlob } from '../support/converted-blobs.js';
-import { streamOf } from '../support/file-service.js';
-import { type SeededRandom, seededRandom } from '../support/random.js';
-import { type SplicedBlob, spliced } from '../support/saving-server.js';
+import { compressibleBytes, readBlob } from '../support/content/converted-blobs.js';
+import { streamOf } from '../support/servers/file-service.js';
+import { type SplicedBlob, spliced } from '../support/servers/saving-server.js';
+import { type SeededRandom, seededRandom } from '../support/simulation/random.js';
 
 /** Each is short enough to be the only chunk of a file. */
 export const parts = Array.from({ length: 9 }, (_, seed) => {

@@ -5,9 +5,9 @@ import { concatBytes } from '../../src/base/bytes.js';
 import { savingsLimits } from '../../src/base/limits/savings.js';
 import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
-import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
-import { lowerLimits } from '../support/lower-limits.js';
-import { seededRandom } from '../support/random.js';
+import { compressibleBytes, named, readBlob } from '../support/content/converted-blobs.js';
+import { lowerLimits } from '../support/runner/lower-limits.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { runServer } from './running-server.js';
 
 const mib = 2 ** 20;

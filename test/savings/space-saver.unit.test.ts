@@ -5,9 +5,9 @@ import { concatBytes } from '../../src/base/bytes.js';
 import { CairnError } from '../../src/base/errors.js';
 import { collectAndSave } from '../../src/savings/collect-and-save.js';
 import type { OtherNode, SavingsBackend } from '../../src/savings/savings-backend.js';
-import { compressibleBytes, named, readBlob } from '../support/converted-blobs.js';
-import { seededRandom } from '../support/random.js';
-import { noEdits, type SavingServerOptions, savingsSettings } from '../support/saving-server.js';
+import { compressibleBytes, named, readBlob } from '../support/content/converted-blobs.js';
+import { noEdits, type SavingServerOptions, savingsSettings } from '../support/servers/saving-server.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { type RunningServer, runServer } from './running-server.js';
 
 const { coldAfterSeconds } = savingsSettings;

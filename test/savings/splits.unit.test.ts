@@ -5,7 +5,7 @@ import { deferred } from '../../src/base/async/deferred.js';
 import { toDigest } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { awaitedSplitBytesMax, pendingSplitsCountMax, Splits, splitMillisecondsMax } from '../../src/savings/splits.js';
-import { TurnClock } from '../support/turn-clock.js';
+import { TurnClock } from '../support/time/turn-clock.js';
 
 const digestOf = (number: number, size: number) => toDigest(hashBytes(Uint8Array.of(number)), size);
 const manifest = { root: digestOf(0, 1).hash, bytes: 1, chunkCount: 2 };

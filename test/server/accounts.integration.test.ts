@@ -5,9 +5,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { basic, password } from '../support/accounts.js';
-import { ask, type HttpVersion, type TestRequest, type TestResponse } from '../support/http-client.js';
-import { type Served, serve, WatchedStore } from '../support/served.js';
+import { basic, password } from '../support/access/accounts.js';
+import { ask, type HttpVersion, type TestRequest, type TestResponse } from '../support/protocols/http-client.js';
+import { type Served, serve, WatchedStore } from '../support/servers/served.js';
 
 let store: WatchedStore;
 let served: Served;

@@ -7,11 +7,11 @@ import { serverConfig } from '../../src/server/config/config.js';
 import { createLogger } from '../../src/server/config/logger.js';
 import { openBucketBackup } from '../../src/server/offline/backup/bucket-backup.js';
 import { rebuildBucket } from '../../src/server/offline/rebuild.js';
-import { backUp, contentsOf, openOriginal, openRepositoryIn, restored } from '../support/backups.js';
-import { withTurningNodes } from '../support/bucket-nodes.js';
-import { withDirectory } from '../support/local-store.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { seededRandom } from '../support/random.js';
+import { withTurningNodes } from '../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { backUp, contentsOf, openOriginal, openRepositoryIn, restored } from '../support/stores/backups.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const machine = { clock: systemClock, random: systemRandom, logger: createLogger('silent') };
 

@@ -7,10 +7,10 @@ import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import type { ObjectStore } from '../../src/lib/object-store/object-store.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
-import { withDirectory } from '../support/local-store.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { seededRandom } from '../support/random.js';
-import { serve } from '../support/served.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { serve } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const mib = 2 ** 20;
 /** Compresses to about three quarters. */

@@ -10,12 +10,12 @@ import { ContentAddressableStorage } from '../../src/gen/build/bazel/remote/exec
 import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
-import { runCairn } from '../support/cairn-process.js';
-import { blobFileOf, flipByte, flipInLog } from '../support/damage-blobs.js';
-import { remoteDigest } from '../support/floods.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { TeamCaller } from '../support/teams.js';
-import { startTestServer, startTier, testDirectory } from '../support/tiers.js';
+import { remoteDigest } from '../support/access/floods.js';
+import { TeamCaller } from '../support/access/teams.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { blobFileOf, flipByte, flipInLog } from '../support/disk/damage-blobs.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { startTestServer, startTier, testDirectory } from '../support/servers/tiers.js';
 
 const cache = { bytesMax: 2 ** 26, keepSeconds: 3600, whenFull: 'evict' } as const;
 

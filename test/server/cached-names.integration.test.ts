@@ -7,11 +7,11 @@ import { prefixRange } from '../../src/meta/keys.js';
 import { fileKeys } from '../../src/names/file/file-rows.js';
 import { NamedFiles } from '../../src/names/file/named-files.js';
 import { TreeNames } from '../../src/names/tree/tree-names.js';
-import { putNamed, rangeReader } from '../support/named-content.js';
-import { serve } from '../support/served.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { everything, startTeams, TeamCaller, type Teams } from '../support/teams.js';
-import { testDirectory } from '../support/tiers.js';
+import { everything, startTeams, TeamCaller, type Teams } from '../support/access/teams.js';
+import { putNamed, rangeReader } from '../support/content/named-content.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { serve } from '../support/servers/served.js';
+import { testDirectory } from '../support/servers/tiers.js';
 
 const workers = 2;
 const sharedData = suiteDirectory('cached-names');

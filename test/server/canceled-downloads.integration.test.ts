@@ -5,9 +5,9 @@ import { type Digest, hashHex } from '../../src/base/digest.js';
 import { unreturnedBuffers } from '../../src/base/node/buffers.js';
 import { encodeResource } from '../../src/client/transport/message.js';
 import { errorCodes, frameFlags, frameTypes, settingNames } from '../../src/lib/http2/protocol.js';
-import { openStoreIn, withDirectory } from '../support/local-store.js';
-import { data, frame, numbers, preface, RawHttp2, request, setting } from '../support/raw-http2.js';
-import { serve } from '../support/served.js';
+import { data, frame, numbers, preface, RawHttp2, request, setting } from '../support/protocols/raw-http2.js';
+import { serve } from '../support/servers/served.js';
+import { openStoreIn, withDirectory } from '../support/stores/local-store.js';
 
 const grpc = { ':path': '/zako.v1.transport.Transport/Download', 'content-type': 'application/grpc', te: 'trailers' };
 const downloads = {

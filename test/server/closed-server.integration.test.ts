@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { collectGarbage } from '../support/collect-garbage.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { serve } from '../support/served.js';
-import { settle } from '../support/settle.js';
+import { collectGarbage } from '../support/runner/collect-garbage.js';
+import { serve } from '../support/servers/served.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
+import { settle } from '../support/time/settle.js';
 
 async function useServer(): Promise<WeakRef<MemoryStore>> {
   const store = new MemoryStore();

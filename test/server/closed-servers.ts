@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
-import { projectRoot } from '../support/project-root.js';
+import { projectRoot } from '../support/runner/project-root.js';
 
 const program = `
   import { createHook } from 'node:async_hooks';

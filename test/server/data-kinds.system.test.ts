@@ -9,11 +9,11 @@ import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import type { DataKind } from '../../src/store/gc/data-kind.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { flipCompressedInLog, flipInLog } from '../support/damage-blobs.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { textBytes } from '../support/text-bytes.js';
+import { textBytes } from '../support/content/text-bytes.js';
+import { flipCompressedInLog, flipInLog } from '../support/disk/damage-blobs.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const password = 'correct horse';
 const work = suiteDirectory('kinds');

@@ -13,11 +13,11 @@ import { createCutter, defaultChunking } from '../../src/format/chunk/chunking.j
 import { wholeChunks } from '../../src/format/chunk/cutter.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { blobOf, unreadable, upload } from '../fault/uploads.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { compressibleBytes } from '../support/converted-blobs.js';
-import { formHeaders, formOf } from '../support/multipart.js';
-import { seededRandom } from '../support/random.js';
-import { testDirectory } from '../support/tiers.js';
+import { compressibleBytes } from '../support/content/converted-blobs.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../support/protocols/multipart.js';
+import { testDirectory } from '../support/servers/tiers.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const random = seededRandom(1);
 const [small, large] = [random.bytes(500), random.bytes(400_000)];

@@ -10,9 +10,9 @@ import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { Transport } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { LocalStore } from '../../src/store/cas/local-store.js';
-import { lowerLimits } from '../support/lower-limits.js';
-import { sliceOf } from '../support/slices.js';
-import { startTestServer, type TestServer } from '../support/tiers.js';
+import { sliceOf } from '../support/content/slices.js';
+import { lowerLimits } from '../support/runner/lower-limits.js';
+import { startTestServer, type TestServer } from '../support/servers/tiers.js';
 
 const blob = new Uint8Array(2 ** 21);
 const hash = hashBytes(blob);

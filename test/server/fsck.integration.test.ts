@@ -15,11 +15,11 @@ import { fsck } from '../../src/server/offline/fsck/fsck.js';
 import { Outboards, outboardlessBlobBytesMax } from '../../src/store/cas/outboards/outboards.js';
 import { shareLeases } from '../../src/store/eviction/leases.js';
 import { saveLeases } from '../../src/store/eviction/leases-file.js';
-import { fillStore, film, letter, serveDirectory } from '../support/full-store.js';
-import { openStoreIn } from '../support/local-store.js';
-import { MemoryStore } from '../support/memory-store.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { fillStore, film, letter, serveDirectory } from '../support/disk/full-store.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { openStoreIn } from '../support/stores/local-store.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
 
 const root = suiteDirectory('fsck');
 let sound: string;

@@ -16,12 +16,12 @@ import {
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { encodeTarget } from '../../src/names/cache-key/target.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
-import { password } from '../support/accounts.js';
-import { runCairn } from '../support/cairn-process.js';
-import { openStoreIn, withDirectory } from '../support/local-store.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { seededRandom } from '../support/random.js';
-import { serve } from '../support/served.js';
+import { password } from '../support/access/accounts.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { serve } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../support/stores/local-store.js';
 
 const bytesMax = 8 * 2 ** 20;
 const blobBytes = 200_000;

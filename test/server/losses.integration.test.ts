@@ -9,12 +9,12 @@ import { formatHash } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { readLogProgress } from '../../src/store/cas/log-progress.js';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { withDirectory } from '../support/local-store.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { seededRandom } from '../support/random.js';
-import { serve } from '../support/served.js';
-import { silentUrl } from '../support/silent-address.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { silentUrl } from '../support/network/silent-address.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { serve } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
+import { withDirectory } from '../support/stores/local-store.js';
 
 const input = 'correct horse\n';
 const refused = { code: 'failed_precondition' };

@@ -33,11 +33,11 @@ import { serverConfig } from '../../src/server/config/config.js';
 import { createLogger } from '../../src/server/config/logger.js';
 import { type RunningServer, startServer } from '../../src/server/server.js';
 import { openStoreFile } from '../../src/store/cas/store-file.js';
-import { password } from '../support/accounts.js';
-import { useAuthority } from '../support/certificates.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { methods, ruleOf } from '../support/permission-table.js';
-import { seededRandom } from '../support/random.js';
+import { password } from '../support/access/accounts.js';
+import { methods, ruleOf } from '../support/access/permission-table.js';
+import { useAuthority } from '../support/network/certificates.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const random = seededRandom(16);
 const emptyMessage = envelopeOf(new Uint8Array(0));

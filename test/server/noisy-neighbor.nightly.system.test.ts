@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { compareNeighbor, neighborHitsRatioMin } from '../../bench/noisy-neighbor.js';
-import { directoryWithAccounts, startTestServer } from '../support/tiers.js';
+import { directoryWithAccounts, startTestServer } from '../support/servers/tiers.js';
 
 const cacheMib = 32;
 

@@ -13,7 +13,7 @@ import { hashHex } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
 
 const count = anonymousRequestsByAddressCountMax + 44;
 const value = randomBytes(20_000);

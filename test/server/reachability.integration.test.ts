@@ -5,8 +5,8 @@ import { formatHash, hashHex, parseHash } from '../../src/base/digest.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
-import { type Served, serve, WatchedStore } from '../support/served.js';
-import { uploadTree } from '../support/upload-tree.js';
+import { uploadTree } from '../support/content/upload-tree.js';
+import { type Served, serve, WatchedStore } from '../support/servers/served.js';
 
 let served: Served;
 let client: CairnClient;

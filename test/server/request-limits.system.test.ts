@@ -16,8 +16,8 @@ import { messageTypes } from '../../src/api/lmof/message-types.js';
 import { callLimits } from '../../src/base/limits/call.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { envelopeOf } from '../../src/base/network/envelope.js';
-import { basic, password } from '../support/accounts.js';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
+import { basic, password } from '../support/access/accounts.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
 
 const unknownFields = (bytes: number) => Buffer.alloc(bytes, '\x78\0');
 const json = { 'content-type': 'application/json' };

@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { mib } from '../../src/base/units.js';
 import { withOfflineAccounts } from '../../src/server/offline/offline-accounts.js';
-import { password } from '../support/accounts.js';
-import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
-import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
-import { seededRandom } from '../support/random.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { TeamCaller } from '../support/teams.js';
+import { password } from '../support/access/accounts.js';
+import { TeamCaller } from '../support/access/teams.js';
+import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
+import { killWorker, mortalWorkers } from '../support/processes/mortal-workers.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const data = suiteDirectory('cache-workers');
 const random = seededRandom(1);

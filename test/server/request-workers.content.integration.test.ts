@@ -6,10 +6,10 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { gatewayNames } from '../../src/api/gateway/gateway-deps.js';
 import { Router } from '../../src/api/http/router.js';
 import { FastPath } from '../../src/api/rpc/fast-path/fast-path.js';
-import { ask } from '../support/http-client.js';
-import { methods, ruleOf } from '../support/permission-table.js';
-import { type Served, serve } from '../support/served.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { methods, ruleOf } from '../support/access/permission-table.js';
+import { ask } from '../support/protocols/http-client.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { type Served, serve } from '../support/servers/served.js';
 
 /** What the main thread serves although it carries content, and why. */
 const exceptions: Record<string, readonly string[]> = {

@@ -3,9 +3,9 @@
 import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
-import { runCairn, startCairnServer } from '../support/cairn-process.js';
-import { blockWorker, mortalWorkers } from '../support/mortal-workers.js';
-import { suiteDirectory } from '../support/suite-directory.js';
+import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { blockWorker, mortalWorkers } from '../support/processes/mortal-workers.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('stuck');
 

@@ -8,10 +8,10 @@ import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { ContentAddressableStorage } from '../../src/gen/zako/v1/cas/cas_pb.js';
-import { LongCalls, storeLargeContent } from '../support/long-calls.js';
-import { methods, ruleOf } from '../support/permission-table.js';
-import { suiteDirectory } from '../support/suite-directory.js';
-import { everything, startTeams, type TeamCaller, type Teams } from '../support/teams.js';
+import { LongCalls, storeLargeContent } from '../support/access/long-calls.js';
+import { methods, ruleOf } from '../support/access/permission-table.js';
+import { everything, startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('revoked-calls');
 const patiently = { timeout: 120_000, interval: 200 };

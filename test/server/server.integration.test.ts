@@ -8,9 +8,9 @@ import { errorCode } from '../../src/base/errors.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { ListenAddress } from '../../src/server/config/config.js';
 import type { RunningServer } from '../../src/server/server.js';
-import { ask } from '../support/http-client.js';
-import { seededRandom } from '../support/random.js';
-import { serve, WatchedStore } from '../support/served.js';
+import { ask } from '../support/protocols/http-client.js';
+import { serve, WatchedStore } from '../support/servers/served.js';
+import { seededRandom } from '../support/simulation/random.js';
 
 const blob = seededRandom(3).bytes(24 << 20);
 const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;

@@ -10,12 +10,12 @@ import { type ServerConfig, serverConfig } from '../../src/server/config/config.
 import { startServer } from '../../src/server/server.js';
 import { shutdownMillisecondsMax } from '../../src/server/shutdown-deadline.js';
 import type { LocalProcess } from '../../tools/processes/local-process.js';
-import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { MemoryObjectStore } from '../support/memory-object-store.js';
-import { type Postgres, postgresPrograms, startPostgres } from '../support/postgres.js';
-import { describeWith } from '../support/shared.js';
-import { startTestServer, testDirectory } from '../support/tiers.js';
+import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
+import { etcdProgram, startEtcd } from '../support/metadata/etcd.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../support/metadata/postgres.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
+import { describeWith } from '../support/runner/shared.js';
+import { startTestServer, testDirectory } from '../support/servers/tiers.js';
 
 /** Follows the system's clock until the first `advance`. */
 class StoppableClock implements Clock {

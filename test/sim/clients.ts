@@ -2,7 +2,7 @@
 // whose outcome the client never learns stays open in the history.
 
 import type { ProposalOutcome } from '../../src/lib/raft/driver-deps.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { Violation } from './checks.js';
 import { type Command, encodeCommand, registerValue } from './command.js';
 import type { EventQueue } from './event-queue.js';

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { describeShared } from '../support/shared.js';
+import { describeShared } from '../support/runner/shared.js';
 import { cas, during, read, write } from './histories.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from './linearizability.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { itRandom } from '../support/it-random.js';
+import { itRandom } from '../support/simulation/it-random.js';
 import { cas, during, read, write } from './histories.js';
 import { type HistoryOperation, isLinearizable, type RegisterValue } from './linearizability.js';
 

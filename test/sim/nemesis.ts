@@ -5,7 +5,7 @@
 import type { MemberChange } from '../../src/lib/raft/config-change.js';
 import { isJoint, isVoter, membersOf } from '../../src/lib/raft/configuration.js';
 import type { GroupState } from '../../src/lib/raft/entry.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { encodeCommand } from './command.js';
 import type { EventQueue } from './event-queue.js';
 import { noFaults, type SimNetwork } from './sim-network.js';

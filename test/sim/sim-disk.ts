@@ -6,7 +6,7 @@ import type { RaftStorage } from '../../src/lib/raft/driver-deps.js';
 import type { Entry, HardState } from '../../src/lib/raft/entry.js';
 import type { LogBase, WriteBatch } from '../../src/lib/raft/raft-core.js';
 import type { StoredLog } from '../../src/lib/raft/recovery.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 
 /** A log that can be written to. */
 export class LogImage implements StoredLog {

@@ -1,7 +1,7 @@
 // The network: it loses, repeats, delays and reorders messages, and cuts links, in one direction or both.
 
 import type { Message } from '../../src/lib/raft/message.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import type { EventQueue } from './event-queue.js';
 
 export interface NetworkFaults {

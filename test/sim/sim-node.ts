@@ -6,7 +6,7 @@ import type { RaftDriverDeps, RaftStorage } from '../../src/lib/raft/driver-deps
 import type { GroupState } from '../../src/lib/raft/entry.js';
 import type { Message, SnapshotOffer } from '../../src/lib/raft/message.js';
 import type { RaftLimits } from '../../src/lib/raft/raft-options.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import type { Checks } from './checks.js';
 import type { EventQueue } from './event-queue.js';
 import type { Driver, Implementation } from './implementation.js';

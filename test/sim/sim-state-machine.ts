@@ -4,7 +4,7 @@
 import type { Configuration } from '../../src/lib/raft/configuration.js';
 import type { RaftStateMachine } from '../../src/lib/raft/driver-deps.js';
 import type { Entry, GroupState } from '../../src/lib/raft/entry.js';
-import type { SeededRandom } from '../support/random.js';
+import type { SeededRandom } from '../support/simulation/random.js';
 import { decodeCommand, execute } from './command.js';
 
 export interface AppliedState {

@@ -3,7 +3,7 @@
 
 import { isJoint, membersOf } from '../../src/lib/raft/configuration.js';
 import type { Message, SnapshotOffer } from '../../src/lib/raft/message.js';
-import { seededRandom } from '../support/random.js';
+import { seededRandom } from '../support/simulation/random.js';
 import { Checks, Violation } from './checks.js';
 import { Clients } from './clients.js';
 import { EventQueue } from './event-queue.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { itRandom } from '../support/it-random.js';
+import { itRandom } from '../support/simulation/it-random.js';
 import { simulate } from './simulation.js';
 
 const [nodes, steps] = [5, 6000];

@@ -11,8 +11,8 @@ import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { TemporaryFiles } from '../../src/store/cas/files/temporary-files.js';
 import { tierStores } from '../../src/tier/tier-stores.js';
 import { Upstream } from '../../src/tier/upstream.js';
-import { openStoreIn } from '../support/local-store.js';
-import { serve } from '../support/served.js';
+import { serve } from '../support/servers/served.js';
+import { openStoreIn } from '../support/stores/local-store.js';
 
 export async function openTier(bytesMax = 2 ** 30) {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-tier-store-'));

@@ -25,9 +25,15 @@ import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { encodeCacheKey, recordKeyOf } from '../../src/names/cache-key/cache-key.js';
-import { lowerLimits } from '../support/lower-limits.js';
-import { everything, TeamCaller } from '../support/teams.js';
-import { directoryWithAccounts, startTier, startTiers, type TiersOptions, testDirectory } from '../support/tiers.js';
+import { everything, TeamCaller } from '../support/access/teams.js';
+import { lowerLimits } from '../support/runner/lower-limits.js';
+import {
+  directoryWithAccounts,
+  startTier,
+  startTiers,
+  type TiersOptions,
+  testDirectory,
+} from '../support/servers/tiers.js';
 
 afterEach(() => void vi.restoreAllMocks());
 

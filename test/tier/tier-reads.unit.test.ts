@@ -9,8 +9,8 @@ import { tierLimits } from '../../src/base/limits/tier.js';
 import { TierReads } from '../../src/tier/tier-reads.js';
 import { upstreamCutOff } from '../../src/tier/upstream.js';
 import type { UpstreamLink } from '../../src/tier/upstream-link.js';
-import { ManualClock } from '../support/manual-clock.js';
-import { MemoryStore } from '../support/memory-store.js';
+import { MemoryStore } from '../support/stores/memory-store.js';
+import { ManualClock } from '../support/time/manual-clock.js';
 
 const bytes = Buffer.from('content');
 

@@ -6,7 +6,7 @@ import {
   auditRepeatsCountMax,
   auditTextCharactersMax,
 } from '../../../src/api/audit/audit-log.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 const refusal: AuditEntry = {
   event: 'refused',

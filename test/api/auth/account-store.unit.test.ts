@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { tokensPerAccountCountMax } from '../../../src/api/auth/account-store.js';
 import type { Role } from '../../../src/api/auth/principal.js';
 import { everyKey } from '../../../src/meta/keys.js';
-import { password, type TestAccounts, testAccounts } from '../../support/accounts.js';
+import { password, type TestAccounts, testAccounts } from '../../support/access/accounts.js';
 
 let test: TestAccounts;
 beforeEach(async () => {

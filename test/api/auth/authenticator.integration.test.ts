@@ -6,7 +6,14 @@ import { passwordHashesConcurrencyMax, passwordHashesWaitingCountMax } from '../
 import type { Operation, Permission } from '../../../src/api/auth/principal.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
-import { basic, HeldClock, memoryKv, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
+import {
+  basic,
+  HeldClock,
+  memoryKv,
+  password,
+  type TestAccounts,
+  testAccounts,
+} from '../../support/access/accounts.js';
 
 let test: TestAccounts;
 let other: TestAccounts;

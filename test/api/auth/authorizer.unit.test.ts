@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { createAuthorizer } from '../../../src/api/auth/authorizer.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { noLeader } from '../../../src/meta/raft/proposal-outcome.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('marks a call as not started only if its first check fails', async () => {
   const fail = () => Promise.reject(noLeader());

@@ -10,7 +10,7 @@ import {
   loginsWaitingCountMax,
 } from '../../../src/api/auth/failed-logins.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 function setUp() {
   const clock = new HeldClock();

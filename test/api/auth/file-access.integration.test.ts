@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { authorizeFile } from '../../../src/api/auth/file-access.js';
 import { anonymousPrincipal, type Principal } from '../../../src/api/auth/principal.js';
-import { withFiles } from '../../support/file-service.js';
+import { withFiles } from '../../support/servers/file-service.js';
 
 const ann: Principal = { ...anonymousPrincipal, name: 'ann', grants: [{ namespace: 'ann', operations: ['delete'] }] };
 

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { Links, type LinkTarget, linkSecondsMax } from '../../../src/api/auth/links.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
-import { password, testAccounts } from '../../support/accounts.js';
+import { password, testAccounts } from '../../support/access/accounts.js';
 
 it('is valid until the link or the login of its maker expires', async () => {
   const { accounts, clock, signIn, add } = await testAccounts();

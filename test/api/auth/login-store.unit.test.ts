@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { LoginStore } from '../../../src/api/auth/login-store.js';
 import { systemRandom } from '../../../src/base/random.js';
 import type { KvStore } from '../../../src/meta/kv.js';
-import { testAccounts } from '../../support/accounts.js';
+import { testAccounts } from '../../support/access/accounts.js';
 
 it('concurrent use of one refresh token revokes the login', async () => {
   const { accounts, kv, clock, add } = await testAccounts();

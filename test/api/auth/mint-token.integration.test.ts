@@ -14,9 +14,9 @@ import { accessLimits } from '../../../src/base/limits/access.js';
 import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { AccountService, Operation } from '../../../src/gen/cairn/v1/account_service_pb.js';
 import { prefixRange } from '../../../src/meta/keys.js';
-import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { settle } from '../../support/settle.js';
+import { basic, password, type TestAccounts, testAccounts } from '../../support/access/accounts.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { settle } from '../../support/time/settle.js';
 
 let test: TestAccounts;
 beforeEach(async () => {

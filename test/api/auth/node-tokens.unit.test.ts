@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { NodeAuthorizer, NodeToken, nodeTokenSeconds } from '../../../src/api/auth/node-tokens.js';
 import { SignedTokens } from '../../../src/api/auth/signed-tokens.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 const refused = { code: 'unauthenticated' };
 

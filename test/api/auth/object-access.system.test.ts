@@ -19,9 +19,9 @@ import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';
 import { ByteStream } from '../../../src/gen/google/bytestream/bytestream_pb.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { everything, startTeams, type TeamCaller, type Teams } from '../../support/teams.js';
-import { startTier } from '../../support/tiers.js';
+import { everything, startTeams, type TeamCaller, type Teams } from '../../support/access/teams.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { startTier } from '../../support/servers/tiers.js';
 
 function objectOf(data: Uint8Array) {
   const oid = hash('sha256', data);

@@ -6,7 +6,7 @@ import {
   passwordHashesWaitingCountMax,
 } from '../../../src/api/auth/password-hasher.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { cheapCost } from '../../support/cheap-passwords.js';
+import { cheapCost } from '../../support/runner/cheap-passwords.js';
 
 const hasher = new PasswordHasher({ random: systemRandom, cost: cheapCost });
 

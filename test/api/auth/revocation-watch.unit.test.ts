@@ -18,8 +18,8 @@ import {
 } from '../../../src/api/auth/revocation-watch.js';
 import { accessTokenSeconds } from '../../../src/api/auth/sign-in.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { basic, password, type TestAccounts, testAccounts } from '../../support/access/accounts.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 let test: TestAccounts;
 let other: TestAccounts;

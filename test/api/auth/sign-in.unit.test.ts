@@ -13,7 +13,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { password, type TestAccounts, testAccounts } from '../../support/accounts.js';
+import { password, type TestAccounts, testAccounts } from '../../support/access/accounts.js';
 
 let test: TestAccounts;
 beforeEach(async () => {

@@ -2,7 +2,7 @@ import { SignJWT } from 'jose';
 import { describe, expect, it } from 'vitest';
 import { SignedTokens, type TokenClaims } from '../../../src/api/auth/signed-tokens.js';
 import { accessLimits } from '../../../src/base/limits/access.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 const key = new Uint8Array(32).fill(7);
 const clock = new HeldClock();

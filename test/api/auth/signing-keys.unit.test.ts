@@ -7,7 +7,7 @@ import { signingKeyOverlapSecondsMax, signingKeysEarlierCountMax } from '../../.
 import { CairnError, errorCode } from '../../../src/base/errors.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KeyRange, KvStore, WatchBatch, WatchOptions } from '../../../src/meta/kv.js';
-import { password, type TestAccounts, testAccounts } from '../../support/accounts.js';
+import { password, type TestAccounts, testAccounts } from '../../support/access/accounts.js';
 
 let test: TestAccounts;
 let other: TestAccounts;

@@ -11,9 +11,9 @@ import { TokenCache } from '../../../src/api/auth/token-cache.js';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { HeldClock, memoryKv, password } from '../../support/accounts.js';
-import { cheapCost } from '../../support/cheap-passwords.js';
-import { settle } from '../../support/settle.js';
+import { HeldClock, memoryKv, password } from '../../support/access/accounts.js';
+import { cheapCost } from '../../support/runner/cheap-passwords.js';
+import { settle } from '../../support/time/settle.js';
 
 let accounts: Accounts;
 let clock: HeldClock;

@@ -11,10 +11,10 @@ import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { encodeCacheKey, recordKeyOf, storedNamesOf } from '../../../src/names/cache-key/cache-key.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { actionDigest, content, created, treeNode } from '../../support/named-operations.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type TeamCaller, type Teams } from '../../support/teams.js';
+import { actionDigest, content, created, treeNode } from '../../support/access/named-operations.js';
+import { startTeams, type TeamCaller, type Teams } from '../../support/access/teams.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('visible-hash');
 const digest = formatHash(digestBlob(Buffer.from(content)).hash);

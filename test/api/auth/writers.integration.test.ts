@@ -10,13 +10,13 @@ import { ActionCache } from '../../../src/gen/build/bazel/remote/execution/v2/re
 import { AccountService } from '../../../src/gen/cairn/v1/account_service_pb.js';
 import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';
 import { decodeCacheKey, encodeCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
-import { password } from '../../support/accounts.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { formHeaders, formOf } from '../../support/multipart.js';
-import { signingKey } from '../../support/signing-key.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type TeamCaller, type Teams } from '../../support/teams.js';
-import { startTier } from '../../support/tiers.js';
+import { password } from '../../support/access/accounts.js';
+import { signingKey } from '../../support/access/signing-key.js';
+import { startTeams, type TeamCaller, type Teams } from '../../support/access/teams.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../../support/protocols/multipart.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { startTier } from '../../support/servers/tiers.js';
 
 const directory = suiteDirectory('writers');
 let teams: Teams;

@@ -3,11 +3,11 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { digestBlob } from '../../../src/client/client.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
-import { jobWith, restoredKey, saveDeps } from '../../support/cache-jobs.js';
-import { seededRandom } from '../../support/random.js';
-import { startTeams } from '../../support/teams.js';
-import { textBytes } from '../../support/text-bytes.js';
-import { startTestServer, startTier, startTiers, testDirectory } from '../../support/tiers.js';
+import { startTeams } from '../../support/access/teams.js';
+import { jobWith, restoredKey, saveDeps } from '../../support/build-caches/cache-jobs.js';
+import { textBytes } from '../../support/content/text-bytes.js';
+import { startTestServer, startTier, startTiers, testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const cache = { bytesMax: 4 * 2 ** 20, keepSeconds: 3600, whenFull: 'evict' } as const;

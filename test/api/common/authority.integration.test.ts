@@ -3,9 +3,9 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { normalizeTarget } from '../../../src/api/common/authority.js';
-import { startCairnServer } from '../../support/cairn-process.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { testDirectory } from '../../support/tiers.js';
+import { startCairnServer } from '../../support/processes/cairn-process.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 describe('the target of a request', () => {
   it.each([

@@ -19,12 +19,12 @@ import { CairnError } from '../../../src/base/errors.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { memoryOutboards } from '../../support/memory-outboards.js';
-import { openAuthorizer } from '../../support/open-authorizer.js';
-import { seededRandom } from '../../support/random.js';
-import { ReadyStore } from '../../support/ready-store.js';
-import { settle } from '../../support/settle.js';
-import { listenerDeps, streamMemory } from '../../support/stream-memory.js';
+import { openAuthorizer } from '../../support/access/open-authorizer.js';
+import { listenerDeps, streamMemory } from '../../support/servers/stream-memory.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { memoryOutboards } from '../../support/stores/memory-outboards.js';
+import { ReadyStore } from '../../support/stores/ready-store.js';
+import { settle } from '../../support/time/settle.js';
 
 const blob = seededRandom(7).bytes(10_000);
 const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;

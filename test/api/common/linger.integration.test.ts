@@ -4,7 +4,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { expect, it } from 'vitest';
 import { linger, lingerBytesMax, lingerMillisecondsMax, lingerOver } from '../../../src/api/common/linger.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const { lingerSilentMilliseconds: silent } = connectionLimits;
 

@@ -8,7 +8,7 @@ import {
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { memoryLimits } from '../../../src/base/limits/memory.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { streamMemory } from '../../support/servers/stream-memory.js';
 
 function newBatches(...args: ConstructorParameters<typeof BatchBuffers>): BatchBuffers {
   const batches = new BatchBuffers(...args);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ByteQueue } from '../../../src/api/flow/byte-queue.js';
 import { unreturnedBuffers } from '../../../src/base/node/buffers.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 itRandom('yields the bytes in order, although each piece is overwritten after `keep`', 20, async (random) => {
   const bytes = random.bytes(500_000);

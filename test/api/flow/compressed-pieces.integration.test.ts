@@ -9,9 +9,9 @@ import { connect, digestBlob, FileClient } from '../../../src/client/client.js';
 import { ByteStream } from '../../../src/gen/google/bytestream/bytestream_pb.js';
 import { compress, decompress } from '../../../src/lib/zstd/zstd.js';
 import { LocalStore } from '../../../src/store/cas/local-store.js';
-import { FileServer } from '../../support/file-server.js';
-import { ask } from '../../support/http-client.js';
-import { compressibleBytes } from '../../support/zstd-frames.js';
+import { compressibleBytes } from '../../support/content/zstd-frames.js';
+import { ask } from '../../support/protocols/http-client.js';
+import { FileServer } from '../../support/servers/file-server.js';
 
 /** The bytes of content that the store has returned as frames. */
 let framedBytes = 0;

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { budgetWaitMillisecondsMax, HeldBytes } from '../../../src/api/flow/held-bytes.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { mib } from '../../../src/base/units.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { settle } from '../../support/settle.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { settle } from '../../support/time/settle.js';
 
 it('refunds nothing twice, and charges nothing after release', () => {
   const budget = new ByteBudget(100);

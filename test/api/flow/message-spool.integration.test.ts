@@ -17,11 +17,11 @@ import { UploadRequestSchema } from '../../../src/gen/zako/v1/transport/transpor
 import type { FileSystem, OpenFile } from '../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { chunkMessage, freshBlob, metadataMessage } from '../../conformance/wire-blobs.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { serve } from '../../support/served.js';
-import { settle } from '../../support/settle.js';
-import { testDirectory } from '../../support/tiers.js';
-import { openCall } from '../../support/web-socket-call.js';
+import { openCall } from '../../support/protocols/web-socket-call.js';
+import { serve } from '../../support/servers/served.js';
+import { testDirectory } from '../../support/servers/tiers.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { settle } from '../../support/time/settle.js';
 import { startRpcServer } from '../rpc/rpc-server.js';
 
 const blob = freshBlob(300_000);

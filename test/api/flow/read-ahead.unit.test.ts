@@ -9,7 +9,7 @@ import { withBuffers } from '../../../src/base/node/buffer-scope.js';
 import type { ByteRange } from '../../../src/base/range.js';
 import type { BlobHandle } from '../../../src/base/store/blob-store.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { streamMemory } from '../../support/servers/stream-memory.js';
 
 const { blockBytes, readBytesMax } = storeLimits;
 const { firstReadBytes } = memoryLimits;

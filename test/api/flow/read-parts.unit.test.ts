@@ -3,7 +3,7 @@ import { type PartSource, readParts } from '../../../src/api/flow/read-parts.js'
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { fileLimits } from '../../../src/base/limits/file.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const content = seededRandom(1).bytes(200_000);
 const ranges = Array.from({ length: 40 }, (_, i) => ({ start: 1000 * i, end: 1000 * i + (i === 30 ? 70_000 : 500) }));

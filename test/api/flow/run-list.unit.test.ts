@@ -5,8 +5,8 @@ import {
   RunList,
   uncopiedRunsCountMax,
 } from '../../../src/api/flow/run-list.js';
-import { itRandom } from '../../support/it-random.js';
-import { randomSplit } from '../../support/random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit } from '../../support/simulation/random.js';
 
 describe('RunList', () => {
   itRandom('preserves the bytes, however they are split or consumed', 20, (random) => {

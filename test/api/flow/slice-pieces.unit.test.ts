@@ -3,8 +3,8 @@ import { SlicePieces } from '../../../src/api/flow/slice-pieces.js';
 import { withBuffers } from '../../../src/base/node/buffer-scope.js';
 import type { BlobHandle } from '../../../src/base/store/blob-store.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
-import { memoryOutboards } from '../../support/memory-outboards.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { streamMemory } from '../../support/servers/stream-memory.js';
+import { memoryOutboards } from '../../support/stores/memory-outboards.js';
 
 const { bytes, digest } = freshBlob(8 * 1024 * 1024);
 const handle: BlobHandle = {

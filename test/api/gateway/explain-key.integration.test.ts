@@ -5,8 +5,8 @@ import { describe, expect, it } from 'vitest';
 import type { MissCause, MissLimit } from '../../../src/base/names/miss-cause.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
-import { newOutput, toolJobs } from '../../support/build-tool-jobs.js';
-import { directoryWithAccounts, startTestServer, startTier } from '../../support/tiers.js';
+import { newOutput, toolJobs } from '../../support/build-caches/build-tool-jobs.js';
+import { directoryWithAccounts, startTestServer, startTier } from '../../support/servers/tiers.js';
 
 type Tool = keyof typeof toolJobs;
 type Cache = Awaited<ReturnType<typeof startCache>>;

@@ -12,10 +12,10 @@ import { gatewayNames } from '../../../src/api/gateway/gateway-deps.js';
 import { connect } from '../../../src/client/client.js';
 import { ActionResultSchema } from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { password } from '../../support/accounts.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { type Served, serve } from '../../support/served.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { password } from '../../support/access/accounts.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { type Served, serve } from '../../support/servers/served.js';
 
 const data = suiteDirectory('gateways');
 let served: Served;

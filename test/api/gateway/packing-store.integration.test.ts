@@ -7,7 +7,7 @@ import { storeLimits } from '../../../src/base/limits/store.js';
 import { WholeBlobs } from '../../../src/base/node/whole-blobs.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
 
 const size = storeLimits.packableBlobBytesMax;
 

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { readWhole } from '../../../src/api/gateway/read-whole.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { WatchedStore } from '../../support/served.js';
+import { WatchedStore } from '../../support/servers/served.js';
 
 it('treats a damaged blob as missing, and throws other failures', async () => {
   const store = new WatchedStore();

@@ -5,9 +5,9 @@ import { expect, it } from 'vitest';
 import { gcLimits } from '../../../src/base/limits/gc.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
-import { putResult, sha256Of } from '../../support/bazel-results.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { directoryWithAccounts, startTestServer, startTier } from '../../support/tiers.js';
+import { putResult, sha256Of } from '../../support/build-caches/bazel-results.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { directoryWithAccounts, startTestServer, startTier } from '../../support/servers/tiers.js';
 
 const settings: Partial<ServerConfig> = {
   gateways: ['bazel', 'http', 'turbo'],

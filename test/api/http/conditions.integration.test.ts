@@ -1,8 +1,8 @@
 // Conditional writes (RFC 9110 section 13).
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { type CallOptions, FileServer } from '../../support/file-server.js';
-import { formHeaders, formOf } from '../../support/multipart.js';
+import { formHeaders, formOf } from '../../support/protocols/multipart.js';
+import { type CallOptions, FileServer } from '../../support/servers/file-server.js';
 
 let server: FileServer;
 beforeAll(async () => {

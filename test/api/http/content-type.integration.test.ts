@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { formHeaders, formOf } from '../../support/multipart.js';
-import { startTestServer } from '../../support/tiers.js';
+import { formHeaders, formOf } from '../../support/protocols/multipart.js';
+import { startTestServer } from '../../support/servers/tiers.js';
 
 it('serves a file by name as an attachment with the type of its extension', async () => {
   const server = await startTestServer({});

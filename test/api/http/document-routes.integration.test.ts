@@ -4,9 +4,9 @@ import { readFile } from 'node:fs/promises';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { projectRoot } from '../../support/project-root.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { projectFiles } from '../../support/source-tree.js';
+import { projectRoot } from '../../support/runner/project-root.js';
+import { projectFiles } from '../../support/runner/source-tree.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 let served: Served;
 

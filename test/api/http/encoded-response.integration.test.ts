@@ -5,8 +5,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { compress, decompress } from '../../../src/lib/zstd/zstd.js';
-import { FileServer } from '../../support/file-server.js';
-import { compressibleBytes, unsizedFrame } from '../../support/zstd-frames.js';
+import { compressibleBytes, unsizedFrame } from '../../support/content/zstd-frames.js';
+import { FileServer } from '../../support/servers/file-server.js';
 
 let server: FileServer;
 beforeAll(async () => {

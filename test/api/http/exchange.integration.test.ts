@@ -14,13 +14,13 @@ import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { streamLimits } from '../../../src/base/limits/stream.js';
 import { systemRandom } from '../../../src/base/random.js';
 import type { LiveStreams } from '../../../src/names/stream/live-streams.js';
-import { ask } from '../../support/http-client.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { memoryOutboards } from '../../support/memory-outboards.js';
-import { openAuthorizer } from '../../support/open-authorizer.js';
-import { openRetained } from '../../support/retained.js';
-import { WatchedStore } from '../../support/served.js';
-import { listenerDeps, streamMemory } from '../../support/stream-memory.js';
+import { openAuthorizer } from '../../support/access/open-authorizer.js';
+import { ask } from '../../support/protocols/http-client.js';
+import { openRetained } from '../../support/servers/retained.js';
+import { WatchedStore } from '../../support/servers/served.js';
+import { listenerDeps, streamMemory } from '../../support/servers/stream-memory.js';
+import { memoryOutboards } from '../../support/stores/memory-outboards.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const fastClock: Clock = {
   ...systemClock,

@@ -5,9 +5,9 @@ import { buffer } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
-import { serve } from '../../support/served.js';
+import { serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
 
 const content = seededRandom(1).bytes(3_000_000);
 const wholeCount = 4;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { generatedResponse } from '../../../src/api/http/generated-response.js';
 import type { BodyPieces } from '../../../src/api/http/response.js';
-import { streamOf } from '../../support/file-service.js';
+import { streamOf } from '../../support/servers/file-service.js';
 
 it.each([
   { length: 6, want: 'abcdef' },

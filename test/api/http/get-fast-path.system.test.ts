@@ -13,11 +13,11 @@ import { connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import type { LinkTarget } from '../../../src/client/services/access-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { password } from '../../support/accounts.js';
-import { type CairnServerProcess, startCairnServer } from '../../support/cairn-process.js';
-import { flipInLog } from '../../support/damage-blobs.js';
-import { itRandom } from '../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../support/random.js';
+import { password } from '../../support/access/accounts.js';
+import { flipInLog } from '../../support/disk/damage-blobs.js';
+import { type CairnServerProcess, startCairnServer } from '../../support/processes/cairn-process.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../support/simulation/random.js';
 
 const blob = Buffer.from(seededRandom(7).bytes(3000));
 const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;

@@ -5,13 +5,13 @@ import { mkdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
-import { runCairn } from '../../support/cairn-process.js';
-import { FileServer } from '../../support/file-server.js';
-import { snapshot } from '../../support/file-tree.js';
-import { findProgram } from '../../support/find-program.js';
-import { withDirectory } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
-import { describeWith } from '../../support/shared.js';
+import { snapshot } from '../../support/disk/file-tree.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { findProgram } from '../../support/runner/find-program.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { FileServer } from '../../support/servers/file-server.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 describeWith('the HTML index', 'rclone and b3sum', findProgram('b3sum') && findProgram('rclone'), (rclone) => {
   it('lets rclone copy a tree, a signed link and a folder, whose hashes b3sum confirms', () =>

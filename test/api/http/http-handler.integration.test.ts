@@ -9,11 +9,11 @@ import { emptyDigest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { healthReport } from '../../../src/base/monitoring/health.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { ask } from '../../support/http-client.js';
-import { memoryOutboards } from '../../support/memory-outboards.js';
-import { openAuthorizer } from '../../support/open-authorizer.js';
-import { WatchedStore } from '../../support/served.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { openAuthorizer } from '../../support/access/open-authorizer.js';
+import { ask } from '../../support/protocols/http-client.js';
+import { WatchedStore } from '../../support/servers/served.js';
+import { streamMemory } from '../../support/servers/stream-memory.js';
+import { memoryOutboards } from '../../support/stores/memory-outboards.js';
 
 let server: Server;
 let url: string;

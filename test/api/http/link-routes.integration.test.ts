@@ -7,14 +7,14 @@ import type { LinkTarget } from '../../../src/client/services/access-client.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
-import { testAccounts } from '../../support/accounts.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { formHeaders, formOf } from '../../support/multipart.js';
-import { content, contentPath, treeNode } from '../../support/named-operations.js';
-import { serve } from '../../support/served.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { everything, startTeams } from '../../support/teams.js';
-import { testDirectory } from '../../support/tiers.js';
+import { testAccounts } from '../../support/access/accounts.js';
+import { content, contentPath, treeNode } from '../../support/access/named-operations.js';
+import { everything, startTeams } from '../../support/access/teams.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../../support/protocols/multipart.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { serve } from '../../support/servers/served.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 async function startIn(data: string) {
   const teams = await startTeams(data, { workers: 1 });

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { keyedUploadsCountMax } from '../../../src/names/file/retried-uploads.js';
-import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
-import { seededRandom } from '../../support/random.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { ask, type HttpVersion, type TestRequest } from '../../support/protocols/http-client.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 describe.each([0, 1])('PUT and DELETE under /files with %d workers', (workers) => {
   let directory: string;

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
-import { itRandom } from '../../support/it-random.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { ask, type HttpVersion, type TestRequest } from '../../support/protocols/http-client.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const size = 200_000;
 const blob = seededRandom(1).bytes(size);

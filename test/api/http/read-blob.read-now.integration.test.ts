@@ -12,12 +12,12 @@ import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { ask, type TestRequest } from '../../support/http-client.js';
-import { memoryOutboards } from '../../support/memory-outboards.js';
-import { openAuthorizer } from '../../support/open-authorizer.js';
-import { seededRandom } from '../../support/random.js';
-import { ReadyStore } from '../../support/ready-store.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { openAuthorizer } from '../../support/access/open-authorizer.js';
+import { ask, type TestRequest } from '../../support/protocols/http-client.js';
+import { streamMemory } from '../../support/servers/stream-memory.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { memoryOutboards } from '../../support/stores/memory-outboards.js';
+import { ReadyStore } from '../../support/stores/ready-store.js';
 
 const blob = seededRandom(7).bytes(10_000);
 const { hash } = digestBlob(blob);

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { openSlice } from '../../support/slices.js';
+import { openSlice } from '../../support/content/slices.js';
+import { ask, type HttpVersion, type TestRequest } from '../../support/protocols/http-client.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const blob = seededRandom(1).bytes(200_000);
 const { hash } = digestBlob(blob);

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { connect } from '../../../src/client/connect.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 const store = new WatchedStore();
 let served: Served;

@@ -7,8 +7,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const blob = seededRandom(5).bytes(48 << 20);
 const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;

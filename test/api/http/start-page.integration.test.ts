@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
 import { version } from '../../../src/server/version.js';
-import { ask } from '../../support/http-client.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { ask } from '../../support/protocols/http-client.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 /** A browser's Accept header. */
 const accept = 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8';

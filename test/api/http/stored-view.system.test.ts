@@ -2,9 +2,9 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { AccessClient, LinkTarget } from '../../../src/client/client.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
 
 describe.each([0, 1])('with %i workers', (workers) => {
   const directory = suiteDirectory('views');

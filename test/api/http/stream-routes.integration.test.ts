@@ -7,7 +7,7 @@ import { mib } from '../../../src/base/units.js';
 import { connect } from '../../../src/client/connect.js';
 import type { StreamClient } from '../../../src/client/services/stream-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 let served: Served;
 let streams: StreamClient;

@@ -5,12 +5,12 @@ import { errorCode } from '../../../src/base/errors.js';
 import { fileLimits } from '../../../src/base/limits/file.js';
 import { mib } from '../../../src/base/units.js';
 import { uploadToLink } from '../../../src/client/client.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const randomBytes = (size: number) => Buffer.from(random.bytes(size));

@@ -7,10 +7,10 @@ import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { ask, type HttpVersion, type TestRequest } from '../../support/http-client.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { settle } from '../../support/settle.js';
+import { ask, type HttpVersion, type TestRequest } from '../../support/protocols/http-client.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { settle } from '../../support/time/settle.js';
 
 const blob = seededRandom(7).bytes(300_000);
 const other = seededRandom(8).bytes(300_000);

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ask, type HttpVersion } from '../../support/http-client.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { ask, type HttpVersion } from '../../support/protocols/http-client.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 const page = 'https://app.example';
 const other = 'https://other.example';

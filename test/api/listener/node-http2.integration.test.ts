@@ -4,7 +4,7 @@ import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
-import { listenerDeps } from '../../support/stream-memory.js';
+import { listenerDeps } from '../../support/servers/stream-memory.js';
 
 let port: ProtocolListener;
 let session: ClientHttp2Session;

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exposedOriginCheck } from '../../../src/api/listener/origin-check.js';
 import { isLoopback } from '../../../src/base/network/loopback.js';
-import { ask, type HttpVersion } from '../../support/http-client.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { ask, type HttpVersion } from '../../support/protocols/http-client.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 interface Row {
   readonly name: string;

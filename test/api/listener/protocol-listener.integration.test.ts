@@ -14,8 +14,8 @@ import {
 import { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { listenerDeps } from '../../support/stream-memory.js';
+import { listenerDeps } from '../../support/servers/stream-memory.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 let port: ProtocolListener | undefined;
 let number = 0;

@@ -10,8 +10,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createTlsServer } from '../../../src/api/listener/tls-server.js';
 import { deferred } from '../../../src/base/async/deferred.js';
-import { useAuthority } from '../../support/certificates.js';
-import { listenerDeps } from '../../support/stream-memory.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { listenerDeps } from '../../support/servers/stream-memory.js';
 
 const authority = useAuthority();
 

@@ -20,8 +20,8 @@ import {
   UploadRequestSchema,
 } from '../../../src/gen/cairn/lmof/v2/lmof_pb.js';
 import { lmofHeldBytesMax } from '../../../src/server/compose/handlers.js';
-import { LmofClient } from '../../support/lmof-client.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { LmofClient } from '../../support/protocols/lmof-client.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 let client: LmofClient;
 let clock: ManualClock;

@@ -21,10 +21,10 @@ import {
 } from '../../../src/gen/cairn/lmof/v2/lmof_pb.js';
 import type { NamedFiles } from '../../../src/names/file/named-files.js';
 import { lmofHeldBytesMax } from '../../../src/server/compose/handlers.js';
-import { withFiles } from '../../support/file-service.js';
-import { LmofClient } from '../../support/lmof-client.js';
-import { openAuthorizer } from '../../support/open-authorizer.js';
-import { seededRandom } from '../../support/random.js';
+import { openAuthorizer } from '../../support/access/open-authorizer.js';
+import { LmofClient } from '../../support/protocols/lmof-client.js';
+import { withFiles } from '../../support/servers/file-service.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const node = { nodeId: 'node-1', address: '127.0.0.1:9000', roles: ['master', 'datanode'] };
 const cluster = {

@@ -7,8 +7,8 @@ import {
   lmofProgressMillisecondsMax as timeout,
 } from '../../../src/api/lmof/socket-reader.js';
 import { errorCode } from '../../../src/base/errors.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 function setUp() {
   const clock = new ManualClock();

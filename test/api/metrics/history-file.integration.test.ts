@@ -2,7 +2,7 @@ import { readdir } from 'node:fs/promises';
 import { expect, it } from 'vitest';
 import { historyFile } from '../../../src/api/metrics/history-file.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
-import { testDirectory } from '../../support/tiers.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 it('leaves the last free space of a disk alone', async () => {
   const directory = await testDirectory();

@@ -9,8 +9,8 @@ import {
 import { healthLimits } from '../../../src/base/limits/health.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { type Sample, sumOf } from '../../../src/base/monitoring/history.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { tasksOn } from '../../support/tasks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const [minute, hour] = [60_000, 3600_000];
 

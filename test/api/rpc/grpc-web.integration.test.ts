@@ -6,9 +6,9 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
-import { XmlHttpRequest } from '../../support/xml-http-request.js';
+import { XmlHttpRequest } from '../../support/protocols/xml-http-request.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const client = new GrpcWebClientBase({ format: 'text' });
 const blob = freshBlob(1_500_000);

@@ -11,7 +11,7 @@ import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { DownloadRequestSchema, UploadRequestSchema } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { chunkMessage, freshBlob, metadataMessage, sequence, uploadMessages } from '../../conformance/wire-blobs.js';
 import { allProtocols } from '../../conformance/wire-protocols.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 import { useRpcServer } from './rpc-clients.js';
 import type { GivenDeps } from './rpc-server.js';
 import { WatchedStore } from './watched-store.js';

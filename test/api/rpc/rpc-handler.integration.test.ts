@@ -11,7 +11,7 @@ import { HealthCheckResponse_ServingStatus } from '../../../src/gen/grpc/health/
 import { ContentAddressableStorage } from '../../../src/gen/zako/v1/cas/cas_pb.js';
 import { Protocol } from '../../../src/gen/zako/v1/net/net_pb.js';
 import { collect, freshBlob, uploadMessages } from '../../conformance/wire-blobs.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 import { useRpcServer } from './rpc-clients.js';
 import { WatchedStore } from './watched-store.js';
 

@@ -19,9 +19,9 @@ import { callLimits } from '../../../src/base/limits/call.js';
 import { memoryLimits } from '../../../src/base/limits/memory.js';
 import { TurnBudget } from '../../../src/base/node/turn-budget.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { memoryOutboards } from '../../support/memory-outboards.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { openAuthorizer } from '../../support/open-authorizer.js';
+import { openAuthorizer } from '../../support/access/open-authorizer.js';
+import { memoryOutboards } from '../../support/stores/memory-outboards.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 export interface RpcServer {
   readonly baseUrl: string;

@@ -6,7 +6,7 @@ import { ContentAddressableStorage } from '../../../src/gen/zako/v1/cas/cas_pb.j
 import { Protocol } from '../../../src/gen/zako/v1/net/net_pb.js';
 import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, freshBlob, uploadMessages } from '../../conformance/wire-blobs.js';
-import { basic, testAccounts } from '../../support/accounts.js';
+import { basic, testAccounts } from '../../support/access/accounts.js';
 import { type GivenDeps, startRpcServer } from './rpc-server.js';
 
 const cleanUps: (() => void | Promise<void>)[] = [];

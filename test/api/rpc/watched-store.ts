@@ -1,7 +1,7 @@
 import type { BlobHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../src/base/store/blob-store.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 /** Counts open handles and writes in flight, and records how writes ended. */
 export class WatchedStore extends MemoryStore {

@@ -3,10 +3,10 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NodeLoader } from '../../../src/format/tree/node-loader.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
-import { itRandom } from '../../support/it-random.js';
-import type { S3Client, S3Request } from '../../support/s3-client.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import type { S3Client, S3Request } from '../../support/protocols/s3-client.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 import { beginningOf, clientOf, storeOddNames, storeTree, wholeListing } from './odd-names.js';
 
 const directory = suiteDirectory('s3-listings');

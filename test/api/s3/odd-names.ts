@@ -1,10 +1,10 @@
 // Random names and listings that exercise the order and the encoding of keys, and a server to store them in.
 
 import { s3KeysOf } from '../../../src/api/auth/s3-keys.js';
-import type { SeededRandom } from '../../support/random.js';
-import { S3Client, type S3Listing } from '../../support/s3-client.js';
-import type { TeamCaller, Teams } from '../../support/teams.js';
-import { type TestTree, uploadTree } from '../../support/upload-tree.js';
+import type { TeamCaller, Teams } from '../../support/access/teams.js';
+import { type TestTree, uploadTree } from '../../support/content/upload-tree.js';
+import { S3Client, type S3Listing } from '../../support/protocols/s3-client.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 
 /** They lie on both sides of the slash and of `@`, need escapes in XML or a URL, or sort differently in UTF-16. */
 const pieces = [

@@ -2,13 +2,13 @@
 // MinIO departs from Amazon's documentation, this file avoids the case, and `list-objects.integration` has it.
 
 import { afterAll, beforeAll, expect } from 'vitest';
-import { itRandom, roundsFor } from '../../support/it-random.js';
-import { type Minio, minioProgram, startMinio } from '../../support/minio.js';
-import type { SeededRandom } from '../../support/random.js';
-import { S3Client, type S3Request } from '../../support/s3-client.js';
-import { describeWith } from '../../support/shared.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { type Minio, minioProgram, startMinio } from '../../support/bucket/minio.js';
+import { S3Client, type S3Request } from '../../support/protocols/s3-client.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { itRandom, roundsFor } from '../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 import { beginningOf, clientOf, storeOddNames } from './odd-names.js';
 
 const directory = suiteDirectory('s3-oracle');

@@ -5,7 +5,7 @@ import { type Digest, toDigest } from '../../../src/base/digest.js';
 import { encodeCacheKey, recordKeyOf, timeOf } from '../../../src/names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../src/names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../src/names/cache-key/target.js';
-import { directoryWithAccounts, startTestServer } from '../../support/tiers.js';
+import { directoryWithAccounts, startTestServer } from '../../support/servers/tiers.js';
 
 async function setUp() {
   const accounts = await directoryWithAccounts();

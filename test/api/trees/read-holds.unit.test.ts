@@ -3,9 +3,9 @@ import { ReadHolds } from '../../../src/api/trees/read-holds.js';
 import { readHoldMilliseconds } from '../../../src/base/held-content.js';
 import { encodeNode } from '../../../src/format/tree/tree-node.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { openRetained } from '../../support/retained.js';
-import { makeItem } from '../../support/upload-tree.js';
+import { makeItem } from '../../support/content/upload-tree.js';
+import { openRetained } from '../../support/servers/retained.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 async function start(cacheBytes?: number) {
   const clock = new ManualClock();

@@ -1,10 +1,10 @@
 import { beforeEach, expect, it } from 'vitest';
 import { OpenUploads } from '../../../src/api/uploads/open-uploads.js';
 import { fileLimits } from '../../../src/base/limits/file.js';
-import { changeLimits, lowerLimits } from '../../support/lower-limits.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { settle } from '../../support/settle.js';
+import { changeLimits, lowerLimits } from '../../support/runner/lower-limits.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { settle } from '../../support/time/settle.js';
 
 const openUploadsCountMax = 16;
 beforeEach(() => changeLimits(fileLimits, { openUploadsCountMax }));

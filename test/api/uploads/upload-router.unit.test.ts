@@ -3,8 +3,8 @@ import type { UploadHolder } from '../../../src/api/uploads/open-uploads.js';
 import { peerQueryMillisecondsMax, UploadRouter } from '../../../src/api/uploads/upload-router.js';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { settle } from '../../support/settle.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { settle } from '../../support/time/settle.js';
 
 it('waits for a late node only if that may save an upload in progress', async () => {
   const [clock, thawed] = [new ManualClock(), deferred<number>()];

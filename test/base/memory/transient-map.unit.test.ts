@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { TransientMap } from '../../../src/base/memory/transient-map.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 itRandom('behaves like a Map, in the order of insertion', 20, (random) => {
   const [map, model] = [new TransientMap<string>(), new Map<number, string>()];

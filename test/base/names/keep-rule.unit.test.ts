@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import { formatTime, parseTime } from '../../../src/base/clock.js';
 import { checkKeepRule, type KeepRule, retentionFilter } from '../../../src/base/names/keep-rule.js';
 import { nextVersionTime } from '../../../src/base/names/version-history.js';
-import { itRandom } from '../../support/it-random.js';
-import type { SeededRandom } from '../../support/random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 
 const hour = 3600 * 1000;
 const day = 24 * hour;

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { commandName } from '../../../src/base/node/command-name.js';
-import { projectRoot } from '../../support/project-root.js';
+import { projectRoot } from '../../support/runner/project-root.js';
 
 let root: string;
 

@@ -1,8 +1,8 @@
 import { crc32 as nodeCrc32 } from 'node:zlib';
 import { expect, it } from 'vitest';
 import { type Crc32, crc32, crc32OfRange, nativeCrc32 } from '../../../src/base/node/crc32.js';
-import { seededRandom } from '../../support/random.js';
-import { describeWith } from '../../support/shared.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { GrowingBuffer } from '../../../src/base/node/growing-buffer.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 it.each([1, 999, 16_384, 300_000])('joins pieces of %i bytes, in memory that follows their sum', (pieceBytes) => {
   const bytes = seededRandom(1).bytes(Math.min(300_000, 5000 * pieceBytes));

@@ -5,9 +5,9 @@ import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { MultipartReader } from '../../../src/base/node/multipart-reader.js';
-import { bytesOf, streamOf } from '../../support/file-service.js';
-import { itRandom } from '../../support/it-random.js';
-import { randomSplit, type SeededRandom } from '../../support/random.js';
+import { bytesOf, streamOf } from '../../support/servers/file-service.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, type SeededRandom } from '../../support/simulation/random.js';
 
 const malformed = (how: string) => new CairnError('invalid_argument', how);
 const read = (pieces: Iterable<Uint8Array>) => new MultipartReader(streamOf(pieces), 'b-b', malformed);

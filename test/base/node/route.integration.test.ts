@@ -14,10 +14,10 @@ import { openRoute } from '../../../src/base/node/route.js';
 import { FailedAttempt } from '../../../src/lib/object-store/s3/attempts.js';
 import { exchange } from '../../../src/lib/object-store/s3/exchange.js';
 import { readNetwork } from '../../../src/lib/object-store/s3/network.js';
-import { useAuthority } from '../../support/certificates.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { type Script, startScriptedServer } from '../../support/scripted-server.js';
-import { signingKey } from '../../support/signing-key.js';
+import { signingKey } from '../../support/access/signing-key.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { type Script, startScriptedServer } from '../../support/servers/scripted-server.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const authority = useAuthority();
 const login = `Basic ${btoa('me:very@secret')}`;

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { taskLimits } from '../../../src/base/limits/task.js';
 import { BackgroundTime, backgroundRestMillisecondsMax } from '../../../src/base/tasks/background-time.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const { backgroundTimeDivisor: parts } = taskLimits;
 

@@ -12,8 +12,8 @@ import {
   taskBehindMilliseconds,
 } from '../../../src/base/tasks/task.js';
 import { TaskRunner } from '../../../src/base/tasks/task-runner.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { tasksOn } from '../../support/tasks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const { taskRetryMilliseconds: retry, taskStalledMilliseconds: stalled } = taskLimits;
 const { backgroundTimeDivisor: divisor } = taskLimits;

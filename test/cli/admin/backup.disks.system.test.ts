@@ -4,11 +4,11 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { seededRandom } from '../../support/random.js';
-import { describeWith } from '../../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../../support/small-disk.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { makeSmallDisk, smallDisks } from '../../support/disk/small-disk.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const work = suiteDirectory('backup');
 let server: CairnServerProcess;

@@ -15,10 +15,10 @@ import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { openRepository } from '../../../src/server/offline/backup/open-repository.js';
 import { knownMetadataFile } from '../../../src/store/trust/known-metadata.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
-import { serve } from '../../support/served.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
 
 /** A server with two large blobs, and a backup of it. */
 function withBackup(body: (deps: Awaited<ReturnType<typeof backUp>>) => Promise<void>): Promise<void> {

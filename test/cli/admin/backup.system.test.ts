@@ -9,10 +9,10 @@ import { withRepository } from '../../../src/cli/admin/backup.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { keepBusy } from '../../support/busy-client.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { keepBusy } from '../../support/protocols/busy-client.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const password = 'correct horse';
 const env = { CAIRN_PASSWORD: password };

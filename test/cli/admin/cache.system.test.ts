@@ -12,12 +12,12 @@ import {
   GetActionResultRequestSchema,
 } from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
-import { password } from '../../support/accounts.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { serve } from '../../support/served.js';
-import { directoryWithAccounts, startTestServer } from '../../support/tiers.js';
+import { password } from '../../support/access/accounts.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { serve } from '../../support/servers/served.js';
+import { directoryWithAccounts, startTestServer } from '../../support/servers/tiers.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const sha256 = (bytes: string) => createHash('sha256').update(bytes).digest('hex');
 

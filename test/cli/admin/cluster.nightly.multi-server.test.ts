@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { runCairn } from '../../support/cairn-process.js';
-import { RaftProcesses } from '../../support/raft-processes.js';
+import { RaftProcesses } from '../../support/cluster/raft-processes.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
 
 let directory: string;
 let group: RaftProcesses;

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { seededRandom } from '../../support/random.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 it('prints total and exclusive bytes for each name, and the sum', async () => {
   const work = mkdtempSync(join(tmpdir(), 'cairn-du-'));

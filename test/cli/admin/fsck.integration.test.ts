@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { fillStore } from '../../support/full-store.js';
+import { fillStore } from '../../support/disk/full-store.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
 
 it('prints each problem, and exits with 1 until it is repaired', async () => {
   const root = await mkdtemp(join(tmpdir(), 'cairn-fsck-command-'));

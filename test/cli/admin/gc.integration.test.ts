@@ -4,9 +4,9 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const work = suiteDirectory('gc');
 const data = join(work, 'data');

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { parseBytes, parseTxn, showBytes } from '../../../src/cli/admin/meta-text.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 describe('bytes as text', () => {
   it.each([

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { hasOwnNames } from '../../../src/cli/admin/meta-transfer.js';
 import { textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
-import { openMemoryKv } from '../../support/retained.js';
+import { openMemoryKv } from '../../support/servers/retained.js';
 
 it('detects names that a copy from another store would overwrite', async () => {
   const [ours, theirs] = [await openMemoryKv(), await openMemoryKv()];

@@ -2,8 +2,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type CairnServerProcess, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import {
+  type CairnServerProcess,
+  runCairn,
+  spawnCairn,
+  startCairnServer,
+} from '../../support/processes/cairn-process.js';
 
 let directory: string;
 let server: CairnServerProcess;

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { etcdProgram, startEtcd } from '../../support/etcd.js';
-import { describeWith } from '../../support/shared.js';
+import { etcdProgram, startEtcd } from '../../support/metadata/etcd.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 let directory: string;
 let server: CairnServerProcess;

@@ -5,13 +5,13 @@ import type { BlobStat, StatOptions } from '../../../src/base/store/blob-store.j
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { basic, password } from '../../support/accounts.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { serve } from '../../support/served.js';
+import { basic, password } from '../../support/access/accounts.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 it('moves a store into a bucket and back, with all its names', () =>
   withDirectory(async (directory) => {

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Digest, formatHash } from '../../../src/base/digest.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
 
 let directory: string;
 let data: string;

@@ -2,8 +2,8 @@
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { runCairn } from '../../support/cairn-process.js';
-import { directoryWithAccounts, startTestServer, testDirectory } from '../../support/tiers.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { directoryWithAccounts, startTestServer, testDirectory } from '../../support/servers/tiers.js';
 
 async function startWithAccounts() {
   const { data, root } = await directoryWithAccounts();

@@ -6,11 +6,11 @@ import { expect, it } from 'vitest';
 import { formatHash } from '../../../src/base/digest.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { allClaims } from '../../../src/savings/claim-rows.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { formHeaders, formOf } from '../../support/multipart.js';
-import { seededRandom } from '../../support/random.js';
-import { withInsertion } from '../../support/text-bytes.js';
-import { startTestServer, testDirectory } from '../../support/tiers.js';
+import { withInsertion } from '../../support/content/text-bytes.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { formHeaders, formOf } from '../../support/protocols/multipart.js';
+import { startTestServer, testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 async function start() {
   const server = await startTestServer({});

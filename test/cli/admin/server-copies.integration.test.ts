@@ -6,11 +6,11 @@ import type { CairnClient } from '../../../src/client/cairn-client.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
 import { copyBlobs } from '../../../src/store/copy/copy-blobs.js';
-import { compressibleBytes } from '../../support/converted-blobs.js';
-import { blobFileOf, flipByte, flipWherever } from '../../support/damage-blobs.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { directoryWithAccounts, startTestServer } from '../../support/tiers.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { compressibleBytes } from '../../support/content/converted-blobs.js';
+import { blobFileOf, flipByte, flipWherever } from '../../support/disk/damage-blobs.js';
+import { directoryWithAccounts, startTestServer } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const { signal } = new AbortController();
 const large = compressibleBytes(seededRandom(1), 4_500_000);

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as tlsConnect } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { useAuthority } from '../../support/certificates.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
 
 const password = 'correct horse';
 const authority = useAuthority();

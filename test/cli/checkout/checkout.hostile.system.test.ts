@@ -9,10 +9,10 @@ import { formatHash } from '../../../src/base/digest.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { snapshot, touches } from '../../support/file-tree.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { type TestEntry, uploadNode, uploadTree } from '../../support/upload-tree.js';
+import { type TestEntry, uploadNode, uploadTree } from '../../support/content/upload-tree.js';
+import { snapshot, touches } from '../../support/disk/file-tree.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('hostile');
 let server: CairnServerProcess;

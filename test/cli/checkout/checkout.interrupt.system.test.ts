@@ -5,17 +5,17 @@ import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { isTemporaryName } from '../../../src/client/local/temporary-name.js';
+import { snapshot } from '../../support/disk/file-tree.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
 import {
   type CairnServerProcess,
   finished,
   runCairn,
   spawnCairn,
   startCairnServer,
-} from '../../support/cairn-process.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { snapshot } from '../../support/file-tree.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+} from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const fileCount = 1000;

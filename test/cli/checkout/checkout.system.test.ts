@@ -9,12 +9,17 @@ import { formatHash, parseHash } from '../../../src/base/digest.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { bundledCairn, type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { snapshot, touches } from '../../support/file-tree.js';
-import { seededRandom } from '../../support/random.js';
-import { silentUrl } from '../../support/silent-address.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { makeItem, type TestEntry, type TestTree, uploadNode, uploadTree } from '../../support/upload-tree.js';
+import { makeItem, type TestEntry, type TestTree, uploadNode, uploadTree } from '../../support/content/upload-tree.js';
+import { snapshot, touches } from '../../support/disk/file-tree.js';
+import { silentUrl } from '../../support/network/silent-address.js';
+import {
+  bundledCairn,
+  type CairnServerProcess,
+  runCairn,
+  startCairnServer,
+} from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const directory = suiteDirectory('checkout');
 let server: CairnServerProcess;

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { touches } from '../../support/file-tree.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { uploadTree } from '../../support/upload-tree.js';
+import { uploadTree } from '../../support/content/upload-tree.js';
+import { touches } from '../../support/disk/file-tree.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('verify');
 let server: CairnServerProcess;

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { anonymousConnection } from '../../../src/cli/command/connection.js';
 import { objectStoreEnvironment } from '../../../src/server/backend/open-bucket.js';
 import { readPem } from '../../../src/server/config/read-pem.js';
-import { withDirectory } from '../../support/local-store.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const text = '-----BEGIN CERTIFICATE-----\r\n';
 

@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { runCairn } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 it('expands ~ in a flag, unless the path exists as it is written', () =>
   withDirectory(async (cwd) => {

@@ -4,9 +4,9 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { type Script, startScriptedServer } from '../../support/scripted-server.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { type Script, startScriptedServer } from '../../support/servers/scripted-server.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 it('fails with a message when the event loop runs empty', () =>
   withDirectory(async (directory) => {

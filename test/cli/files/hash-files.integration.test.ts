@@ -7,8 +7,8 @@ import { errorCode } from '../../../src/base/errors.js';
 import { commandLimits } from '../../../src/base/limits/command.js';
 import { FileHasher, type NamedFile } from '../../../src/cli/files/hash-files.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const directory = suiteDirectory('hash');
 let hasher: FileHasher;

@@ -8,8 +8,8 @@ import { createInterface } from 'node:readline';
 import { expect, onTestFinished } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
-import { finished, spawnCairn } from '../../support/cairn-process.js';
-import { serve } from '../../support/served.js';
+import { finished, spawnCairn } from '../../support/processes/cairn-process.js';
+import { serve } from '../../support/servers/served.js';
 
 export const sha256 = (content: string | Buffer) => createHash('sha256').update(content).digest();
 

@@ -10,8 +10,8 @@ import { systemRandom as random } from '../../../src/base/random.js';
 import { GoDirectory } from '../../../src/cli/gocacheprog/go-directory.js';
 import { GoRemote, goRefusalsCountMax, goStallsCountMax } from '../../../src/cli/gocacheprog/go-remote.js';
 import { type ConnectOptions, connect } from '../../../src/client/client.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { startSlowProxy } from '../../support/slow-proxy.js';
+import { startSlowProxy } from '../../support/network/slow-proxy.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
 import { freshDirectory, sha256, startServer } from './go-command.js';
 
 const [slow, quick] = ['a'.repeat(64), 'b'.repeat(64)];

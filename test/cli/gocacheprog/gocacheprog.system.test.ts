@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { runCairn } from '../../support/cairn-process.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
 import { expectHit, freshDirectory, sha256, startProgram, startServer } from './go-command.js';
 
 async function startFake(listener: RequestListener) {

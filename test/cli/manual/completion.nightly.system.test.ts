@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { findProgram } from '../../support/find-program.js';
-import { describeWith } from '../../support/shared.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { findProgram } from '../../support/runner/find-program.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 const work = mkdtempSync(join(tmpdir(), 'cairn-completion-'));
 writeFileSync(join(work, 'some-file'), '');

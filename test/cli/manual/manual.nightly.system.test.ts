@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { findProgram } from '../../support/find-program.js';
-import { describeWith } from '../../support/shared.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { findProgram } from '../../support/runner/find-program.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 describeWith('the manual page in man', 'man', findProgram('man'), (man) => {
   it('contains the text of --help, and renders without warnings', async () => {

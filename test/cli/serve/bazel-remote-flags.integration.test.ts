@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { runCairn } from '../../support/cairn-process.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
 
 it.each([
   ['--max_size=5', "'--max_size': use --cache with a unit"],

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { expandCacheFlag } from '../../../src/cli/serve/cache-flag.js';
 import { addServerFlags, configOf } from '../../../src/cli/serve/server-flags.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
-import { runCairn } from '../../support/cairn-process.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
 
 function parse(flags: string, fromFile: Record<string, number> = {}): Command {
   const command = new Command();

@@ -5,7 +5,7 @@ import { Command } from 'commander';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { applyConfigFile } from '../../../src/cli/serve/config-file.js';
 import { addServeCommand } from '../../../src/cli/serve/serve.js';
-import { projectRoot } from '../../support/project-root.js';
+import { projectRoot } from '../../support/runner/project-root.js';
 
 let directory: string;
 let path: string;

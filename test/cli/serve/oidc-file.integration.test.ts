@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { grantsOfClaims } from '../../../src/api/auth/oidc/issuer-settings.js';
 import { readOidcFile } from '../../../src/cli/serve/oidc-file.js';
-import { signingKey } from '../../support/signing-key.js';
-import { readProjectFile } from '../../support/source-tree.js';
-import { testDirectory } from '../../support/tiers.js';
+import { signingKey } from '../../support/access/signing-key.js';
+import { readProjectFile } from '../../support/runner/source-tree.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 const examples = [...readProjectFile('docs/operating/oidc.md').matchAll(/^```toml\n(.*?)^```/gms)].map(
   ([, text]) => text!,

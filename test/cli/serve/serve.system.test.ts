@@ -8,8 +8,8 @@ import { systemRandom } from '../../../src/base/random.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { openStoreFile } from '../../../src/store/cas/store-file.js';
-import { password } from '../../support/accounts.js';
-import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
+import { password } from '../../support/access/accounts.js';
+import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/processes/cairn-process.js';
 
 let directory: string;
 

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { testDirectory } from '../../support/tiers.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 const compiled = new URL('../../../dist/cli/serve/small-heaps.js', import.meta.url);
 

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { version } from '../../../src/server/version.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { silentAddress, silentUrl } from '../../support/silent-address.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { silentAddress, silentUrl } from '../../support/network/silent-address.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('status');
 let server: CairnServerProcess;

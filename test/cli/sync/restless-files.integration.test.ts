@@ -7,7 +7,7 @@ import {
   fileStableMilliseconds,
   RestlessFiles,
 } from '../../../src/cli/sync/restless-files.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 let directory: string;
 let log: string;

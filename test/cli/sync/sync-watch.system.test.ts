@@ -16,11 +16,11 @@ import {
 } from '../../../src/cli/sync/sync-watch.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { walk } from '../../../src/client/sync/walk.js';
-import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
-import { freePorts } from '../../support/free-ports.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { silentUrl } from '../../support/silent-address.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { silentUrl } from '../../support/network/silent-address.js';
+import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const directory = suiteDirectory('watch-test');
 

@@ -30,16 +30,16 @@ import { type SyncResult, syncDirectory } from '../../../src/client/sync/sync-ru
 import type { FileItem, TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { silentUrl } from '../../support/network/silent-address.js';
 import {
   type CairnServerProcess,
   finished,
   runCairn,
   spawnCairn,
   startCairnServer,
-} from '../../support/cairn-process.js';
-import { seededRandom } from '../../support/random.js';
-import { silentUrl } from '../../support/silent-address.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+} from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const directory = suiteDirectory('sync-test');
 let server: CairnServerProcess;

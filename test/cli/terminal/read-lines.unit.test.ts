@@ -7,7 +7,7 @@ import {
   type TextInput,
   textLineBytesMax,
 } from '../../../src/cli/terminal/read-lines.js';
-import { all } from '../../support/trees.js';
+import { all } from '../../support/content/trees.js';
 
 function input(text: Uint8Array, pieceBytes = text.length): TextInput {
   async function* pieces() {

@@ -9,9 +9,9 @@ import { CairnClient } from '../../../src/client/cairn-client.js';
 import { connect } from '../../../src/client/client.js';
 import { openNodeTransport } from '../../../src/client/node-transport.js';
 import { createHasher, digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type CuttingProxy, startCuttingProxy } from '../../support/cutting-proxy.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { type CuttingProxy, startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 /** Records the backoff delays and skips them. */
 class HastyClock implements Clock {

@@ -6,10 +6,10 @@ import type { BlobClient } from '../../../src/client/blob-client.js';
 import { connect as connectPage } from '../../../src/client/browser/connect.js';
 import { connect, FileClient } from '../../../src/client/client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { flipInSevens } from '../../support/flip-in-sevens.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { flipInSevens } from '../../support/network/flip-in-sevens.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const store = new WatchedStore();
 let served: Served;

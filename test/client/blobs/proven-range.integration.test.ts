@@ -7,11 +7,11 @@ import { checkedSlice, verifiedRange } from '../../../src/client/blobs/proven-ra
 import { connect as connectPage } from '../../../src/client/browser/connect.js';
 import { connect } from '../../../src/client/client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type CuttingProxy, startCuttingProxy } from '../../support/cutting-proxy.js';
-import { flipInSevens } from '../../support/flip-in-sevens.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { openSlice, sliceOf } from '../../support/slices.js';
+import { openSlice, sliceOf } from '../../support/content/slices.js';
+import { type CuttingProxy, startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { flipInSevens } from '../../support/network/flip-in-sevens.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 /** Returns the bytes received and the code of the final error. */
 async function read(pieces: AsyncIterable<Uint8Array>): Promise<{ readonly bytes: Buffer; readonly code: unknown }> {

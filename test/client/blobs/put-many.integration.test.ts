@@ -18,7 +18,7 @@ import {
 } from '../../../src/client/blobs/put-many.js';
 import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 /** An in-memory server. */
 class FakeCalls implements PutCalls {

@@ -6,7 +6,7 @@ import { envelopeHeadBytes } from '../../../src/base/network/envelope.js';
 import { ReadHold } from '../../../src/client/blobs/read-hold.js';
 import { PendingCalls } from '../../../src/client/pending-calls.js';
 import { HoldContentRequestSchema } from '../../../src/gen/cairn/v1/retention_service_pb.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 function start() {
   const [clock, pending] = [new ManualClock(), new PendingCalls()];

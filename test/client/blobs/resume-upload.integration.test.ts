@@ -3,10 +3,10 @@ import { expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { connect } from '../../../src/client/client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { cutUploads, mib, slackBytes, stepBytes } from '../../support/cut-uploads.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { directoryWithAccounts, startTestServer, startTiers, type TestServer } from '../../support/tiers.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { cutUploads, mib, slackBytes, stepBytes } from '../../support/network/cut-uploads.js';
+import { directoryWithAccounts, startTestServer, startTiers, type TestServer } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const content = Buffer.from(seededRandom(1).bytes(7 * mib));
 const digest = digestBlob(content);

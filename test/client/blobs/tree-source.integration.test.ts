@@ -12,8 +12,8 @@ import { buildTree } from '../../../src/format/tree/build-tree.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { silentUrl } from '../../support/silent-address.js';
+import { silentUrl } from '../../support/network/silent-address.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 let store: WatchedStore;
 let served: Served;

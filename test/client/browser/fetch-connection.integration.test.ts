@@ -8,9 +8,9 @@ import type { BlobClient } from '../../../src/client/blob-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
 import { connect as connectNode } from '../../../src/client/connect.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { uploadTree } from '../../support/upload-tree.js';
+import { uploadTree } from '../../support/content/upload-tree.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const small = seededRandom(1).bytes(1000);
 const large = seededRandom(2).bytes(1_500_000);

@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { FileClient } from '../../../src/client/browser/browser-file-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
-import { serve, WatchedStore } from '../../support/served.js';
+import { serve, WatchedStore } from '../../support/servers/served.js';
 
 it('yields every message, then reports the status', async () => {
   const { server, url } = await serve(new WatchedStore());

@@ -9,8 +9,8 @@ import { connect } from '../../../src/client/browser/connect.js';
 import { type FileToStore, storeFiles } from '../../../src/client/browser/store-files.js';
 import type { ManagingClient } from '../../../src/client/managing-client.js';
 import { RetentionClient } from '../../../src/client/services/retention-client.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 let served: Served;
 let blobs: ManagingClient;

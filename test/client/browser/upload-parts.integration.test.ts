@@ -2,8 +2,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { mib } from '../../../src/base/units.js';
 import { connect } from '../../../src/client/browser/connect.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../../support/random.js';
-import { startTestServer } from '../../support/tiers.js';
+import { startTestServer } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const content = new Uint8Array(seededRandom(1).bytes(4 * mib));
 const digest = digestBlob(content);

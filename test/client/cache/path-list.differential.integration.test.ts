@@ -7,11 +7,11 @@ import { create } from '@actions/glob';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
-import { jobWith } from '../../support/cache-jobs.js';
-import { itRandom, roundsFor } from '../../support/it-random.js';
-import type { SeededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { jobWith } from '../../support/build-caches/cache-jobs.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { itRandom, roundsFor } from '../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 
 const data = suiteDirectory('differential');
 let served: Served;

@@ -13,9 +13,9 @@ import { type EntryRoot, encodeEntryIndex, memberKinds } from '../../../src/form
 import { entryItems } from '../../../src/format/entry/entry-tree.js';
 import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { jobWith, listing } from '../../support/cache-jobs.js';
-import { type Served, serve } from '../../support/served.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { jobWith, listing } from '../../support/build-caches/cache-jobs.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { type Served, serve } from '../../support/servers/served.js';
 
 const data = suiteDirectory('path-lists');
 const key = 'ci/list';

@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { type CairnClient, CairnError, connect } from '../../../src/client/client.js';
 import { temporaryNameFor } from '../../../src/client/local/temporary-name.js';
-import { jobWith, listing, restoredKey, saveDeps } from '../../support/cache-jobs.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { withInsertion } from '../../support/text-bytes.js';
+import { jobWith, listing, restoredKey, saveDeps } from '../../support/build-caches/cache-jobs.js';
+import { withInsertion } from '../../support/content/text-bytes.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const data = suiteDirectory('entries');
 const random = seededRandom(1);

@@ -7,7 +7,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { StagedPath } from '../../../src/client/cache/staged-path.js';
 import { StagingLocks } from '../../../src/client/cache/staging-locks.js';
-import { jobWith } from '../../support/cache-jobs.js';
+import { jobWith } from '../../support/build-caches/cache-jobs.js';
 
 afterEach(() => {
   vi.restoreAllMocks();

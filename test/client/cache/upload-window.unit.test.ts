@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { UploadWindow } from '../../../src/client/cache/upload-window.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { settle } from '../../support/settle.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { settle } from '../../support/time/settle.js';
 
 it('opens after a quick write, and closes after a slow one', async () => {
   const clock = new ManualClock();

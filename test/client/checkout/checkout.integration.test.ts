@@ -10,9 +10,9 @@ import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect, digestBlob } from '../../../src/client/client.js';
 import { Excludes } from '../../../src/client/sync/sync-excludes.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { snapshot } from '../../support/file-tree.js';
-import { readProjectFile } from '../../support/source-tree.js';
+import { snapshot } from '../../support/disk/file-tree.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { readProjectFile } from '../../support/runner/source-tree.js';
 
 type Entries = Readonly<Record<string, string>>;
 

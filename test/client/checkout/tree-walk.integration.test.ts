@@ -8,7 +8,7 @@ import type { CairnError } from '../../../src/base/errors.js';
 import { SafeDirectory } from '../../../src/client/checkout/safe-directory.js';
 import { openDirectoriesCountMax, walkBeside } from '../../../src/client/checkout/tree-walk.js';
 import { comparePaths } from '../../../src/format/tree/tree-item.js';
-import { makeItem, type TestTree } from '../../support/upload-tree.js';
+import { makeItem, type TestTree } from '../../support/content/upload-tree.js';
 
 let directory: string;
 let root: SafeDirectory;

@@ -9,7 +9,7 @@ import type { DirectoryClient } from '../../../src/client/directory-client.js';
 import { ReliableTimes } from '../../../src/client/local/reliable-times.js';
 import type { FileItem } from '../../../src/format/tree/tree-item.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { withDirectory } from '../../support/local-store.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const item: FileItem = {
   kind: 'file',

@@ -4,10 +4,10 @@ import { buffer } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { spliced } from '../../support/edits.js';
-import { seededRandom } from '../../support/random.js';
-import { serve, WatchedStore } from '../../support/served.js';
-import { directoryWithAccounts, startTestServer, testDirectory } from '../../support/tiers.js';
+import { spliced } from '../../support/content/edits.js';
+import { serve, WatchedStore } from '../../support/servers/served.js';
+import { directoryWithAccounts, startTestServer, testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 it('moves only the chunks of an edit, in both directions', async () => {
   const { server, url } = await serve(new WatchedStore());

@@ -7,12 +7,20 @@ import { buffer } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/client/client.js';
-import { clientsOf, few, first, firstDigest, second, secondDigest, transferEdits } from '../../support/delta-edits.js';
-import { randomEdit, spliced } from '../../support/edits.js';
-import { itRandom, roundsFor } from '../../support/it-random.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { serve, WatchedStore } from '../../support/served.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import {
+  clientsOf,
+  few,
+  first,
+  firstDigest,
+  second,
+  secondDigest,
+  transferEdits,
+} from '../../support/content/delta-edits.js';
+import { randomEdit, spliced } from '../../support/content/edits.js';
+import { serve, WatchedStore } from '../../support/servers/served.js';
+import { itRandom, roundsFor } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 let directory: string;
 let local: string;

@@ -9,8 +9,8 @@ import { transportOver } from '../../../src/client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport } from '../../../src/client/node-transport.js';
 import type { StoredContent } from '../../../src/client/transport/delta-calls.js';
 import { DeltaService } from '../../../src/gen/cairn/v1/delta_service_pb.js';
-import { noise } from '../../support/edits.js';
-import { serve, WatchedStore } from '../../support/served.js';
+import { noise } from '../../support/content/edits.js';
+import { serve, WatchedStore } from '../../support/servers/served.js';
 
 const mib = 2 ** 20;
 const stored = noise(1, 32 * mib);

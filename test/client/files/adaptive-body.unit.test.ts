@@ -3,7 +3,7 @@ import { text } from 'node:stream/consumers';
 import { expect, it, vi } from 'vitest';
 import { AdaptiveBody } from '../../../src/client/files/adaptive-body.js';
 import { Link } from '../../../src/client/transport/link.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it.each([true, false])(
   'gives up a response for a compressed one only if the version still exists: %s',

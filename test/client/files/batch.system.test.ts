@@ -8,9 +8,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { callLimits } from '../../../src/base/limits/call.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/files/file-client.js';
-import { fileHeaders } from '../../support/file-headers.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { fileHeaders } from '../../support/protocols/file-headers.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 let store: WatchedStore;
 let served: Served;

@@ -11,11 +11,11 @@ import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { FileClient as BrowserFileClient } from '../../../src/client/browser.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { parseChunking } from '../../../src/server/config/parse-settings.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 /** With 1 KiB chunks, one manifest is inlined in a header and the other has two leaves. */
 const contents = { short: Buffer.from(seededRandom(1).bytes(3000)), long: Buffer.from(seededRandom(2).bytes(600_000)) };

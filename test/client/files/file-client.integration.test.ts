@@ -13,11 +13,11 @@ import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { clientLimits } from '../../../src/base/limits/client.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/files/file-client.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { fileHeaders } from '../../support/file-headers.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { fileHeaders } from '../../support/protocols/file-headers.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 /** Records the backoff delays and skips them. */
 class HastyClock implements Clock {

@@ -8,9 +8,9 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { FileClient as BrowserFileClient } from '../../../src/client/browser.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/client.js';
 import { startRecordingProxy } from '../../clients/recording-proxy.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { serve } from '../../support/served.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 let served: Awaited<ReturnType<typeof serve>>;
 const lines = (count: number) => Array.from({ length: count }, (_, line) => `line ${line}\n`).join('');

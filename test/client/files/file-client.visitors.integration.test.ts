@@ -4,11 +4,11 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { mib } from '../../../src/base/units.js';
 import { connect as connectBrowser, storeFiles } from '../../../src/client/browser.js';
 import { connect as connectNode } from '../../../src/client/client.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const randomBytes = (size: number) => Buffer.from(random.bytes(size));

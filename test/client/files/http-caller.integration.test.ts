@@ -13,9 +13,9 @@ import { connect } from '../../../src/client/connect.js';
 import { HttpCaller, type HttpCallerOptions } from '../../../src/client/files/http-caller.js';
 import { textOf } from '../../../src/client/files/read-body.js';
 import { wasNeverSent } from '../../../src/client/transport/connection-failure.js';
-import { useAuthority } from '../../support/certificates.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const authority = useAuthority();
 const open: { close(): unknown }[] = [];

@@ -2,8 +2,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import * as browser from '../../../src/client/browser.js';
 import { FileClient } from '../../../src/client/client.js';
 import type { MatchOptions } from '../../../src/client/files/if-match.js';
-import { FileServer } from '../../support/file-server.js';
-import { seededRandom } from '../../support/random.js';
+import { FileServer } from '../../support/servers/file-server.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 let server: FileServer;
 let files: FileClient;

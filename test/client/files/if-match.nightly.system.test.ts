@@ -3,10 +3,10 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { FileClient } from '../../../src/client/client.js';
-import { startCairnServer } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { compileRelease, findRelease } from '../../support/released-program.js';
-import { describeWith } from '../../support/shared.js';
+import { startCairnServer } from '../../support/processes/cairn-process.js';
+import { compileRelease, findRelease } from '../../support/releases/released-program.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 describeWith('a released server', 'the whole git history', findRelease('0.1.0'), () => {
   it.each([

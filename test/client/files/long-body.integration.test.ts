@@ -14,8 +14,8 @@ import {
   withOwnBuffers,
 } from '../../../src/client/files/long-body.js';
 import { freedAfterUse } from '../../../src/client/local/freed-after-use.js';
-import { useAuthority } from '../../support/certificates.js';
-import { seededRandom } from '../../support/random.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const authority = useAuthority();
 const content = seededRandom(1).bytes(fileLongBodyBytesMin + 12_345);

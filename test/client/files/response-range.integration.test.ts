@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { fileHeaders } from '../../support/file-headers.js';
+import { fileHeaders } from '../../support/protocols/file-headers.js';
 
 const content = Buffer.from(Array.from({ length: 100_000 }, (_, i) => i % 251));
 const file = { file_id: 'f_000000000001', file_name: 'a', file_size: content.length, version: 1 };

@@ -7,10 +7,10 @@ import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { clientLimits } from '../../../src/base/limits/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { itRandom } from '../../support/it-random.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const random = seededRandom(1);
 

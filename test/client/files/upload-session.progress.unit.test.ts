@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { SessionState } from '../../../src/client/files/file-shapes.js';
 import type { FileCalls, HttpCall } from '../../../src/client/files/http-call.js';
 import { UploadSession } from '../../../src/client/files/upload-session.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 /** Sends 6 MiB over a simulated link, and returns the duration of each part in seconds. */
 async function partSeconds(bytesPerSecond: number, onProgress?: () => void): Promise<number[]> {

@@ -7,9 +7,9 @@ import { mib } from '../../../src/base/units.js';
 import { FileClient as BrowserFileClient } from '../../../src/client/browser.js';
 import { FileClient, uploadToLink } from '../../../src/client/client.js';
 import { startRecordingProxy } from '../../clients/recording-proxy.js';
-import { itRandom } from '../../support/it-random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 const directory = suiteDirectory('upload-races');
 let teams: Teams;

@@ -7,9 +7,9 @@ import { decompressed } from '../../../src/client/grpc/compressed-envelope.js';
 import type { ConnectOptions } from '../../../src/client/transport/connect-options.js';
 import { compress } from '../../../src/lib/zstd/zstd.js';
 import { textKey } from '../../../src/meta/keys.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const key = textKey('key');
 const value = Buffer.alloc(300_000, 'text');

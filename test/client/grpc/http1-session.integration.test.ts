@@ -7,9 +7,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { everyKey, textKey } from '../../../src/meta/keys.js';
 import { iterate, putOne, take } from '../../conformance/kv-kit.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 let served: Served;
 let proxy: Server;

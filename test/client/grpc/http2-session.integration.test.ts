@@ -7,9 +7,9 @@ import { createProtocolListener } from '../../../src/api/listener/protocol-liste
 import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep, systemClock } from '../../../src/base/clock.js';
 import { connect } from '../../../src/client/client.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { serve } from '../../support/served.js';
-import { listenerDeps } from '../../support/stream-memory.js';
+import { serve } from '../../support/servers/served.js';
+import { listenerDeps } from '../../support/servers/stream-memory.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 it('passes through an HTTP/1.1 proxy even with retries disabled', async () => {
   const { url, server } = await serve(new MemoryStore());

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ReceiveWindows } from '../../../src/client/grpc/receive-windows.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const mib = 2 ** 20;
 const roundTripMilliseconds = 50;

@@ -2,8 +2,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fileChunks } from '../../../src/client/local/file-chunks.js';
-import { seededRandom } from '../../support/random.js';
-import { testDirectory } from '../../support/tiers.js';
+import { testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const mib = 2 ** 20;
 const content = Buffer.from(seededRandom(1).bytes(4 * mib + 5));

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { setTreeTime, treeTimeOf } from '../../../src/client/local/file-time.js';
 import { fileTimes } from '../../../src/format/tree/tree-item.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 let directory: string;
 let path: string;

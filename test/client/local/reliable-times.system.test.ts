@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { sameStats, statFile } from '../../../src/client/local/file-stats.js';
 import { ReliableTimes, writeDelay } from '../../../src/client/local/reliable-times.js';
-import { describeWith } from '../../support/shared.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 const second = 1000;
 let directory: string;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { rememberBase, rememberedBase, rememberedBasesCountMax } from '../../../src/client/local/remembered-bases.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { withDirectory } from '../../support/local-store.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const hashOf = (text: string) => hashBytes(Buffer.from(text));
 

@@ -7,10 +7,10 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { clientLimits } from '../../../src/base/limits/client.js';
 import * as browser from '../../../src/client/browser.js';
 import { type CairnClient, connect, digestBlob } from '../../../src/client/client.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const content = seededRandom(1).bytes(3_500_000);
 const digest = digestBlob(content);

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { writeWhole } from '../../../src/client/local/write-whole.js';
-import { describeWith } from '../../support/shared.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 let directory: string;
 const path = (name: string) => join(directory, name);

@@ -5,8 +5,8 @@ import { systemRandom } from '../../../src/base/random.js';
 import { connect, FileClient } from '../../../src/client/client.js';
 import { EventClient, type ServerEvent } from '../../../src/client/services/event-client.js';
 import { EventService } from '../../../src/gen/cairn/v1/event_service_pb.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 let served: Served;
 beforeAll(async () => {

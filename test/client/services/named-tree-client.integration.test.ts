@@ -9,9 +9,9 @@ import type { CairnClient } from '../../../src/client/cairn-client.js';
 import { connect } from '../../../src/client/client.js';
 import type { NamedTreeClient } from '../../../src/client/services/named-tree-client.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { all } from '../../support/trees.js';
-import { type TestTree, uploadTree } from '../../support/upload-tree.js';
+import { all } from '../../support/content/trees.js';
+import { type TestTree, uploadTree } from '../../support/content/upload-tree.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 let served: Served;
 let client: CairnClient;

@@ -14,9 +14,9 @@ import { MetaService, WatchKeysResponseSchema } from '../../../src/gen/cairn/v1/
 import { everyKey, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { expectCode, iterate, putOne, take } from '../../conformance/kv-kit.js';
-import { type CuttingProxy, startCuttingProxy } from '../../support/cutting-proxy.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
+import { type CuttingProxy, startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 let served: Served;
 let proxy: CuttingProxy;

@@ -11,9 +11,9 @@ import { type CairnClient, connect } from '../../../src/client/client.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import type { RetentionClient } from '../../../src/client/services/retention-client.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { type Served, serve, WatchedStore } from '../../support/served.js';
-import { all } from '../../support/trees.js';
-import { uploadTree } from '../../support/upload-tree.js';
+import { all } from '../../support/content/trees.js';
+import { uploadTree } from '../../support/content/upload-tree.js';
+import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 
 let served: Served;
 let client: CairnClient;

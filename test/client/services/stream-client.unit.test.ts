@@ -5,8 +5,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { Publication } from '../../../src/client/services/publication.js';
 import { StreamClient } from '../../../src/client/services/stream-client.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const minute = 60_000;
 

@@ -12,12 +12,12 @@ import { syncWithName } from '../../../src/client/sync/named-sync.js';
 import { SyncReader } from '../../../src/client/sync/sync-reader.js';
 import { type SyncDeps, syncDirectory } from '../../../src/client/sync/sync-run.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { startCairnServer } from '../../support/cairn-process.js';
-import { freePorts } from '../../support/free-ports.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { all } from '../../support/trees.js';
+import { all } from '../../support/content/trees.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { startCairnServer } from '../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const directory = suiteDirectory('named-sync');
 const store = new MemoryStore();

@@ -20,7 +20,7 @@ import { readFiles } from '../../../src/client/sync/read-files.js';
 import { fileMarks, type ReadResult } from '../../../src/client/sync/read-result.js';
 import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 let directory: string;
 

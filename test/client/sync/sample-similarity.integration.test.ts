@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { kib, mib } from '../../../src/base/units.js';
 import { sampleSimilarity } from '../../../src/client/sync/sample-similarity.js';
-import { noise, spliced } from '../../support/edits.js';
-import { testDirectory } from '../../support/tiers.js';
+import { noise, spliced } from '../../support/content/edits.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 const size = 8 * mib;
 const [one, other] = [noise(1, size), noise(2, size)];

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { FileStats } from '../../../src/client/local/file-stats.js';
 import { StatCache, type StatCacheEntry, statCachePath, writeStatCache } from '../../../src/client/sync/stat-cache.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const directory = '/some/directory';
 let folder: string;

@@ -7,9 +7,9 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { kib, mib } from '../../../src/base/units.js';
 import type { CairnClient } from '../../../src/client/cairn-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { noise, spliced } from '../../support/edits.js';
-import { startTeams, type Teams } from '../../support/teams.js';
-import { testDirectory } from '../../support/tiers.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { noise, spliced } from '../../support/content/edits.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 const size = 8 * mib;
 let directory: string;

@@ -33,9 +33,9 @@ import {
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
-import { all } from '../../support/trees.js';
+import { all } from '../../support/content/trees.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 /** A client whose putMany can fail after consuming its source. */
 class FailingClient extends CairnClient {

@@ -3,8 +3,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { startTeams } from '../../support/teams.js';
-import { testDirectory } from '../../support/tiers.js';
+import { startTeams } from '../../support/access/teams.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 it('stores a directory without a name, and again after it has remembered the tree', async () => {
   const [local, teams] = [await testDirectory(), await startTeams(await testDirectory())];

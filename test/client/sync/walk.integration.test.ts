@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { portablePathBytesMax, type WalkedEntry, type WalkOptions, walk } from '../../../src/client/sync/walk.js';
 import { comparePaths } from '../../../src/format/tree/tree-item.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 let directory: string;
 let problems: string[];

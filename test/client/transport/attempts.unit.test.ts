@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import { Attempts } from '../../../src/client/transport/attempts.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 type Outcomes = Readonly<Record<string, ErrorCode | 'done'>>;
 

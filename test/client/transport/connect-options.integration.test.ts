@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { authorizationOf, type ConnectOptions } from '../../../src/client/transport/connect-options.js';
-import { password } from '../../support/accounts.js';
-import { useAuthority } from '../../support/certificates.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
+import { password } from '../../support/access/accounts.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const authority = useAuthority();
 let plain: Served;

@@ -4,10 +4,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Server } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, FileClient } from '../../../src/client/client.js';
-import { useAuthority } from '../../support/certificates.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
-import { silentUrl } from '../../support/silent-address.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { silentUrl } from '../../support/network/silent-address.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const authority = useAuthority();
 let plain: Served;

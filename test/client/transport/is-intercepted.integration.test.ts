@@ -6,10 +6,10 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { serve } from '../../support/served.js';
-import { testDirectory } from '../../support/tiers.js';
+import { serve } from '../../support/servers/served.js';
+import { testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 /** Connects only after the first write, confirms writes before it passes them on, and delivers reads late. */
 class MockSocket extends Socket {

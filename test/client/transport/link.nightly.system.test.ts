@@ -9,14 +9,14 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { type CairnClient, type ConnectOptions, connect, digestBlob, FileClient } from '../../../src/client/client.js';
 import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { cairnServer } from '../../../tools/processes/local-process.js';
-import { bundledCairn, runCairn } from '../../support/cairn-process.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { FileServer } from '../../support/file-server.js';
-import { freePorts } from '../../support/free-ports.js';
-import { seededRandom } from '../../support/random.js';
-import { startSlowProxy } from '../../support/slow-proxy.js';
-import { testDirectory } from '../../support/tiers.js';
-import { compressibleBytes } from '../../support/zstd-frames.js';
+import { compressibleBytes } from '../../support/content/zstd-frames.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { startSlowProxy } from '../../support/network/slow-proxy.js';
+import { bundledCairn, runCairn } from '../../support/processes/cairn-process.js';
+import { FileServer } from '../../support/servers/file-server.js';
+import { testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const mib = 2 ** 20;
 let server: FileServer;

@@ -8,11 +8,11 @@ import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { type CairnError, connect } from '../../../src/client/client.js';
 import { addressOf } from '../../../src/client/transport/address.js';
 import { withProxy } from '../../../src/client/transport/proxy.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { useAuthority } from '../../support/certificates.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
-import { type Served, serve } from '../../support/served.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const authority = useAuthority();
 let served: Served;

@@ -6,8 +6,8 @@ import {
   steadyCallMilliseconds,
   streamRetriesCountMax,
 } from '../../../src/client/transport/reconnection.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const { kvRetryMilliseconds } = metadataLimits;
 

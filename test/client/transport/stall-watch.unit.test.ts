@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { StallWatch } from '../../../src/client/transport/stall-watch.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('counts neither local work nor a blocked thread as a stall, and no repeated bytes as progress', async () => {
   const [clock, onStall, request] = [new ManualClock(), vi.fn(), {}];

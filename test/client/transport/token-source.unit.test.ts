@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { TokenSource } from '../../../src/client/transport/token-source.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 const call = { isRepeatable: () => true, signal: undefined, wasClosed: () => false };
 const echo = async (authorization: string) => authorization;

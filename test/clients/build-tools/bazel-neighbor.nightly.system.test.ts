@@ -4,9 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { password } from '../../support/accounts.js';
-import { BazelWorkspace, bazelProgram, grpcCache } from '../../support/bazel-workspace.js';
-import { describeWith } from '../../support/shared.js';
+import { password } from '../../support/access/accounts.js';
+import { BazelWorkspace, bazelProgram, grpcCache } from '../../support/build-caches/bazel-workspace.js';
+import { describeWith } from '../../support/runner/shared.js';
 import { installed } from '../toolchains.js';
 import { openWorkbench } from './workbench.js';
 

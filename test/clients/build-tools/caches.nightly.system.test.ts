@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { bundledCairn, runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { freePorts } from '../../support/free-ports.js';
-import { describeWith } from '../../support/shared.js';
-import { directoryWithAccounts } from '../../support/tiers.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { bundledCairn, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { directoryWithAccounts } from '../../support/servers/tiers.js';
 import { installed, npmTools } from '../toolchains.js';
 import {
   gradleEnv,

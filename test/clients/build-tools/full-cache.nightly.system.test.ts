@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { kib } from '../../../src/base/units.js';
-import { seededRandom } from '../../support/random.js';
-import { describeWith } from '../../support/shared.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { seededRandom } from '../../support/simulation/random.js';
 import { installed, npmTools } from '../toolchains.js';
 import {
   gradleEnv,

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { lfsLocksPageCountMax } from '../../../src/api/gateway/git-lfs/lock-routes.js';
 import { connect } from '../../../src/client/connect.js';
-import { password } from '../../support/accounts.js';
-import { RaftProcesses } from '../../support/raft-processes.js';
-import { describeWith } from '../../support/shared.js';
-import { startTestServer } from '../../support/tiers.js';
+import { password } from '../../support/access/accounts.js';
+import { RaftProcesses } from '../../support/cluster/raft-processes.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { startTestServer } from '../../support/servers/tiers.js';
 import { installed } from '../toolchains.js';
 import { createTokens, openWorkbench, type Workbench } from './workbench.js';
 

@@ -4,10 +4,10 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { password } from '../../support/accounts.js';
-import { BazelWorkspace, bazelProgram, grpcCache } from '../../support/bazel-workspace.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { describeWith } from '../../support/shared.js';
+import { password } from '../../support/access/accounts.js';
+import { BazelWorkspace, bazelProgram, grpcCache } from '../../support/build-caches/bazel-workspace.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
 import { installed, npmTools } from '../toolchains.js';
 import { isLinuxOnX64, openWorkbench, type Workbench } from './workbench.js';
 

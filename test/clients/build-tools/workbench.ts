@@ -5,8 +5,8 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { connect } from '../../../src/client/connect.js';
-import { password } from '../../support/accounts.js';
-import { startCairnServer } from '../../support/cairn-process.js';
+import { password } from '../../support/access/accounts.js';
+import { startCairnServer } from '../../support/processes/cairn-process.js';
 import { run } from '../toolchains.js';
 
 export interface Workspace {

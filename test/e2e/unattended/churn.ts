@@ -4,8 +4,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hashHex } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { sha256Of } from '../../support/cluster-load.js';
-import { type SeededRandom, seededRandom } from '../../support/random.js';
+import { sha256Of } from '../../support/cluster/cluster-load.js';
+import { type SeededRandom, seededRandom } from '../../support/simulation/random.js';
 import type { Deployment } from './deployment.js';
 
 const kinds = ['blob', 'key', 'file'] as const;

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { bundledCairn } from '../../support/cairn-process.js';
-import { readProjectFile } from '../../support/source-tree.js';
+import { bundledCairn } from '../../support/processes/cairn-process.js';
+import { readProjectFile } from '../../support/runner/source-tree.js';
 
 export function exampleProbe(name: 'livenessProbe' | 'readinessProbe') {
   const text = readProjectFile('deploy/kubernetes/cairn.yaml').split(`${name}:`)[1]!;

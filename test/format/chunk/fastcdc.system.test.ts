@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { gearTable } from '../../../src/format/chunk/gear-table.js';
-import { describeShared } from '../../support/shared.js';
+import { describeShared } from '../../support/runner/shared.js';
 import { cut, hashes } from './fastcdc-lengths.js';
 
 describeShared('published vectors', 'vectors/fastcdc2020.txt', (vectors) => {

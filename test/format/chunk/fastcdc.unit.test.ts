@@ -5,8 +5,8 @@ import { type FastCdcSizes, fastCdcSizes } from '../../../src/format/chunk/fastc
 import { standardGear } from '../../../src/format/chunk/gear-table.js';
 import { PlainGearHash } from '../../../src/format/chunk/plain-gear-hash.js';
 import { WasmGearHash } from '../../../src/format/chunk/wasm-gear-hash.js';
-import { itRandom } from '../../support/it-random.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
 import { cut, hashes } from './fastcdc-lengths.js';
 
 /** The paper's algorithm over a whole input, with 64-bit arithmetic. */

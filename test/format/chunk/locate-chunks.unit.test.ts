@@ -7,9 +7,9 @@ import {
   locatedRowsCountMax,
 } from '../../../src/format/chunk/locate-chunks.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
-import { readBlob } from '../../support/converted-blobs.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
+import { readBlob } from '../../support/content/converted-blobs.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 async function stored(count: number) {
   const [random, store] = [seededRandom(count), new MemoryStore()];

@@ -8,9 +8,9 @@ import { type Manifest, ManifestBuilder } from '../../../src/format/chunk/manife
 import { encodeBranch, encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { ManifestReader, type PlacedChunk } from '../../../src/format/chunk/manifest-reader.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type SeededRandom, seededRandom } from '../../support/random.js';
-import { all } from '../../support/trees.js';
+import { all } from '../../support/content/trees.js';
+import { type SeededRandom, seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 function randomChunk(random: SeededRandom): Chunk {
   return { digest: toDigest(hashBytes(random.bytes(8)), random.between(1, 1 << 20)), sha256: random.bytes(32) };

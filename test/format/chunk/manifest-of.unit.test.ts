@@ -4,8 +4,8 @@ import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { manifestOf } from '../../../src/format/chunk/manifest-of.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const rows = protocolLimits.manifestRowsCountMax;
 

@@ -3,7 +3,7 @@ import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { encodeBranch, encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { type FindLost, MissingNode, verifyManifest } from '../../../src/format/chunk/verify-manifest.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const digest = digestBlob(new Uint8Array(10));
 const chunkCount = protocolLimits.manifestRowsCountMax;

@@ -4,9 +4,9 @@ import { transferLimits } from '../../../src/base/limits/transfer.js';
 import { createCutter } from '../../../src/format/chunk/chunking.js';
 import { averageChunkBytes, ChunkList, listChunks } from '../../../src/format/delta/chunk-list.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { randomEdit } from '../../support/edits.js';
-import { itRandom } from '../../support/it-random.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
+import { randomEdit } from '../../support/content/edits.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
 
 const averageBytes = transferLimits.deltaChunkBytesMin;
 

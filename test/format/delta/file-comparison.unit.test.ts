@@ -6,7 +6,7 @@ import { ChunkList, encodeRow, listChunks, WholeChunks } from '../../../src/form
 import { FileComparison, sampleOf } from '../../../src/format/delta/file-comparison.js';
 import { planDelta, sharedBytesOf } from '../../../src/format/delta/plan-delta.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { noise, spliced } from '../../support/edits.js';
+import { noise, spliced } from '../../support/content/edits.js';
 
 const averageBytes = 16 * kib;
 const empty = (bytes: number) => Buffer.alloc(bytes);

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest';
 import { transferLimits } from '../../../src/base/limits/transfer.js';
 import { listChunks } from '../../../src/format/delta/chunk-list.js';
 import { planDelta } from '../../../src/format/delta/plan-delta.js';
-import { randomEdit, spliced } from '../../support/edits.js';
-import { itRandom } from '../../support/it-random.js';
-import { seededRandom } from '../../support/random.js';
+import { randomEdit, spliced } from '../../support/content/edits.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const listOf = (bytes: Uint8Array) => listChunks([bytes], { averageBytes: transferLimits.deltaChunkBytesMin });
 const plan = async (base: Uint8Array, target: Uint8Array) => planDelta(await listOf(base), await listOf(target));

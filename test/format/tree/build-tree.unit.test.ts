@@ -6,8 +6,6 @@ import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { decodeNode } from '../../../src/format/tree/tree-node.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob, hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { itRandom } from '../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../support/random.js';
 import {
   all,
   emptyDirectory,
@@ -20,7 +18,9 @@ import {
   randomItems,
   sorted,
   sum,
-} from '../../support/trees.js';
+} from '../../support/content/trees.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../support/simulation/random.js';
 
 async function read(shelf: NodeShelf, root: TreeRoot): Promise<TreeItem[]> {
   return all((await TreeReader.open(shelf.source, root.digest.hash)).items());

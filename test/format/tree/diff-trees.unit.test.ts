@@ -1,8 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { diffTrees, type TreeChange } from '../../../src/format/tree/diff-trees.js';
 import { comparePaths, type TreeItem } from '../../../src/format/tree/tree-item.js';
-import { itRandom } from '../../support/it-random.js';
-import type { SeededRandom } from '../../support/random.js';
 import {
   all,
   branch,
@@ -15,7 +13,9 @@ import {
   randomItem,
   randomItems,
   sorted,
-} from '../../support/trees.js';
+} from '../../support/content/trees.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 
 async function diff(before: readonly TreeItem[], after: readonly TreeItem[], from?: string): Promise<TreeChange[]> {
   const shelf = new NodeShelf();

@@ -5,8 +5,8 @@ import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { all, projectItems } from '../../support/trees.js';
+import { all, projectItems } from '../../support/content/trees.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 describe('nodesOf', () => {
   it('reads a tree out of a store', async () => {

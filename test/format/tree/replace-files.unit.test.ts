@@ -2,8 +2,8 @@ import { expect } from 'vitest';
 import { type BlobHash, type Digest, hashKey } from '../../../src/base/digest.js';
 import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { replaceFiles } from '../../../src/format/tree/replace-files.js';
-import { itRandom } from '../../support/it-random.js';
-import { file } from '../../support/trees.js';
+import { file } from '../../support/content/trees.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 itRandom('gives the tree that a build with the new contents gives', 4, async (random) => {
   const blobs = new Map<string, Uint8Array>();

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { resolvePath, treePathStepsCountMax } from '../../../src/format/tree/resolve-path.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
-import { emptyDirectory, file, link, NodeShelf, projectItems, sorted } from '../../support/trees.js';
+import { emptyDirectory, file, link, NodeShelf, projectItems, sorted } from '../../support/content/trees.js';
 
 async function readerOf(items: readonly TreeItem[]): Promise<{ reader: TreeReader; shelf: NodeShelf }> {
   const shelf = new NodeShelf();

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { emptyDigest, hashHex, toDigest } from '../../../src/base/digest.js';
 import { treeBlobs, treeBlobsBatchCountMax } from '../../../src/format/tree/tree-blobs.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
-import { all, branch, emptyDirectory, file, leaf, link, NodeShelf, projectItems } from '../../support/trees.js';
+import { all, branch, emptyDirectory, file, leaf, link, NodeShelf, projectItems } from '../../support/content/trees.js';
 
 async function hexes(shelf: NodeShelf, root: Parameters<typeof treeBlobs>[1]) {
   const batches = await all(treeBlobs(shelf.source, root));

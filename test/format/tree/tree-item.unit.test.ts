@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { checkItem, checkPath, comparePaths, toTreeTime } from '../../../src/format/tree/tree-item.js';
-import { seededRandom } from '../../support/random.js';
-import { emptyDirectory, file, link, randomItems } from '../../support/trees.js';
+import { emptyDirectory, file, link, randomItems } from '../../support/content/trees.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 function refusal(act: () => void): { code?: string; message?: string } {
   try {

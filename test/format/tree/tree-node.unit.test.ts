@@ -7,8 +7,8 @@ import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { decodeNode, encodeNode, type TreeNode } from '../../../src/format/tree/tree-node.js';
 import { TreeSchema } from '../../../src/gen/cairn/v1/tree_pb.js';
 import type { VirtualFsItem } from '../../../src/gen/zako/v1/fs/fs_pb.js';
-import { itRandom } from '../../support/it-random.js';
-import { branch, emptyDirectory, file, leaf, link, NodeShelf, randomItems } from '../../support/trees.js';
+import { branch, emptyDirectory, file, leaf, link, NodeShelf, randomItems } from '../../support/content/trees.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 const shelf = new NodeShelf();
 /** Bytes that are likely to be significant: tags, short lengths, letters, boundary values. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { TreeOrder } from '../../../src/format/tree/tree-order.js';
-import { itRandom } from '../../support/it-random.js';
-import { emptyDirectory, file, link, randomItem, sorted } from '../../support/trees.js';
+import { emptyDirectory, file, link, randomItem, sorted } from '../../support/content/trees.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 function check(items: Parameters<TreeOrder['check']>[0][]): void {
   const order = new TreeOrder();

@@ -4,7 +4,6 @@ import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import type { TreeItem } from '../../../src/format/tree/tree-item.js';
 import { encodeNode, type TreeNode } from '../../../src/format/tree/tree-node.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
-import { itRandom } from '../../support/it-random.js';
 import {
   all,
   branch,
@@ -15,7 +14,8 @@ import {
   NodeShelf,
   projectItems,
   randomItems,
-} from '../../support/trees.js';
+} from '../../support/content/trees.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 function bytesOf(path: string): Buffer {
   return Buffer.from(path);

@@ -5,9 +5,9 @@ import { browserEngine } from '../../../src/lib/blake3/browser-engine.js';
 import type { HashEngine, Hasher } from '../../../src/lib/blake3/hash-engine.js';
 import { nativeEngine } from '../../../src/lib/blake3/native-engine.js';
 import { wasmEngine } from '../../../src/lib/blake3/wasm-engine.js';
-import { collectGarbage } from '../../support/collect-garbage.js';
-import { seededRandom } from '../../support/random.js';
-import { describeWith } from '../../support/shared.js';
+import { collectGarbage } from '../../support/runner/collect-garbage.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 function hasherSuite(engine: HashEngine): void {
   it('frees what an ended hasher held', async () => {

@@ -6,8 +6,8 @@ import { browserEngine } from '../../../src/lib/blake3/browser-engine.js';
 import type { HashEngine, Hasher } from '../../../src/lib/blake3/hash-engine.js';
 import { nativeEngine } from '../../../src/lib/blake3/native-engine.js';
 import { wasmEngine } from '../../../src/lib/blake3/wasm-engine.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
-import { describeWith } from '../../support/shared.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
 
 function hasherSuite(engine: HashEngine): void {
   const random = seededRandom(1);

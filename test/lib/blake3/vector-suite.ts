@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
 import type { HashEngine } from '../../../src/lib/blake3/hash-engine.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
 
 export interface Vector {
   readonly input: Uint8Array;

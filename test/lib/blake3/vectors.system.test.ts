@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { browserEngine } from '../../../src/lib/blake3/browser-engine.js';
 import { nativeEngine } from '../../../src/lib/blake3/native-engine.js';
 import { wasmEngine } from '../../../src/lib/blake3/wasm-engine.js';
-import { describeShared, describeWith } from '../../support/shared.js';
+import { describeShared, describeWith } from '../../support/runner/shared.js';
 import { type Vector, vectorSuite } from './vector-suite.js';
 
 /**

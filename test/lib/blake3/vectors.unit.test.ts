@@ -6,7 +6,7 @@ import { browserEngine } from '../../../src/lib/blake3/browser-engine.js';
 import { createHasher, digestBlob, hashBytes, hashEngine } from '../../../src/lib/blake3/hasher.js';
 import { nativeEngine } from '../../../src/lib/blake3/native-engine.js';
 import { wasmEngine } from '../../../src/lib/blake3/wasm-engine.js';
-import { describeWith } from '../../support/shared.js';
+import { describeWith } from '../../support/runner/shared.js';
 import { knownInput, knownVectors } from './known-vectors.js';
 import { type Vector, vectorSuite } from './vector-suite.js';
 

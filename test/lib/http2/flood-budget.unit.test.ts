@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { FloodBudget, floodTokensCountMax, floodTokensPerSecond } from '../../../src/lib/http2/flood-budget.js';
 import { errorCodes } from '../../../src/lib/http2/protocol.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 describe('FloodBudget', () => {
   it('is exhausted by a burst of frames, and refills over time', () => {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { FrameReader } from '../../../src/lib/http2/frame-reader.js';
 import { errorCodes, frameFlags, frameTypes } from '../../../src/lib/http2/protocol.js';
-import { itRandom } from '../../support/it-random.js';
-import { randomSplit } from '../../support/random.js';
-import { frame, preface } from '../../support/raw-http2.js';
+import { frame, preface } from '../../support/protocols/raw-http2.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit } from '../../support/simulation/random.js';
 
 /** Feeds the pieces to a reader and returns its events, with adjacent DATA pieces merged. */
 function read(pieces: readonly Uint8Array[]): string[] {

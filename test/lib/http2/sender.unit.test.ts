@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { FrameWriter } from '../../../src/lib/http2/frame-writer.js';
 import { OutgoingBody, Sender } from '../../../src/lib/http2/sender.js';
-import { settle } from '../../support/settle.js';
+import { settle } from '../../support/time/settle.js';
 
 it('keeps a piece of a dropped body until the socket has sent its first part', async () => {
   let completeWrite: (() => void) | undefined;

@@ -11,11 +11,11 @@ import {
 } from '../../../src/api/listener/protocol-listener.js';
 import { HeaderBlock } from '../../../src/lib/http2/header-block.js';
 import { errorCodes, frameFlags, frameTypes, settingNames } from '../../../src/lib/http2/protocol.js';
-import { withinAMinute } from '../../support/hang.js';
-import { itRandom } from '../../support/it-random.js';
-import { randomSplit, type SeededRandom } from '../../support/random.js';
-import { data, frame, numbers, ordinary, preface, RawHttp2, setting } from '../../support/raw-http2.js';
-import { listenerDeps } from '../../support/stream-memory.js';
+import { data, frame, numbers, ordinary, preface, RawHttp2, setting } from '../../support/protocols/raw-http2.js';
+import { listenerDeps } from '../../support/servers/stream-memory.js';
+import { withinAMinute } from '../../support/simulation/hang.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, type SeededRandom } from '../../support/simulation/random.js';
 
 /** Echoes a summary of the request. */
 const echo: RequestListener = async (request, response) => {

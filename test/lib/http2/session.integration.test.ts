@@ -14,8 +14,17 @@ import { overdraftBytes, overdraftsCountMax, overdrawnBytesMax } from '../../../
 import { errorCodes, frameFlags, frameTypes, settingNames } from '../../../src/lib/http2/protocol.js';
 import type { ServerStream, StreamListener } from '../../../src/lib/http2/server-stream.js';
 import { goAwayMillisecondsMax, Session, silentSessionMilliseconds } from '../../../src/lib/http2/session.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { data, frame, numbers, ordinary, preface, RawHttp2, request, setting } from '../../support/raw-http2.js';
+import {
+  data,
+  frame,
+  numbers,
+  ordinary,
+  preface,
+  RawHttp2,
+  request,
+  setting,
+} from '../../support/protocols/raw-http2.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const { data: dataType, headers, continuation, ping, priority, resetStream, settings, windowUpdate } = frameTypes;
 const { endHeaders, endStream } = frameFlags;

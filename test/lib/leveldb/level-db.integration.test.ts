@@ -15,9 +15,9 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { errorCode } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { LevelDb, type LevelDbOptions } from '../../../src/lib/leveldb/level-db.js';
-import { LevelDisk, type LevelFault } from '../../support/failing-level.js';
-import { itRandom } from '../../support/it-random.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { LevelDisk, type LevelFault } from '../../support/metadata/failing-level.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 let directory: string;
 let disk: LevelDisk;

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { LevelDb } from '../../../src/lib/leveldb/level-db.js';
 import { checkLevelFiles, cutChanges, damagedChanges } from '../../../src/lib/leveldb/level-files.js';
-import { itRandom } from '../../support/it-random.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const root = suiteDirectory('level-files');
 let sound: string;

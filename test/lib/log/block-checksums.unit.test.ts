@@ -2,8 +2,8 @@ import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { BlockChecksums, verifyBlocks } from '../../../src/lib/log/block-checksums.js';
-import { checksumTable } from '../../support/checksum-table.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
+import { checksumTable } from '../../support/content/checksum-table.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
 
 const { blockBytes } = storeLimits;
 const corrupt = expect.objectContaining({ code: 'corrupt' });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { checkLog, type LogFlaw } from '../../../src/lib/log/check-log.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
-import { itRandom } from '../../support/it-random.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 import { append, directory, idOf, numbered, openLog } from './harness.js';
 
 /** Three segments with records of all lengths. */

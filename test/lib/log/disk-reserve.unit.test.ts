@@ -3,7 +3,7 @@ import { CairnError, errorCode } from '../../../src/base/errors.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { DiskReserve } from '../../../src/lib/log/disk-reserve.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
 
 const capacity = 1_000_000;
 const usual = capacity / storeLimits.reserveDiskDivisor;

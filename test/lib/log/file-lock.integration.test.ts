@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { LockAttempt } from '../../../src/lib/log/file-system.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
-import { projectRoot } from '../../support/project-root.js';
+import { projectRoot } from '../../support/runner/project-root.js';
 
 let path: string;
 const children: ChildProcess[] = [];

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
 import { append, numbered, openLog, payloadOf, readPayload, segmentPath } from './harness.js';
 
 const options = { segmentBytesTarget: 1, openSegmentsCountMax: 4 };

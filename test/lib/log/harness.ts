@@ -5,7 +5,7 @@ import type { Durability } from '../../../src/base/store/blob-store.js';
 import type { FileSystem } from '../../../src/lib/log/file-system.js';
 import { Log, type LogDeps } from '../../../src/lib/log/log.js';
 import type { LogPosition, NewRecord, RecordPlace, ScannedRecord } from '../../../src/lib/log/record.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 export const directory = '/data/log';
 export const segmentPath = (id: number): string => `${directory}/${id.toString(16).padStart(16, '0')}.log`;

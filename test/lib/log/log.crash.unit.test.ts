@@ -5,9 +5,9 @@ import { CairnError } from '../../../src/base/errors.js';
 import type { Durability } from '../../../src/base/store/blob-store.js';
 import type { Log } from '../../../src/lib/log/log.js';
 import type { LogPosition, RecordPlace, ScannedRecord } from '../../../src/lib/log/record.js';
-import { CrashError, FaultFileSystem } from '../../support/fault-file-system.js';
-import { itRandom } from '../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../support/random.js';
+import { CrashError, FaultFileSystem } from '../../support/disk/fault-file-system.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../support/simulation/random.js';
 import { append, idOf, idsOf, numbered, openLog, payloadOf, readPayload } from './harness.js';
 
 /** The model: what the log's callers know. */

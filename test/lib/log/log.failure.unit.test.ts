@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
 import type { OpenFile } from '../../../src/lib/log/file-system.js';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
-import { FaultFileSystem, type Operation } from '../../support/fault-file-system.js';
+import { FaultFileSystem, type Operation } from '../../support/disk/fault-file-system.js';
 import { append, idsOf, numbered, openLog, payloadOf, readPayload, segmentPath } from './harness.js';
 
 /** Files whose next write reaches the disk but still reports failure. */

@@ -3,9 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { type RecordPlace, recordMetaBytesMax } from '../../../src/lib/log/record.js';
 import type { DamagedStretch } from '../../../src/lib/log/scanner.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { seededRandom } from '../../support/random.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { seededRandom } from '../../support/simulation/random.js';
 import { append, directory, idOf, idsOf, numbered, openLog, payloadOf, readPayload, segmentPath } from './harness.js';
 
 const { blockBytes } = storeLimits;

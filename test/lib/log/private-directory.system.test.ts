@@ -3,9 +3,9 @@
 import { chmod, mkdir, readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { password } from '../../support/accounts.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
+import { password } from '../../support/access/accounts.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const openUmask = { ownProcess: true, entry: ['sh', '-c', 'umask 0; exec "$@"', 'sh'] } as const;
 

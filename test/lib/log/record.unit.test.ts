@@ -13,8 +13,8 @@ import {
   recordMetaBytesMax,
   recordPayloadBytesMax,
 } from '../../../src/lib/log/record.js';
-import { checksumTable } from '../../support/checksum-table.js';
-import { itRandom } from '../../support/it-random.js';
+import { checksumTable } from '../../support/content/checksum-table.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 const anyRecord = fc.record({

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { replaceFile } from '../../../src/lib/log/replace-file.js';
 import { readSmallFile } from '../../../src/lib/log/small-file.js';
-import { crashPoints } from '../../support/crash-points.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
+import { crashPoints } from '../../support/disk/crash-points.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
 
 const [before, after] = ['old'.repeat(400), 'new'.repeat(500)];
 const read = async (fs: FaultFileSystem) => (await readSmallFile(fs, '/file'))?.toString();

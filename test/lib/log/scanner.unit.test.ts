@@ -3,8 +3,8 @@ import { storeLimits } from '../../../src/base/limits/store.js';
 import type { Log } from '../../../src/lib/log/log.js';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
 import type { DamagedStretch } from '../../../src/lib/log/scanner.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
-import { itRandom } from '../../support/it-random.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 import { append, idOf, idsOf, numbered, openLog, segmentPath } from './harness.js';
 
 async function scanIds(log: Log, segment: number): Promise<number[]> {

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { OpenFile } from '../../../src/lib/log/file-system.js';
 import type { RecordPlace } from '../../../src/lib/log/record.js';
 import { SegmentFiles } from '../../../src/lib/log/segment-files.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
 import { append, directory, idOf, numbered, openLog } from './harness.js';
 
 /** Opening takes a few turns of the event loop. */

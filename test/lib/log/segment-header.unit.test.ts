@@ -8,7 +8,7 @@ import {
   type SegmentHeader,
   segmentHeaderAreaBytes,
 } from '../../../src/lib/log/segment-header.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 const anyHeader = fc.record({
   segment: fc.maxSafeNat(),

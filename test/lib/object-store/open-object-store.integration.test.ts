@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { openObjectStore } from '../../../src/lib/object-store/open-object-store.js';
-import { startScriptedServer } from '../../support/scripted-server.js';
+import { startScriptedServer } from '../../support/servers/scripted-server.js';
 
 it('opens the store that the URL and the environment specify, and requires credentials', async () => {
   const server = await startScriptedServer(() => ({ body: 'hello' }));

@@ -10,8 +10,8 @@ import {
 } from '../../../src/lib/raft/config-change.js';
 import { type Configuration, emptyConfiguration } from '../../../src/lib/raft/configuration.js';
 import { followConfiguration, type Progress } from '../../../src/lib/raft/progress.js';
-import { type DataDrivenFile, readDataDriven } from '../../support/data-driven.js';
-import { describeShared } from '../../support/shared.js';
+import { type DataDrivenFile, readDataDriven } from '../../support/runner/data-driven.js';
+import { describeShared } from '../../support/runner/shared.js';
 import { changes } from './member-changes.js';
 
 describeShared('published tables of changes', 'vectors/etcd-raft/confchange', (directory) => {

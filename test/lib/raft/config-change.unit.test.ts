@@ -13,7 +13,7 @@ import {
   membersOf,
   votersOnly,
 } from '../../../src/lib/raft/configuration.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 import { changes } from './member-changes.js';
 
 describe('a configuration change', () => {

@@ -4,7 +4,7 @@ import type { Message } from '../../../src/lib/raft/message.js';
 import { RaftDriver } from '../../../src/lib/raft/raft-driver.js';
 import { raftLimits } from '../../../src/lib/raft/raft-options.js';
 import { emptyLog, initialGroup, recoverRaft } from '../../../src/lib/raft/recovery.js';
-import { RaftGroup } from '../../support/raft-group.js';
+import { RaftGroup } from '../../support/cluster/raft-group.js';
 
 /** Node 1 leads, and all have committed its entries. */
 function settledGroup() {

@@ -3,8 +3,8 @@
 import { expect, it } from 'vitest';
 import { votersOnly } from '../../../src/lib/raft/configuration.js';
 import { majorityIndex, majorityVote, quorumIndex, quorumVote } from '../../../src/lib/raft/quorum.js';
-import { type DataDrivenCase, readDataDriven } from '../../support/data-driven.js';
-import { describeShared } from '../../support/shared.js';
+import { type DataDrivenCase, readDataDriven } from '../../support/runner/data-driven.js';
+import { describeShared } from '../../support/runner/shared.js';
 
 describeShared('published tables of quorums', 'vectors/etcd-raft/quorum', (directory) => {
   for (const file of readDataDriven(directory)) {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Configuration } from '../../../src/lib/raft/configuration.js';
 import { emptyConfiguration, votersOnly } from '../../../src/lib/raft/configuration.js';
 import { majorityIndex, quorumIndex, quorumVote } from '../../../src/lib/raft/quorum.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 describe('majorities', () => {
   const indexes = [

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { RaftGroup } from '../../support/raft-group.js';
+import { RaftGroup } from '../../support/cluster/raft-group.js';
 
 describe('a group of three', () => {
   it('elects a leader, commits, and notifies the followers', () => {

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../../src/lib/raft/message.js';
 import { emptyLog, initialGroup, recoverRaft } from '../../../src/lib/raft/recovery.js';
-import { RaftGroup } from '../../support/raft-group.js';
+import { RaftGroup } from '../../support/cluster/raft-group.js';
 
 const three = { voters: [1, 2, 3] };
 /** Messages to or from a node. */

@@ -7,7 +7,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { traced } from '../../../src/base/monitoring/tracer.js';
 import { CallTracer, type Sampling, spansPerCallCountMax } from '../../../src/lib/trace/call-tracer.js';
 import type { FinishedSpan } from '../../../src/lib/trace/finished-span.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const [traceId, callerId] = ['0af7651916cd43dd8448eb211c80319c', 'b7ad6b7169203331'];
 const asked = (flags = '01') => ({ traceparent: `00-${traceId}-${callerId}-${flags}`, tracestate: 'other=1' });

@@ -8,9 +8,9 @@ import {
   spansWaitingCountMax,
 } from '../../../src/lib/trace/span-exporter.js';
 import { readTraceSettings, spansExportTimeoutMilliseconds } from '../../../src/lib/trace/trace-settings.js';
-import { seededRandom } from '../../support/random.js';
-import { type ScriptedResponse, startScriptedServer } from '../../support/scripted-server.js';
-import { TraceCollector } from '../../support/trace-collector.js';
+import { type ScriptedResponse, startScriptedServer } from '../../support/servers/scripted-server.js';
+import { TraceCollector } from '../../support/servers/trace-collector.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const span: FinishedSpan = {
   traceId: '0af7651916cd43dd8448eb211c80319c',

@@ -1,8 +1,8 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { compressIfSmaller, framesOf } from '../../../src/lib/zstd/compress-in-steps.js';
 import { decompress, zstdEngine } from '../../../src/lib/zstd/zstd.js';
-import { seededRandom } from '../../support/random.js';
-import { compressibleBytes } from '../../support/zstd-frames.js';
+import { compressibleBytes } from '../../support/content/zstd-frames.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const noise = Buffer.from(seededRandom(1).bytes(2 ** 20));
 const text = compressibleBytes(2 ** 21);

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
 import { decompressStream } from '../../../src/lib/zstd/decompress-stream.js';
 import { compress, rawFrame } from '../../../src/lib/zstd/zstd.js';
-import { itRandom } from '../../support/it-random.js';
-import { compressibleBytes, referenceFrame, skippableFrame, unsizedFrame } from '../../support/zstd-frames.js';
+import { compressibleBytes, referenceFrame, skippableFrame, unsizedFrame } from '../../support/content/zstd-frames.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 const mib = 2 ** 20;
 const text = compressibleBytes(mib);

@@ -4,7 +4,7 @@ import { nodeEngine } from '../../../src/lib/zstd/node-engine.js';
 import { wasmEngine } from '../../../src/lib/zstd/wasm-engine.js';
 import { compress, decompress, decompressAtMost, rawFrame } from '../../../src/lib/zstd/zstd.js';
 import type { ZstdEngine } from '../../../src/lib/zstd/zstd-engine.js';
-import { compressibleBytes, referenceFrame, skippableFrame, unsizedFrame } from '../../support/zstd-frames.js';
+import { compressibleBytes, referenceFrame, skippableFrame, unsizedFrame } from '../../support/content/zstd-frames.js';
 
 const text = compressibleBytes(400_000);
 const engines = nodeEngine === undefined ? [wasmEngine] : [wasmEngine, nodeEngine];

@@ -7,9 +7,9 @@ import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
 import { absent, everyKey, prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStatus, WatchBatch } from '../../../src/meta/kv.js';
 import { expectCode, put, putOne, text } from '../../conformance/kv-kit.js';
-import { type EtcdCluster, type EtcdMember, etcdProgram, startEtcd } from '../../support/etcd.js';
-import { describeWith } from '../../support/shared.js';
-import { silentUrl } from '../../support/silent-address.js';
+import { type EtcdCluster, type EtcdMember, etcdProgram, startEtcd } from '../../support/metadata/etcd.js';
+import { silentUrl } from '../../support/network/silent-address.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 it('accepts only http and https endpoints', () => {
   for (const endpoints of [[], ['127.0.0.1:2379'], ['ftp://127.0.0.1'], ['http://a', 'b']]) {

@@ -8,11 +8,11 @@ import { everyKey, textKey } from '../../../src/meta/keys.js';
 import { localProcess } from '../../../tools/processes/local-process.js';
 import { postgresUser } from '../../../tools/processes/postgres-process.js';
 import { iterate, putOne, take } from '../../conformance/kv-kit.js';
-import { useAuthority } from '../../support/certificates.js';
-import { findProgram } from '../../support/find-program.js';
-import { freePorts } from '../../support/free-ports.js';
-import { type Postgres, postgresPrograms, startPostgres } from '../../support/postgres.js';
-import { describeWith } from '../../support/shared.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../../support/metadata/postgres.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { findProgram } from '../../support/runner/find-program.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 describeWith('with a real PostgreSQL', 'postgres', postgresPrograms, (programs) => {
   const [authority, otherAuthority] = [useAuthority(), useAuthority()];

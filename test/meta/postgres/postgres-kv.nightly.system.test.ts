@@ -14,12 +14,12 @@ import { encodeSpan, encodeTxn } from '../../../src/meta/postgres/postgres-messa
 import { postgresCutOffMilliseconds, postgresIdleMilliseconds } from '../../../src/meta/postgres/postgres-watches.js';
 import { del, expectCode, iterate, put, putOne, take, textAt } from '../../conformance/kv-kit.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../../sim/linearizability.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { itRandom } from '../../support/it-random.js';
-import { type Postgres, postgresPrograms, startPostgres } from '../../support/postgres.js';
-import { seededRandom } from '../../support/random.js';
-import { compileRelease, findRelease } from '../../support/released-program.js';
-import { describeWith } from '../../support/shared.js';
+import { type Postgres, postgresPrograms, startPostgres } from '../../support/metadata/postgres.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { compileRelease, findRelease } from '../../support/releases/released-program.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const key = textKey('key');
 

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import type { FileSystem, OpenFile } from '../../../src/lib/log/file-system.js';
 import type { RowChange } from '../../../src/meta/row-db.js';
-import { MemoryRowDb } from '../../support/memory-row-db.js';
+import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
 
 const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 

@@ -6,10 +6,10 @@ import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import { frameTypes } from '../../../src/lib/http2/protocol.js';
 import { textKey } from '../../../src/meta/keys.js';
-import { withDirectory } from '../../support/local-store.js';
-import { withPeerClient } from '../../support/peer-client.js';
-import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
-import { RawHttp2, request } from '../../support/raw-http2.js';
+import { withPeerClient } from '../../support/cluster/peer-client.js';
+import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/cluster/raft-nodes.js';
+import { RawHttp2, request } from '../../support/protocols/raw-http2.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const account = textKey('auth/account/root');
 const addAccount = ({ kv }: StartedNode) => kv.txn({ success: [{ kind: 'put', key: account, value: textKey('{}') }] });

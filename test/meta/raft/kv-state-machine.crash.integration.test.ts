@@ -16,9 +16,9 @@ import { KvStateMachine } from '../../../src/meta/raft/kv-state-machine.js';
 import type { PeerClient } from '../../../src/meta/raft/peer-calls.js';
 import type { SnapshotFile } from '../../../src/meta/raft/snapshot-file.js';
 import { SnapshotStore } from '../../../src/meta/raft/snapshot-store.js';
-import { type CrashPoint, crashPoints } from '../../support/crash-points.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { type CrashPoint, crashPoints } from '../../support/disk/crash-points.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 import { FileRowDb } from './file-row-db.js';
 
 const group = { ...initialGroup([1], 1), groupId: 'group', members: [{ id: 1, name: 'a', address: 'a:1' }] };

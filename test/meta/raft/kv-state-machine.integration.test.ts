@@ -9,8 +9,8 @@ import { encodeCommand } from '../../../src/meta/raft/command-codec.js';
 import { groupAfter } from '../../../src/meta/raft/group.js';
 import { KvStateMachine } from '../../../src/meta/raft/kv-state-machine.js';
 import { SnapshotStore } from '../../../src/meta/raft/snapshot-store.js';
-import { withDirectory } from '../../support/local-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { withDirectory } from '../../support/stores/local-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it.each(['no_space', 'overloaded', 'storage'] as const)(
   'holds committed entries while their changes fail with %s',

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { startRaftThread } from '../../../src/server/threads/raft-thread.js';
-import { freePorts } from '../../support/free-ports.js';
-import { bootstrapGroup, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode, startNode } from '../../support/cluster/raft-nodes.js';
+import { freePorts } from '../../support/network/free-ports.js';
 
 let directory: string;
 let nodes: StartedNode[] = [];

@@ -11,9 +11,9 @@ import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import { textKey } from '../../../src/meta/keys.js';
 import type { PeerTls } from '../../../src/meta/raft/peer-links.js';
 import { listenToPeers } from '../../../src/meta/raft/peer-listener.js';
-import { type CertificateFile, useAuthority } from '../../support/certificates.js';
-import { bootstrapGroup, type StartedNode, startNode } from '../../support/raft-nodes.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { bootstrapGroup, type StartedNode, startNode } from '../../support/cluster/raft-nodes.js';
+import { type CertificateFile, useAuthority } from '../../support/network/certificates.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('raft');
 const authority = useAuthority();

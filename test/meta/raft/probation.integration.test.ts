@@ -14,8 +14,8 @@ import { textKey } from '../../../src/meta/keys.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { readNodeFile } from '../../../src/meta/raft/node-file.js';
 import { raftProbationMilliseconds } from '../../../src/meta/raft/probation.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { type StartedNode, startNode } from '../../support/cluster/raft-nodes.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const listen = { host: '127.0.0.1', port: 0 };
 let directory: string;

@@ -10,9 +10,9 @@ import type { KvStore } from '../../../src/meta/kv.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { RaftKv } from '../../../src/meta/raft/raft-kv.js';
 import type { RaftNode } from '../../../src/meta/raft/raft-node.js';
-import { freePorts } from '../../support/free-ports.js';
-import { MemoryRowDb } from '../../support/memory-row-db.js';
-import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/cluster/raft-nodes.js';
+import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
+import { freePorts } from '../../support/network/free-ports.js';
 
 let directory: string;
 let nodes: StartedNode[];

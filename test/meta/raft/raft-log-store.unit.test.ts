@@ -2,8 +2,8 @@ import { expect, it, vi } from 'vitest';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { RaftLogStore } from '../../../src/meta/raft/raft-log-store.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const hardState = { term: 1, vote: 0, commit: 0 };
 

@@ -11,9 +11,9 @@ import { raftTickMilliseconds } from '../../../src/meta/raft/start-driver.js';
 import { encodeCacheKey, lookUpCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
 import { type ClusterKeyRecordsDeps, clusterKeyRecordsOf } from '../../../src/server/backend/cluster-key-records.js';
 import { FollowedMap } from '../../../src/store/replicated/placement/followed-map.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryKeyRecords } from '../../support/memory-key-records.js';
-import { bootstrapGroup, type StartedNode } from '../../support/raft-nodes.js';
+import { bootstrapGroup, type StartedNode } from '../../support/cluster/raft-nodes.js';
+import { MemoryKeyRecords } from '../../support/stores/memory-key-records.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const name = { namespace: 'http/team', key: 'key' };
 const blob = digestBlob(Buffer.from('value'));

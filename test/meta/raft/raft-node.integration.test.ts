@@ -1,8 +1,8 @@
 // A real Raft node, with messages that its peers rarely send.
 
 import { expect, it, vi } from 'vitest';
-import { withDirectory } from '../../support/local-store.js';
-import { bootstrapGroup } from '../../support/raft-nodes.js';
+import { bootstrapGroup } from '../../support/cluster/raft-nodes.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 it('fetches snapshots again after an offer from a leader whose address it does not know', () =>
   withDirectory(async (directory) => {

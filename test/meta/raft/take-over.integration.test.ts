@@ -12,8 +12,8 @@ import type { KvStore } from '../../../src/meta/kv.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { KvStateMachine } from '../../../src/meta/raft/kv-state-machine.js';
 import { SnapshotStore } from '../../../src/meta/raft/snapshot-store.js';
-import { freePorts } from '../../support/free-ports.js';
-import { restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { restartNode, type StartedNode, startNode } from '../../support/cluster/raft-nodes.js';
+import { freePorts } from '../../support/network/free-ports.js';
 
 let directory: string;
 let nodes: StartedNode[];

@@ -1,4 +1,4 @@
 import { numberedFilesSuite } from '../../conformance/numbered-files.js';
-import { openMemoryKv } from '../../support/retained.js';
+import { openMemoryKv } from '../../support/servers/retained.js';
 
 numberedFilesSuite('rows in memory', openMemoryKv);

@@ -13,12 +13,12 @@ import { ReferencedBlobs, withCacheKeys } from '../../../src/names/cache-key/ref
 import { Sha256Store, sha256Digest } from '../../../src/names/cache-key/sha256-store.js';
 import { dropStaleLocally, StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
-import { openStoreIn } from '../../support/local-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { noWriteHooks } from '../../support/no-hooks.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { tasksOn } from '../../support/tasks.js';
-import { trusted } from '../../support/trusted.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { openStoreIn } from '../../support/stores/local-store.js';
+import { noWriteHooks } from '../../support/stores/no-hooks.js';
+import { trusted } from '../../support/stores/trusted.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const directory = suiteDirectory('keys');
 let store: LocalStore;

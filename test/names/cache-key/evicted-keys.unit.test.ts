@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { toHash } from '../../../src/base/digest.js';
 import { EvictedKeys, shareEvictedKeys } from '../../../src/names/cache-key/evicted-keys.js';
 import { deletedKeyMilliseconds } from '../../../src/names/cache-key/stale-key-records.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 it('remembers the latest keys, and claims "never stored" only if it has forgotten nothing for a week', () => {
   const random = seededRandom(1);

@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import { toHash } from '../../../src/base/digest.js';
 import { backgroundSliceMilliseconds } from '../../../src/base/tasks/task.js';
 import { KeyScan } from '../../../src/names/cache-key/key-scan.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { tasksOn } from '../../support/tasks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const pagesCount = 3;
 

@@ -4,7 +4,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { LfsFilter, shareLfsFilter } from '../../../src/names/cache-key/lfs-filter.js';
 import { LfsIndex } from '../../../src/names/cache-key/lfs-index.js';
 import { encodeLfsObject, lfsKeys } from '../../../src/names/cache-key/lfs-rows.js';
-import { openMemoryKv } from '../../support/retained.js';
+import { openMemoryKv } from '../../support/servers/retained.js';
 
 const blob = digestBlob(Buffer.from('recorded'));
 const oid = blob.hash;

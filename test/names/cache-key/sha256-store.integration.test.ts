@@ -10,9 +10,9 @@ import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
 import { LeasingStore } from '../../../src/store/eviction/leasing-store.js';
 import { shareHolds } from '../../../src/store/gc/holds.js';
-import { openStoreIn } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn } from '../../support/stores/local-store.js';
 
 const directory = suiteDirectory('sha256');
 let store: LocalStore;

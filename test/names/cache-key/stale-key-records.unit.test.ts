@@ -5,11 +5,11 @@ import { encodeCacheKey } from '../../../src/names/cache-key/cache-key.js';
 import { KeyScan } from '../../../src/names/cache-key/key-scan.js';
 import { deletedKeyMilliseconds, StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/cache-key/target.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryKeyRecords } from '../../support/memory-key-records.js';
-import { seededRandom } from '../../support/random.js';
-import { tasksOn } from '../../support/tasks.js';
-import { trusted } from '../../support/trusted.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryKeyRecords } from '../../support/stores/memory-key-records.js';
+import { trusted } from '../../support/stores/trusted.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const random = seededRandom(1);
 const randomHash = () => toHash(random.bytes(32));

@@ -2,8 +2,8 @@
 
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { putResult, sha256Of } from '../../support/bazel-results.js';
-import { directoryWithAccounts, startTestServer, type TestServer } from '../../support/tiers.js';
+import { putResult, sha256Of } from '../../support/build-caches/bazel-results.js';
+import { directoryWithAccounts, startTestServer, type TestServer } from '../../support/servers/tiers.js';
 
 const bytesMax = 8 * 2 ** 20;
 /** Each has a file of its own, and the cache holds 26. */

@@ -3,9 +3,9 @@ import { CairnError } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { fileKeys } from '../../../src/names/file/file-rows.js';
 import { NamedFiles } from '../../../src/names/file/named-files.js';
-import { withFiles } from '../../support/file-service.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
+import { withFiles } from '../../support/servers/file-service.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const long = seededRandom(1).bytes(20_000);
 

@@ -3,7 +3,7 @@ import { fileLimits } from '../../../src/base/limits/file.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { filesMovedPerTxnCountMax } from '../../../src/names/file/file-mover.js';
 import { NamedFiles } from '../../../src/names/file/named-files.js';
-import { bytesOf, withFiles } from '../../support/file-service.js';
+import { bytesOf, withFiles } from '../../support/servers/file-service.js';
 
 const put = (files: NamedFiles, ...names: string[]) =>
   Promise.all(names.map((name) => files.upload(name, Buffer.from(name))));

@@ -20,9 +20,9 @@ import {
 import { NamedFiles } from '../../../src/names/file/named-files.js';
 import { CallbackMarks } from '../../../src/store/gc/marks.js';
 import type { Referrer } from '../../../src/store/gc/root.js';
-import { type ServedFiles, withFiles } from '../../support/file-service.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { seededRandom } from '../../support/random.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { type ServedFiles, withFiles } from '../../support/servers/file-service.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const nothing = { files: 0, versions: 0, chunks: 0, bytes: 0 };
 

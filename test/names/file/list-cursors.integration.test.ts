@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { ListCursors, listMarksCountMax } from '../../../src/names/file/list-cursors.js';
-import { withFiles } from '../../support/file-service.js';
+import { withFiles } from '../../support/servers/file-service.js';
 
 const key = Uint8Array.of(7);
 

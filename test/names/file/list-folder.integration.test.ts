@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { type FolderEntry, listFolder } from '../../../src/names/file/list-folder.js';
-import { withFiles } from '../../support/file-service.js';
+import { withFiles } from '../../support/servers/file-service.js';
 
 const names = ['a', 'a/', 'a/b', 'a/b/c', 'a/b/d', 'a0', 'a//x', 'b/1/2/3', 'é/1', 'é1', '文/件'];
 const nameOf = (entry: FolderEntry) => ('folder' in entry ? entry.folder : entry.file.name);

@@ -12,7 +12,7 @@ import { ForwardingStore } from '../../../src/base/store/forwarding-store.js';
 import { type Manifest, ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { refuseMissingChunks } from '../../../src/names/file/missing-chunks.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 /** A store with under-replicated blobs: readable, but missing from `stat` until they are written again. */
 class ScarceStore extends ForwardingStore {

@@ -5,11 +5,11 @@ import { systemClock } from '../../../src/base/clock.js';
 import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
 import { NamedFiles } from '../../../src/names/file/named-files.js';
 import { UploadSessions } from '../../../src/names/file/session/upload-sessions.js';
-import { etcdProgram, startEtcd } from '../../support/etcd.js';
-import { bytesOf, streamOf, withFiles } from '../../support/file-service.js';
-import { MemoryStaging } from '../../support/memory-staging.js';
-import { describeWith } from '../../support/shared.js';
-import { withoutDeletions } from '../../support/without-deletions.js';
+import { etcdProgram, startEtcd } from '../../support/metadata/etcd.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { bytesOf, streamOf, withFiles } from '../../support/servers/file-service.js';
+import { MemoryStaging } from '../../support/stores/memory-staging.js';
+import { withoutDeletions } from '../../support/stores/without-deletions.js';
 
 describeWith('files over etcd', 'etcd', etcdProgram, (program) => {
   it('are the same for two nodes', async () => {

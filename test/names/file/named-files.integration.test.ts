@@ -11,11 +11,11 @@ import { formatChecksum } from '../../../src/format/chunk/chunk.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../../src/meta/kv.js';
 import { NamedFiles } from '../../../src/names/file/named-files.js';
-import { bytesOf, streamOf, withFiles } from '../../support/file-service.js';
-import { itRandom } from '../../support/it-random.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
+import { bytesOf, streamOf, withFiles } from '../../support/servers/file-service.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const text = (value: string) => new TextEncoder().encode(value);
 

@@ -12,13 +12,13 @@ import { NamedFiles } from '../../../src/names/file/named-files.js';
 import { UploadSessions } from '../../../src/names/file/session/upload-sessions.js';
 import { StagingFiles } from '../../../src/store/cas/files/staging-files.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
-import { bytesOf, streamOf } from '../../support/file-service.js';
-import { withinAMinute } from '../../support/hang.js';
-import { itRandom } from '../../support/it-random.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
-import { noWriteHooks } from '../../support/no-hooks.js';
-import { randomSplit, type SeededRandom } from '../../support/random.js';
-import { withoutDeletions } from '../../support/without-deletions.js';
+import { bytesOf, streamOf } from '../../support/servers/file-service.js';
+import { withinAMinute } from '../../support/simulation/hang.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, type SeededRandom } from '../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
+import { noWriteHooks } from '../../support/stores/no-hooks.js';
+import { withoutDeletions } from '../../support/stores/without-deletions.js';
 
 const names = [
   'a',

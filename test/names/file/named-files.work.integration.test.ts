@@ -9,9 +9,9 @@ import { fileRoots } from '../../../src/names/file/file-roots.js';
 import { Channel } from '../../../src/server/threads/channel.js';
 import { type KvService, kvProxy, kvService } from '../../../src/server/threads/kv-proxy.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
-import { type ServedFiles, withFiles } from '../../support/file-service.js';
-import { MemoryRowDb } from '../../support/memory-row-db.js';
-import { seededRandom } from '../../support/random.js';
+import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
+import { type ServedFiles, withFiles } from '../../support/servers/file-service.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 /** A message has a reply. With LevelDB, each scan step, read of a snapshot and sync wakes the thread pool. */
 const noWork = { messages: 0, reads: 0, rowsRead: 0, syncs: 0, rowsWritten: 0 };

@@ -15,11 +15,11 @@ import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import type { FileInfo } from '../../../src/names/file/file-info.js';
 import { openFile } from '../../../src/names/file/open-file.js';
 import { SharedStore } from '../../../src/store/cas/shared-store.js';
-import { compressibleBytes, compressSegments, named, writeChunks } from '../../support/converted-blobs.js';
-import { flipInLog } from '../../support/damage-blobs.js';
-import { openStoreIn } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
-import { testDirectory } from '../../support/tiers.js';
+import { compressibleBytes, compressSegments, named, writeChunks } from '../../support/content/converted-blobs.js';
+import { flipInLog } from '../../support/disk/damage-blobs.js';
+import { testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn } from '../../support/stores/local-store.js';
 
 const random = seededRandom(1);
 const chunks = [400_000, 65_537, 300, 131_072, 250_000].map((size) => named(compressibleBytes(random, size)));

@@ -5,7 +5,7 @@ import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import type { BlobHandle } from '../../../src/base/store/blob-store.js';
 import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { readFile } from '../../../src/names/file/read-file.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 it('prefetches the next chunk, and closes all chunks when the caller stops early', async () => {
   const store = new MemoryStore();

@@ -10,8 +10,8 @@ import { encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { manifestOf } from '../../../src/format/chunk/manifest-of.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { storedManifest } from '../../../src/names/file/stored-manifest.js';
-import { bytesOf, withFiles } from '../../support/file-service.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { bytesOf, withFiles } from '../../support/servers/file-service.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const chunkOf = (bytes: Uint8Array): Chunk => ({
   digest: digestBlob(bytes),

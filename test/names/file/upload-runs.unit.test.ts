@@ -8,7 +8,7 @@ import {
   UploadRun,
   UploadRuns,
 } from '../../../src/names/file/upload-runs.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const runBytes = 12;
 const large = largeUploadRunsCount * runBytes;

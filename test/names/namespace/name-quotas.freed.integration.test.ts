@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { NameQuotas } from '../../../src/names/namespace/name-quotas.js';
-import { content, namedOperations, treeNode } from '../../support/named-operations.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../support/teams.js';
+import { content, namedOperations, treeNode } from '../../support/access/named-operations.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('freed-quota');
 let teams: Teams;

@@ -2,7 +2,7 @@
 
 import { expect, it, vi } from 'vitest';
 import { NameQuotas } from '../../../src/names/namespace/name-quotas.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('adds the writes that overlap a count to its result, and no earlier ones', async () => {
   const clock = new ManualClock();

@@ -2,8 +2,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { NamedTotal, nameCountTimeFractionMax } from '../../../src/names/namespace/named-total.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { tasksOn } from '../../support/tasks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 it('does not wait for a slow count, and reuses it in proportion to its duration', async () => {
   const [clock, slow] = [new ManualClock(), deferred<void>()];

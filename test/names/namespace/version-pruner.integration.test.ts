@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { keepRuleIn } from '../../../src/base/names/namespace.js';
 import { mib } from '../../../src/base/units.js';
-import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
 
 let work: string;
 let server: CairnServerProcess;

@@ -5,8 +5,8 @@ import { encodeBranch, encodeLeaf } from '../../../src/format/chunk/manifest-nod
 import { encodeNode } from '../../../src/format/tree/tree-node.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { pinnedKind } from '../../../src/names/pin/pinned-kind.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { file, leaf } from '../../support/trees.js';
+import { file, leaf } from '../../support/content/trees.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const hash = hashBytes(Buffer.from('content'));
 const tree = encodeNode(leaf(file('a'), file('b')));

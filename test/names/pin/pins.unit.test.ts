@@ -5,9 +5,9 @@ import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import type { Pin } from '../../../src/names/pin/pin-rows.js';
-import { seededRandom } from '../../support/random.js';
-import { openRetained } from '../../support/retained.js';
-import { file } from '../../support/trees.js';
+import { file } from '../../support/content/trees.js';
+import { openRetained } from '../../support/servers/retained.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const present = async () => {};
 const hashOf = (text: string) => hashBytes(Buffer.from(text));

@@ -7,9 +7,9 @@ import { streamNoSpaceRetryMilliseconds } from '../../../src/names/stream/live-s
 import { streamKeys } from '../../../src/names/stream/stream-rows.js';
 import { NewBlobs } from '../../../src/store/gc/new-blobs.js';
 import { liveStreamsSuite } from '../../conformance/live-streams.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { openMemoryKv, openRetained } from '../../support/retained.js';
+import { openMemoryKv, openRetained } from '../../support/servers/retained.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 liveStreamsSuite('rows in memory', openMemoryKv);
 

@@ -6,9 +6,9 @@ import { buildTree } from '../../../src/format/tree/build-tree.js';
 import type { FileItem } from '../../../src/format/tree/tree-item.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { gcDelayMilliseconds } from '../../../src/store/gc/collector.js';
-import { itRandom } from '../../support/it-random.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { openRetained } from '../../support/retained.js';
+import { openRetained } from '../../support/servers/retained.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const clock = new ManualClock();
 type Machine = Awaited<ReturnType<typeof openRetained>>;

@@ -10,11 +10,11 @@ import { textKey } from '../../../src/meta/keys.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { type NewNamedTree, TreeNames } from '../../../src/names/tree/tree-names.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryRowDb } from '../../support/memory-row-db.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { noWriteHooks } from '../../support/no-hooks.js';
-import { withoutDeletions } from '../../support/without-deletions.js';
+import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
+import { noWriteHooks } from '../../support/stores/no-hooks.js';
+import { withoutDeletions } from '../../support/stores/without-deletions.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 /** A blob check that always passes. */
 class Names extends TreeNames {

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll } from 'vitest';
-import { etcdProgram } from '../../support/etcd.js';
-import { type Minio, minioProgram, startMinio } from '../../support/minio.js';
-import { describeWith } from '../../support/shared.js';
+import { type Minio, minioProgram, startMinio } from '../../support/bucket/minio.js';
+import { etcdProgram } from '../../support/metadata/etcd.js';
+import { describeWith } from '../../support/runner/shared.js';
 import { bucket } from '../bucket.js';
 import { describeModel } from './model-rounds.js';
 

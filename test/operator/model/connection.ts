@@ -6,8 +6,8 @@ import type { Action } from '../../../src/api/lmof/message-types.js';
 import { CairnError, type ErrorCode, errorCodeHeader, errorCodes } from '../../../src/base/errors.js';
 import type { FileClient } from '../../../src/client/files/file-client.js';
 import { codeOfCall } from '../../../src/client/transport/error-codes.js';
-import { LmofClient } from '../../support/lmof-client.js';
-import { type RawResponse, TeamCaller } from '../../support/teams.js';
+import { type RawResponse, TeamCaller } from '../../support/access/teams.js';
+import { LmofClient } from '../../support/protocols/lmof-client.js';
 import { type Endpoint, fetchFrom } from '../endpoint.js';
 
 /** For the gateways that send no code. */

@@ -3,8 +3,8 @@
 import { hash } from 'node:crypto';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import type { SeededRandom } from '../../support/random.js';
-import { textBytes } from '../../support/text-bytes.js';
+import { textBytes } from '../../support/content/text-bytes.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 
 /** By path. A file, a value or a blob has the one path `content`. */
 export type Files = Readonly<Record<string, Buffer>>;

@@ -2,7 +2,7 @@
 
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { flipByte } from '../../support/damage-blobs.js';
+import { flipByte } from '../../support/disk/damage-blobs.js';
 import { type Content, includes } from './contents.js';
 import { mapVersions } from './state.js';
 import type { World } from './world.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { CairnError } from '../../../src/base/errors.js';
 import { FileService } from '../../../src/gen/cairn/v1/file_service_pb.js';
-import { formHeaders, formOf } from '../../support/multipart.js';
+import { formHeaders, formOf } from '../../support/protocols/multipart.js';
 import { type Connection, collect, refuseNumbered } from './connection.js';
 import { bytesOf, readDirectory, writeDirectory } from './contents.js';
 import type { Kind, Listed, ReadRoute, Write, WriteRoute } from './kind.js';

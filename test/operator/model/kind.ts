@@ -1,6 +1,6 @@
 // A kind of data, with all routes that write, read and remove it. The model treats all kinds alike.
 
-import type { SeededRandom } from '../../support/random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 import type { Connection } from './connection.js';
 import type { Content, Contents, Files } from './contents.js';
 

@@ -7,8 +7,8 @@ import { gatewayLimits } from '../../../src/base/limits/gateway.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import { kib } from '../../../src/base/units.js';
-import { limitsVariable } from '../../support/adjustable-limits.js';
-import { changeLimits } from '../../support/lower-limits.js';
+import { limitsVariable } from '../../support/runner/adjustable-limits.js';
+import { changeLimits } from '../../support/runner/lower-limits.js';
 
 const groups = { bucketLimits, clientLimits, fileLimits, gatewayLimits, protocolLimits, storeLimits };
 

@@ -1,10 +1,10 @@
 // The rounds of the model. Each starts an empty deployment with workers, runs the workload, and deletes everything.
 
 import { vi } from 'vitest';
-import { itRandom } from '../../support/it-random.js';
-import { withDirectory } from '../../support/local-store.js';
-import { describeWith } from '../../support/shared.js';
-import { smallDisks } from '../../support/small-disk.js';
+import { smallDisks } from '../../support/disk/small-disk.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 import { Operator, type Setup } from '../operator.js';
 import { addAccount, changeSettings } from './administration.js';
 import { expectEmptyAfterDeletion, rowsOf } from './empty-deployment.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { routeWriters } from '../../support/name-writers.js';
+import { routeWriters } from '../../support/access/name-writers.js';
 import { fileRoutes } from './calls.js';
 import { kinds } from './workload.js';
 

@@ -1,7 +1,7 @@
 // The routes of streams. Each write appends one record, so that it takes effect whole or not at all.
 
 import { StreamService } from '../../../src/gen/cairn/v1/stream_service_pb.js';
-import { messages } from '../../support/named-operations.js';
+import { messages } from '../../support/access/named-operations.js';
 import { type Connection, collect } from './connection.js';
 import { bytesOf, type Content, contentOf, type Files } from './contents.js';
 import type { Kind, ReadRoute, Write, WriteRoute } from './kind.js';

@@ -13,7 +13,7 @@ import { RetentionService } from '../../../src/gen/cairn/v1/retention_service_pb
 import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { encodeCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-key.js';
-import { messages } from '../../support/named-operations.js';
+import { messages } from '../../support/access/named-operations.js';
 import { blake3Of } from '../interfaces.js';
 import type { Connection } from './connection.js';
 import { bytesOf } from './contents.js';

@@ -4,7 +4,7 @@
 import { deferred } from '../../../src/base/async/deferred.js';
 import type { ServerEvent } from '../../../src/client/services/event-client.js';
 import { EventService } from '../../../src/gen/cairn/v1/event_service_pb.js';
-import { messages } from '../../support/named-operations.js';
+import { messages } from '../../support/access/named-operations.js';
 import { eventually } from './auditor.js';
 import type { Caller } from './caller.js';
 import { type Connection, codeOf, collect } from './connection.js';

@@ -1,6 +1,6 @@
 // All that the model knows about a deployment: its callers, the settings of its namespaces, and the state of its names.
 
-import type { SeededRandom } from '../../support/random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
 import type { Operator } from '../operator.js';
 import type { ServerProcess } from '../server-process.js';
 import { Caller, type Right } from './caller.js';

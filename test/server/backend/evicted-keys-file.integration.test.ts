@@ -5,8 +5,8 @@ import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { gcLimits } from '../../../src/base/limits/gc.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { startTestServer, testDirectory } from '../../support/tiers.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { startTestServer, testDirectory } from '../../support/servers/tiers.js';
 
 const known = ['evicted', 'refused', 'never_stored'];
 const unknown = known.map(() => 'unknown');

@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import { Nodes } from '../../../src/cluster/nodes.js';
 import { FollowedRows } from '../../../src/meta/followed-rows.js';
 import { EvictionHold, evictionHoldMilliseconds } from '../../../src/server/backend/eviction-hold.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
-import { openMemoryKv } from '../../support/retained.js';
-import { settle } from '../../support/settle.js';
-import { tasksOn } from '../../support/tasks.js';
+import { openMemoryKv } from '../../support/servers/retained.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { settle } from '../../support/time/settle.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 it.each(['returns as a cache', 'stays away for a day'])(
   'holds eviction, also after a restart, until the server without a size limit %s',

@@ -16,12 +16,12 @@ import { fsckBucket } from '../../../src/server/offline/fsck/fsck-bucket.js';
 import { rebuildBucket, rebuildIndex } from '../../../src/server/offline/rebuild.js';
 import { bucketPackObjectsCountMin } from '../../../src/store/bucket/maintenance/pack-queues.js';
 import { recordStoreId } from '../../../src/store/replicated/placement/lost-store.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { serve } from '../../support/served.js';
-import { textBytes, withInsertion } from '../../support/text-bytes.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { textBytes, withInsertion } from '../../support/content/text-bytes.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const film = seededRandom(1).bytes(3_000_000);
 

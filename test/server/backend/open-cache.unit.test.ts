@@ -2,8 +2,8 @@ import { expect, it, vi } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import { type CacheDeps, openCache } from '../../../src/server/backend/open-cache.js';
 import { serverConfig } from '../../../src/server/config/config.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { tasksOn } from '../../support/tasks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 it.each([
   { bytesMax: 200, warnings: [[expect.stringContaining('only 200 bytes')]] },

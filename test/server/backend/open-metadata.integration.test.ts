@@ -6,7 +6,7 @@ import { errorCode } from '../../../src/base/errors.js';
 import { openMetadata } from '../../../src/server/backend/open-metadata.js';
 import { type ServerConfig, serverConfig } from '../../../src/server/config/config.js';
 import { createLogger } from '../../../src/server/config/logger.js';
-import { withDirectory } from '../../support/local-store.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const open = (settings: Partial<ServerConfig>) =>
   openMetadata({ config: serverConfig(settings), logger: createLogger('silent'), clock: systemClock });

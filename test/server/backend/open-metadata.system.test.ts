@@ -7,9 +7,9 @@ import { textKey } from '../../../src/meta/keys.js';
 import { openMetadata } from '../../../src/server/backend/open-metadata.js';
 import { type ServerConfig, serverConfig } from '../../../src/server/config/config.js';
 import { createLogger } from '../../../src/server/config/logger.js';
-import { etcdProgram, startEtcd } from '../../support/etcd.js';
-import { withDirectory } from '../../support/local-store.js';
-import { describeWith } from '../../support/shared.js';
+import { etcdProgram, startEtcd } from '../../support/metadata/etcd.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const open = (settings: Partial<ServerConfig>) =>
   openMetadata({ config: serverConfig(settings), logger: createLogger('silent'), clock: systemClock });

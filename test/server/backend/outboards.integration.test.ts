@@ -5,9 +5,9 @@ import { systemClock } from '../../../src/base/clock.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { openOutboards } from '../../../src/server/backend/outboards.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
-import { tasksOn } from '../../support/tasks.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 it('removes orphaned outboards at startup, and others with their blobs, but not with a replaced file', () =>
   withDirectory(async (directory) => {

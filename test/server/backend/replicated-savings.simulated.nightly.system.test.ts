@@ -22,18 +22,18 @@ import { partitionOf } from '../../../src/store/replicated/placement/placement.j
 import type { ClusterListOptions } from '../../../src/store/replicated/read/list-partitions.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
 import { SharingClients, type SharingNode } from '../../savings/sharing-clients.js';
-import { openStoreOn } from '../../support/converted-blobs.js';
-import { itRandom } from '../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../support/random.js';
-import { listClaims, savingsSettings, unhindered } from '../../support/saving-server.js';
+import { openStoreOn } from '../../support/content/converted-blobs.js';
+import { listClaims, savingsSettings, unhindered } from '../../support/servers/saving-server.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../support/simulation/random.js';
 import {
   lossCodes,
   SimulatedCluster,
   type SimulatedDisks,
   type SimulatedNode,
-} from '../../support/simulated-cluster.js';
-import { tasksOn } from '../../support/tasks.js';
-import { watchAssertions } from '../../support/watch-assertions.js';
+} from '../../support/simulation/simulated-cluster.js';
+import { watchAssertions } from '../../support/simulation/watch-assertions.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 watchAssertions();
 

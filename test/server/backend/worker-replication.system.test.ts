@@ -3,10 +3,10 @@ import { deferred } from '../../../src/base/async/deferred.js';
 import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
 import { keyName } from '../../../src/meta/keys.js';
 import { placementKey } from '../../../src/store/replicated/placement/placement.js';
-import { etcdProgram, startEtcd } from '../../support/etcd.js';
-import { withDirectory } from '../../support/local-store.js';
-import { serve } from '../../support/served.js';
-import { describeWith } from '../../support/shared.js';
+import { etcdProgram, startEtcd } from '../../support/metadata/etcd.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { serve } from '../../support/servers/served.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 /** Delays the first placement until a worker watches the cluster's rows, and then gives that worker no changes. */
 function hidePlacementFromWorker(): void {

@@ -9,11 +9,11 @@ import { ProgressFile } from '../../../src/lib/log/progress-file.js';
 import { encodeTarget } from '../../../src/names/cache-key/target.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../../src/server/offline/offline-accounts.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { compressibleBytes } from '../../support/converted-blobs.js';
-import { openStoreIn } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
-import { startTestServer, type TestServer, testDirectory } from '../../support/tiers.js';
+import { compressibleBytes } from '../../support/content/converted-blobs.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { startTestServer, type TestServer, testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn } from '../../support/stores/local-store.js';
 
 const cache = { bytesMax: 8 * 2 ** 20, keepSeconds: 3600, whenFull: 'evict' } as const;
 const plain = { cache: undefined };

@@ -2,9 +2,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { type History, sumOf } from '../../../src/base/monitoring/history.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { startTestServer, startTiers, type TestServer } from '../../support/tiers.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { startTestServer, startTiers, type TestServer } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 async function historyOf(server: TestServer) {
   const history = (await (await server.request('/metrics/history')).json()) as History;

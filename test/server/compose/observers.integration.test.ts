@@ -2,11 +2,11 @@
 
 import { expect, it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { useAuthority } from '../../support/certificates.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { startScriptedServer } from '../../support/scripted-server.js';
-import { serve } from '../../support/served.js';
-import { TraceCollector } from '../../support/trace-collector.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { startScriptedServer } from '../../support/servers/scripted-server.js';
+import { serve } from '../../support/servers/served.js';
+import { TraceCollector } from '../../support/servers/trace-collector.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const authority = useAuthority();
 const caller = { traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331' };

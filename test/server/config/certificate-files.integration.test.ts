@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import type { Certificates } from '../../../src/api/listener/tls-server.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { CertificateFiles } from '../../../src/server/config/certificate-files.js';
-import { type CertificateFile, useAuthority } from '../../support/certificates.js';
+import { type CertificateFile, useAuthority } from '../../support/network/certificates.js';
 
 const authority = useAuthority();
 

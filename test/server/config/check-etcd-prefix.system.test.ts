@@ -12,9 +12,9 @@ import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { checkEtcdPrefix } from '../../../src/server/config/check-etcd-prefix.js';
 import { putOne } from '../../conformance/kv-kit.js';
-import { etcdProgram, startEtcd } from '../../support/etcd.js';
-import { withDirectory } from '../../support/local-store.js';
-import { describeWith } from '../../support/shared.js';
+import { etcdProgram, startEtcd } from '../../support/metadata/etcd.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 describeWith('in one etcd', 'etcd', etcdProgram, (program) => {
   it('refuses a new cluster inside or around another, and keeps those that exist from deleting each other', () =>

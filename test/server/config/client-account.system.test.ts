@@ -5,9 +5,9 @@ import { Agent, request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { type CertificateFile, useAuthority } from '../../support/certificates.js';
-import { directoryWithAccounts, testDirectory } from '../../support/tiers.js';
+import { type CertificateFile, useAuthority } from '../../support/network/certificates.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { directoryWithAccounts, testDirectory } from '../../support/servers/tiers.js';
 
 const authority = useAuthority();
 const others = useAuthority();

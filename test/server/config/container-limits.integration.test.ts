@@ -3,8 +3,8 @@ import { availableParallelism, totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { defaultsWithin, readContainerLimits } from '../../../src/server/config/container-limits.js';
-import { startCairnServer } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
+import { startCairnServer } from '../../support/processes/cairn-process.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 const mib = 2 ** 20;
 const unlimited = { processors: availableParallelism(), memoryBytes: undefined };

@@ -11,11 +11,11 @@ import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import { type EtcdAccessConfig, etcdAccess } from '../../../src/server/config/etcd-access.js';
 import { ask, type LocalProcess, localProcess } from '../../../tools/processes/local-process.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { useAuthority } from '../../support/certificates.js';
-import { etcdProgram } from '../../support/etcd.js';
-import { freePorts } from '../../support/free-ports.js';
-import { describeWith } from '../../support/shared.js';
+import { etcdProgram } from '../../support/metadata/etcd.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
 
 const authority = useAuthority();
 

@@ -1,10 +1,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { signingKey } from '../../support/signing-key.js';
-import { TeamCaller } from '../../support/teams.js';
-import { directoryWithAccounts, testDirectory } from '../../support/tiers.js';
+import { signingKey } from '../../support/access/signing-key.js';
+import { TeamCaller } from '../../support/access/teams.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { directoryWithAccounts, testDirectory } from '../../support/servers/tiers.js';
 
 it('applies changed rules to running jobs, and keeps the old ones while the file is invalid', async () => {
   const [{ data, root }, directory, { jwk, sign }] = [

@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { Peers } from '../../../src/client/peers.js';
 import { createLogger } from '../../../src/server/config/logger.js';
 import { currentPeerTls, openPeerTls } from '../../../src/server/config/peer-tls.js';
-import { useAuthority } from '../../support/certificates.js';
+import { useAuthority } from '../../support/network/certificates.js';
 
 const authority = useAuthority();
 

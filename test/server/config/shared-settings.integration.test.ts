@@ -13,7 +13,7 @@ import {
   rows,
   serveCommand,
   withoutRow,
-} from '../../support/differing-flags.js';
+} from '../../support/servers/differing-flags.js';
 
 it('has a row or a reason for every flag', () => {
   const listed = [...rows.map(([line]) => flagOf(line)), ...Object.values(withoutRow).join(' ').split(' ')];

@@ -6,11 +6,17 @@ import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { configOf } from '../../../src/cli/serve/server-flags.js';
 import { connect } from '../../../src/client/connect.js';
 import { type RunningServer, startServer } from '../../../src/server/server.js';
-import { type Deployment, deployments, flagOf, linesWith, serveCommand } from '../../support/differing-flags.js';
-import { freePorts } from '../../support/free-ports.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { suiteDirectory } from '../../support/suite-directory.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import {
+  type Deployment,
+  deployments,
+  flagOf,
+  linesWith,
+  serveCommand,
+} from '../../support/servers/differing-flags.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const directory = suiteDirectory('settings');
 const random = seededRandom(1);

@@ -8,9 +8,9 @@ import { type ConnectionOptions, connect as tlsConnect } from 'node:tls';
 import { afterEach, describe, expect, it } from 'vitest';
 import { encodeHeader } from '../../../src/api/lmof/header.js';
 import type { ServerConfig } from '../../../src/server/config/config.js';
-import { useAuthority } from '../../support/certificates.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { type Served, serve } from '../../support/served.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { type Served, serve } from '../../support/servers/served.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const authority = useAuthority();
 const others = useAuthority();

@@ -2,9 +2,9 @@
 
 import { expect, it } from 'vitest';
 import { failedLoginsByNameCountMax } from '../../../src/api/auth/failed-logins.js';
-import { basic } from '../../support/accounts.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { directoryWithAccounts, startTestServer } from '../../support/tiers.js';
+import { basic } from '../../support/access/accounts.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { directoryWithAccounts, startTestServer } from '../../support/servers/tiers.js';
 
 it('names a locked account, and the address that causes it', async () => {
   const { data, root } = await directoryWithAccounts();

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { ServingState } from '../../../src/api/common/serving-state.js';
 import { credentialsCheck } from '../../../src/server/health/access-check.js';
 import { HealthMonitor } from '../../../src/server/health/health-monitor.js';
-import { testAccounts } from '../../support/accounts.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { testAccounts } from '../../support/access/accounts.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('takes a server out of service for reads only once it can admit no caller', async () => {
   const { accounts, add, clock } = await testAccounts({ outageGraceMilliseconds: 1000 });

@@ -3,10 +3,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { findProgram } from '../../support/find-program.js';
-import { withDirectory } from '../../support/local-store.js';
-import { projectRoot } from '../../support/project-root.js';
-import { describeWith } from '../../support/shared.js';
+import { findProgram } from '../../support/runner/find-program.js';
+import { projectRoot } from '../../support/runner/project-root.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
   it('fires one alert for a condition that two servers report, none for maintenance, and two for a cache in trouble', () =>

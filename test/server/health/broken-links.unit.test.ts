@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { ClusterNode } from '../../../src/cluster/node-rows.js';
 import { ClusterHealth } from '../../../src/server/health/cluster-health.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 interface Network {
   /** Each is the two ends of a link, and `r` if only the Raft port fails. */

@@ -7,10 +7,10 @@ import { systemClock } from '../../../src/base/clock.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import { certificateCheck } from '../../../src/server/health/certificate-check.js';
 import { startServer } from '../../../src/server/server.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { useAuthority } from '../../support/certificates.js';
-import { freePorts } from '../../support/free-ports.js';
-import { testDirectory } from '../../support/tiers.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 const day = 86_400_000;
 const authority = useAuthority();

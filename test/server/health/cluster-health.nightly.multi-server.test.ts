@@ -6,11 +6,11 @@ import { describe, expect, it, onTestFailed } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { textKey } from '../../../src/meta/keys.js';
-import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
-import { etcdProgram, startEtcd } from '../../support/etcd.js';
-import { withDirectory } from '../../support/local-store.js';
-import { describeWith } from '../../support/shared.js';
-import { useCluster } from '../../support/shared-cluster.js';
+import { useCluster } from '../../support/cluster/shared-cluster.js';
+import { etcdProgram, startEtcd } from '../../support/metadata/etcd.js';
+import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 /** The conditions that `cairn status` reports, each with its node. Its exit code must agree. */
 async function problemsAt(server: string): Promise<string[]> {

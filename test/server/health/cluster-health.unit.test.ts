@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { wrongNode } from '../../../src/base/network/recipient.js';
 import { ClusterHealth, type ClusterHealthDeps } from '../../../src/server/health/cluster-health.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 function withOfflineNode(healthOf: ClusterHealthDeps['healthOf'], isForeign = false, members?: string): ClusterHealth {
   const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, url: nodeId, isOnline: nodeId === 'a', capabilities: [] }));

@@ -3,11 +3,11 @@
 import { join } from 'node:path';
 import { it } from 'vitest';
 import { connect } from '../../../src/client/connect.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { RaftProcesses } from '../../support/raft-processes.js';
-import { describeWith } from '../../support/shared.js';
-import { makeStallingDisks, stallingDisks } from '../../support/stalling-disks.js';
+import { RaftProcesses } from '../../support/cluster/raft-processes.js';
+import { makeStallingDisks, stallingDisks } from '../../support/disk/stalling-disks.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 describeWith('a node whose disk stalls', 'Linux and cc', stallingDisks, () => {
   it.for(['0', '1'])(

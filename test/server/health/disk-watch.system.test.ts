@@ -3,10 +3,10 @@
 import { join } from 'node:path';
 import { it } from 'vitest';
 import { mib } from '../../../src/base/units.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { describeWith } from '../../support/shared.js';
-import { makeStallingDisks, stallingDisks } from '../../support/stalling-disks.js';
+import { makeStallingDisks, stallingDisks } from '../../support/disk/stalling-disks.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { describeWith } from '../../support/runner/shared.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 describeWith('a single server whose disk stalls', 'Linux and cc', stallingDisks, () => {
   it.for([

@@ -3,7 +3,7 @@ import { deferred } from '../../../src/base/async/deferred.js';
 import { Listeners } from '../../../src/base/async/listeners.js';
 import type { OpenFile } from '../../../src/lib/log/file-system.js';
 import { DiskWatch, diskTickMilliseconds, stalledTicksCount } from '../../../src/server/health/disk-watch.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it.each([
   { name: 'only another disk finishes syncs', synced: '/data-2/log', step: 1, stalls: true },

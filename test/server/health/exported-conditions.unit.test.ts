@@ -9,8 +9,8 @@ import type { ClusterNode } from '../../../src/cluster/node-rows.js';
 import { encodeSettings } from '../../../src/cluster/settings.js';
 import { ClusterHealth, type ClusterHealthDeps } from '../../../src/server/health/cluster-health.js';
 import { HealthMonitor } from '../../../src/server/health/health-monitor.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { projectFiles, readProjectFile } from '../../support/source-tree.js';
+import { projectFiles, readProjectFile } from '../../support/runner/source-tree.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const listed = [...readProjectFile('docs/reference/conditions.md').matchAll(/^\| ([a-z, ]+) \| (`.*?) \|/gm)].flatMap(
   ([, parts, codes]) => codes!.match(/(?<=`)\w+(?=`)/g)!.map((code) => ({ code, parts: parts!.split(', ') })),

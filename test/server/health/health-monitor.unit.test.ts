@@ -3,7 +3,7 @@ import { ServingState } from '../../../src/api/common/serving-state.js';
 import { healthLimits } from '../../../src/base/limits/health.js';
 import { healthReport } from '../../../src/base/monitoring/health.js';
 import { type Finding, HealthMonitor } from '../../../src/server/health/health-monitor.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const slow: Finding = { code: 'slow', state: 'degraded', message: 'm', advice: 'a' };
 const full: Finding = { ...slow, code: 'full', state: 'failing', refusesWrites: true };

@@ -9,8 +9,8 @@ import {
   slowReplicaReportedMilliseconds,
   writeQuorumCheck,
 } from '../../../src/server/health/link-checks.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { roundPlacement } from '../../support/memory-cluster.js';
+import { roundPlacement } from '../../support/cluster/memory-cluster.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 function checkOf(names: string, blocked: Set<string>) {
   const clock = new ManualClock();

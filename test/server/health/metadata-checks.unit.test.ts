@@ -3,7 +3,7 @@ import { ServingState } from '../../../src/api/common/serving-state.js';
 import { diskReporter } from '../../../src/server/compose/health.js';
 import { HealthMonitor } from '../../../src/server/health/health-monitor.js';
 import { membershipCheck, quorumCheck } from '../../../src/server/health/metadata-checks.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('a member that is cut off blames its full disk, and its peers only once there is space', async () => {
   const serving = new ServingState();

@@ -9,12 +9,12 @@ import {
   workerDeathReportedMilliseconds,
 } from '../../../src/server/health/node-checks.js';
 import { acceptedLossCheck, acceptedLossReportedMilliseconds } from '../../../src/server/health/retention-checks.js';
-import { withDirectory } from '../../support/local-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { projectRoot } from '../../support/project-root.js';
-import { seededRandom } from '../../support/random.js';
-import { serve } from '../../support/served.js';
-import { readProjectFile } from '../../support/source-tree.js';
+import { projectRoot } from '../../support/runner/project-root.js';
+import { readProjectFile } from '../../support/runner/source-tree.js';
+import { serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('reports the death of a worker for a limited time', () => {
   const clock = new ManualClock();

@@ -6,9 +6,9 @@ import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
 import { collectionCheck } from '../../../src/server/health/retention-checks.js';
 import { Collector, gcOutageMilliseconds } from '../../../src/store/gc/collector.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { tasksOn } from '../../support/tasks.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const reported = [{ code: 'gc_fails', state: 'degraded', message: expect.stringContaining('the cause') }];
 

@@ -5,8 +5,8 @@ import { readServerState } from '../../../src/cli/status/server-state.js';
 import { connect } from '../../../src/client/connect.js';
 import { createLogger } from '../../../src/server/config/logger.js';
 import { StartupListeners, startingListenMilliseconds } from '../../../src/server/health/startup-listeners.js';
-import { freePorts } from '../../support/free-ports.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('names a missing certificate during a slow start, without a stack', async () => {
   const [clock, logger] = [new ManualClock(), createLogger('error')];

@@ -7,11 +7,11 @@ import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { openStorage } from '../../../src/server/backend/open-storage.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import { startServer } from '../../../src/server/server.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { readProjectFile } from '../../support/source-tree.js';
-import { tasksOn } from '../../support/tasks.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { readProjectFile } from '../../support/runner/source-tree.js';
+import { withDirectory } from '../../support/stores/local-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 it('shows tasks that fail, never end or fall behind in `cairn status`, while another keeps running', () =>
   withDirectory(async (data) => {

@@ -9,8 +9,8 @@ import {
   type WatchedBucket,
   watchBucket,
 } from '../../../src/server/health/watched-bucket.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const denied = new RefusedCall(
   { status: 403, reason: 'AccessDenied', message: 'no', region: undefined },

@@ -8,12 +8,12 @@ import { FileClient } from '../../../src/client/files/file-client.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import { parseChunking } from '../../../src/server/config/parse-settings.js';
 import { rebuildBucket } from '../../../src/server/offline/rebuild.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { serve } from '../../support/served.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { serve } from '../../support/servers/served.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 it('is listed by a rebuild, and does not stop garbage collection', () =>
   withDirectory(async (data) => {

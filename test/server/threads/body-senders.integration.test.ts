@@ -14,10 +14,10 @@ import { networkOf } from '../../../src/lib/object-store/s3/network.js';
 import { S3ObjectStore } from '../../../src/lib/object-store/s3/s3-object-store.js';
 import { BodySenders, type BodyService, bodyService } from '../../../src/server/threads/body-senders.js';
 import { Channel } from '../../../src/server/threads/channel.js';
-import { useAuthority } from '../../support/certificates.js';
-import { seededRandom } from '../../support/random.js';
-import { type Script, type SeenRequest, startScriptedServer } from '../../support/scripted-server.js';
-import { testDirectory } from '../../support/tiers.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { type Script, type SeenRequest, startScriptedServer } from '../../support/servers/scripted-server.js';
+import { testDirectory } from '../../support/servers/tiers.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const authority = useAuthority();
 const random = seededRandom(1);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { cachedLookup, cachedLookupMilliseconds } from '../../../src/server/threads/cached-lookup.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 /** Each lookup returns the number of lookups so far. */
 function counting(validFor = Number.POSITIVE_INFINITY) {

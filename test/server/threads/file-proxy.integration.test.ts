@@ -6,7 +6,7 @@ import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { Channel } from '../../../src/server/threads/channel.js';
 import { type FilesService, filesProxy, filesService } from '../../../src/server/threads/file-proxy.js';
-import { openRetained } from '../../support/retained.js';
+import { openRetained } from '../../support/servers/retained.js';
 
 it('holds a file for each read, until the read ends or the worker exits', async () => {
   const { files, store } = await openRetained();

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { Forwarder } from '../../../src/server/threads/forwarder.js';
 import { openForwardingSockets } from '../../../src/server/threads/forwarding-sockets.js';
-import { listenerDeps } from '../../support/stream-memory.js';
+import { listenerDeps } from '../../support/servers/stream-memory.js';
 
 interface Worker {
   /** Sends a request to the worker, and resolves when the response headers arrive. */

@@ -1,8 +1,8 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { startCairnServer } from '../../support/cairn-process.js';
-import { testDirectory } from '../../support/tiers.js';
+import { startCairnServer } from '../../support/processes/cairn-process.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 it('workers reach the main thread after the system has cleaned the temporary directory', async () => {
   const directory = await testDirectory();

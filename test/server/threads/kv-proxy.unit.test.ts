@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { kvService } from '../../../src/server/threads/kv-proxy.js';
-import { settle } from '../../support/settle.js';
+import { settle } from '../../support/time/settle.js';
 
 it.each(['closes it', 'exits'])('ends a watch with unread batches when its reader %s', async (how) => {
   let isEnded = false;

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { LocalReplicaProxy, replicaService } from '../../../src/server/threads/local-replica-proxy.js';
 import type { LocalReplica } from '../../../src/store/replicated/replica/local-replica.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 it('ends the writes of a dead worker as failed, also one that is admitted only afterwards', async () => {
   const ended: unknown[] = [];

@@ -7,10 +7,10 @@ import { deferred } from '../../../src/base/async/deferred.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { Channel } from '../../../src/server/threads/channel.js';
 import { type UploadService, uploadProxy, uploadService } from '../../../src/server/threads/upload-proxy.js';
-import { bytesOf, streamOf } from '../../support/file-service.js';
-import { itRandom } from '../../support/it-random.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
-import { openRetained } from '../../support/retained.js';
+import { bytesOf, streamOf } from '../../support/servers/file-service.js';
+import { openRetained } from '../../support/servers/retained.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
 
 async function openWorker(averageBytes = 1024, budgetBytes = 1 << 26) {
   const chunking = { kind: 'fastcdc', averageBytes } as const;

@@ -9,7 +9,7 @@ import {
   WorkerWatch,
   workerTickMilliseconds,
 } from '../../../src/server/threads/worker-watch.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 function watchSilentWorker(activityAt: (second: number) => ThreadActivity | undefined, isDiskSlow = false) {
   const [clock, response, seen] = [new ManualClock(), deferred(), { isStuck: false }];

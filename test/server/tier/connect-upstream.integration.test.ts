@@ -6,11 +6,11 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { startRpcServer } from '../../api/rpc/rpc-server.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { freePorts } from '../../support/free-ports.js';
-import { startScriptedServer } from '../../support/scripted-server.js';
-import { silentUrl } from '../../support/silent-address.js';
-import { directoryWithAccounts, startTestServer, startTier, testDirectory } from '../../support/tiers.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { silentUrl } from '../../support/network/silent-address.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { startScriptedServer } from '../../support/servers/scripted-server.js';
+import { directoryWithAccounts, startTestServer, startTier, testDirectory } from '../../support/servers/tiers.js';
 
 /** Expects `cairn serve` to fail, and to leave a new data directory empty. Returns its error output. */
 async function refusalOf(flags: readonly string[]): Promise<string> {

@@ -11,11 +11,11 @@ import { ForwardingStore } from '../../../src/base/store/forwarding-store.js';
 import { connect } from '../../../src/client/connect.js';
 import { DurableLeaseStore } from '../../../src/store/eviction/durable-lease-store.js';
 import { LeasingStore } from '../../../src/store/eviction/leasing-store.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { useAuthority } from '../../support/certificates.js';
-import { startCuttingProxy } from '../../support/cutting-proxy.js';
-import { freePorts } from '../../support/free-ports.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { useAuthority } from '../../support/network/certificates.js';
+import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
+import { freePorts } from '../../support/network/free-ports.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
 import {
   directoryWithAccounts,
   startTestServer,
@@ -23,7 +23,7 @@ import {
   startTiers,
   type TestServer,
   testDirectory,
-} from '../../support/tiers.js';
+} from '../../support/servers/tiers.js';
 
 const key = '/cache/team/key';
 const casPath = (bytes: string | Uint8Array) => `/cache/team/cas/${createHash('sha256').update(bytes).digest('hex')}`;

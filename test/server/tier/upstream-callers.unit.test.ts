@@ -3,7 +3,7 @@ import { tierLimits } from '../../../src/base/limits/tier.js';
 import type { UpstreamCaller } from '../../../src/client/services/tier-client.js';
 import { tierOfflineAccessMilliseconds, UpstreamCallers } from '../../../src/server/tier/upstream-callers.js';
 import { type Contact, UpstreamAway } from '../../../src/tier/upstream.js';
-import { HeldClock } from '../../support/accounts.js';
+import { HeldClock } from '../../support/access/accounts.js';
 
 function setUp(given: Partial<UpstreamCaller> = {}) {
   const clock = new HeldClock();

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
-import { readBytes } from '../../support/bucket-chunks.js';
-import { withTurningNodes } from '../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
+import { readBytes } from '../../support/bucket/bucket-chunks.js';
+import { withTurningNodes } from '../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const blob = seededRandom(1).bytes(3 << 20);
 

@@ -17,12 +17,12 @@ import { noUse } from '../../../src/store/bucket/delete/blob-use.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../src/store/bucket/log/heartbeat.js';
 import { compressedBlobBytesMin } from '../../../src/store/cas/encoding/compress-blob.js';
-import { convertToChunks, noPause, readBytes, storeChunks } from '../../support/bucket-chunks.js';
-import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
-import { blobItem } from '../../support/fill-bucket.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { seededRandom } from '../../support/random.js';
-import { textBytes } from '../../support/text-bytes.js';
+import { convertToChunks, noPause, readBytes, storeChunks } from '../../support/bucket/bucket-chunks.js';
+import { type BucketNodes, withTurningNodes } from '../../support/bucket/bucket-nodes.js';
+import { blobItem } from '../../support/bucket/fill-bucket.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { textBytes } from '../../support/content/text-bytes.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const small = textBytes(random, 5000);

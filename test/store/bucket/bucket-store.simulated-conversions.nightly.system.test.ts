@@ -1,13 +1,13 @@
 // Simulates conversions that race with writes, deletes, GC, packs, rebuilds and the failures of nodes.
 
 import { expect, it } from 'vitest';
-import { findPlantedBug } from '../../support/find-planted-bug.js';
-import { itRandom } from '../../support/it-random.js';
-import type { SeededRandom } from '../../support/random.js';
-import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
-import { SimulatedConversions } from '../../support/simulated-conversions.js';
-import { textBytes } from '../../support/text-bytes.js';
-import { watchAssertions } from '../../support/watch-assertions.js';
+import { textBytes } from '../../support/content/text-bytes.js';
+import { findPlantedBug } from '../../support/simulation/find-planted-bug.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
+import { type PlantedBug, SimulatedBucket } from '../../support/simulation/simulated-bucket.js';
+import { SimulatedConversions } from '../../support/simulation/simulated-conversions.js';
+import { watchAssertions } from '../../support/simulation/watch-assertions.js';
 
 watchAssertions();
 

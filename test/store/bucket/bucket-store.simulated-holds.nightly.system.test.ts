@@ -2,12 +2,12 @@
 // detect a loss.
 
 import { describe, expect, it } from 'vitest';
-import { findPlantedBug } from '../../support/find-planted-bug.js';
-import { itRandom } from '../../support/it-random.js';
-import type { SeededRandom } from '../../support/random.js';
-import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
-import { SimulatedNames } from '../../support/simulated-names.js';
-import { watchAssertions } from '../../support/watch-assertions.js';
+import { findPlantedBug } from '../../support/simulation/find-planted-bug.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
+import { type PlantedBug, SimulatedBucket } from '../../support/simulation/simulated-bucket.js';
+import { SimulatedNames } from '../../support/simulation/simulated-names.js';
+import { watchAssertions } from '../../support/simulation/watch-assertions.js';
 
 watchAssertions();
 

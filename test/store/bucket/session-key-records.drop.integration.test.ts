@@ -15,10 +15,10 @@ import type { OpenedBucket } from '../../../src/server/backend/open-bucket.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
 import { sessionKey } from '../../../src/store/bucket/format/commit-log-rows.js';
-import { type BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { tasksOn } from '../../support/tasks.js';
-import { trusted } from '../../support/trusted.js';
+import { type BucketNodes, withTurningNodes } from '../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { trusted } from '../../support/stores/trusted.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const digestOf = (text: string) => digestBlob(Buffer.from(text));
 const aliasOf = (text: string) => ({ key: digestOf(`key of ${text}`).hash, bytes: encodeAlias(digestOf(text)) });

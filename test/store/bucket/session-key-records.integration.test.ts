@@ -7,8 +7,8 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { refusingKv } from '../../../src/meta/refusing-kv.js';
 import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
 import { bucketPackObjectsCountMin } from '../../../src/store/bucket/maintenance/pack-queues.js';
-import { BucketNodes, withTurningNodes } from '../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { BucketNodes, withTurningNodes } from '../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
 
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
 const keyOf = (name: string) => digestBlob(Buffer.from(`key of ${name}`)).hash;

@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { AdmittingStore } from '../../../src/store/cas/admitting-store.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const mib = 2 ** 20;
 

@@ -13,8 +13,8 @@ import {
   openStoreOn,
   storeAsChunks,
   writeChunks,
-} from '../../support/converted-blobs.js';
-import { seededRandom } from '../../support/random.js';
+} from '../../support/content/converted-blobs.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const blob = named(compressibleBytes(seededRandom(1), 100_000));
 const { bytes, digest } = blob;

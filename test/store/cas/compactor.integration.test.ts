@@ -9,9 +9,9 @@ import { storeLimits } from '../../../src/base/limits/store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { emptyDisk } from '../../fault/machine.js';
-import { boundlessQuota } from '../../support/boundless-quota.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { boundlessQuota } from '../../support/stores/boundless-quota.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
 
 /** A clock whose timers run on demand. */
 class StoppedClock implements Clock {

@@ -19,9 +19,9 @@ import {
   readBlob,
   storeAsChunks,
   writeChunks,
-} from '../../support/converted-blobs.js';
-import { itRandom } from '../../support/it-random.js';
-import { seededRandom } from '../../support/random.js';
+} from '../../support/content/converted-blobs.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const { blockBytes } = storeLimits;
 const chunkBytes = 100_000;

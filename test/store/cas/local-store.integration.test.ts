@@ -11,8 +11,8 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { blobRecordBytes } from '../../../src/store/cas/rows/blob-records.js';
 import { codeOf } from '../../conformance/blob-store-kit.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
 
 const small = 4096;
 const large = storeLimits.packedBlobBytesMax + 100_000;

@@ -7,9 +7,9 @@ import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
-import { openStoreIn, withDirectory } from '../../support/local-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../support/stores/local-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const random = seededRandom(11);
 const [small, large] = [1000, storeLimits.packedBlobBytesMax + 1];

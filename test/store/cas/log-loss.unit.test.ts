@@ -6,8 +6,8 @@ import type { NamedBlob } from '../../../src/base/store/blob-store.js';
 import type { LogPosition } from '../../../src/lib/log/record.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
-import { compressibleBytes, named, noPause, openStoreOn, readBlob } from '../../support/converted-blobs.js';
-import { seededRandom } from '../../support/random.js';
+import { compressibleBytes, named, noPause, openStoreOn, readBlob } from '../../support/content/converted-blobs.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const [plain, compressed] = [named(random.bytes(70_000)), named(compressibleBytes(random, 150_000))];

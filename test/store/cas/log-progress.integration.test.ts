@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { logProgress } from '../../../src/store/cas/log-progress.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { testDirectory } from '../../support/tiers.js';
+import { testDirectory } from '../../support/servers/tiers.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 it('records a lone commit without a timer, and commits in quick succession with one', async () => {
   const [directory, clock] = [await testDirectory(), new ManualClock()];

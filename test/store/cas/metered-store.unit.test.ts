@@ -6,7 +6,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { MeteredStore, type StoreOperation } from '../../../src/store/cas/metered-store.js';
-import { MemoryStore } from '../../support/memory-store.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 /** A clock that advances by 5 ms with each reading. */
 function steppingClock(): Clock {

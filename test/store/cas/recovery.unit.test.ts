@@ -9,9 +9,9 @@ import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import type { LocalStoreOptions } from '../../../src/store/cas/open-local-store.js';
 import type { IndexDb, IndexHome } from '../../../src/store/cas/rows/index-db.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
-import { openStoreIn } from '../../support/local-store.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { seededRandom } from '../../support/random.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn } from '../../support/stores/local-store.js';
 
 const large = storeLimits.packedBlobBytesMax + 1;
 

@@ -3,7 +3,7 @@ import { crc32Text } from '../../../src/base/node/crc32.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { replaceFile } from '../../../src/lib/log/replace-file.js';
 import { emptyScrubRecord, hashBeforeRange, scrubFile, scrubRangeCount } from '../../../src/store/cas/scrub-record.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
 
 const { hash } = digestBlob(Buffer.from('hello'));
 const full = {

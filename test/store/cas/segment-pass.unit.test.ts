@@ -13,8 +13,8 @@ import {
   noPause,
   openStoreOn,
   readBlob,
-} from '../../support/converted-blobs.js';
-import { seededRandom } from '../../support/random.js';
+} from '../../support/content/converted-blobs.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const texts = Array.from({ length: 40 }, () => named(compressibleBytes(random, 100 * kib)));

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { mib } from '../../../src/base/units.js';
 import { peerGarbageMilliseconds, SpaceGate } from '../../../src/store/cas/space-gate.js';
-import { TurnClock } from '../../support/turn-clock.js';
+import { TurnClock } from '../../support/time/turn-clock.js';
 
 /** Sizes are in MiB. Writers leave 40 free, and each pass frees 10. */
 function gateOn(disk: { free: number; dead: number; garbage: number }, hasPeers = false) {

@@ -8,9 +8,9 @@ import { type CairnError, errorCode } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { openStoreFile, type StoreFile } from '../../../src/store/cas/store-file.js';
-import { FaultFileSystem } from '../../support/fault-file-system.js';
-import { itRandom } from '../../support/it-random.js';
-import { seededRandom } from '../../support/random.js';
+import { FaultFileSystem } from '../../support/disk/fault-file-system.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 let root: string;
 let directory: string;

@@ -3,8 +3,8 @@ import type { DiskReserve } from '../../../src/lib/log/disk-reserve.js';
 import type { Compactor } from '../../../src/store/cas/compactor.js';
 import type { Catalog } from '../../../src/store/cas/rows/catalog.js';
 import { Upkeep } from '../../../src/store/cas/upkeep.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { tasksOn } from '../../support/tasks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 it('starts no round after it is stopped, however far the index lags', async () => {
   let rounds = 0;

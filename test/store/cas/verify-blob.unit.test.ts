@@ -5,8 +5,8 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { damagedRanges } from '../../../src/store/cas/verify-blob.js';
 import { damage } from '../../fault/damage.js';
 import { emptyDisk } from '../../fault/machine.js';
-import { openStoreIn } from '../../support/local-store.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn } from '../../support/stores/local-store.js';
 
 const { blockBytes } = storeLimits;
 const small = seededRandom(1).bytes(5000);

@@ -4,8 +4,8 @@ import { CairnError } from '../../../src/base/errors.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { copyBlobs } from '../../../src/store/copy/copy-blobs.js';
 import type { CopySource } from '../../../src/store/copy/copy-source.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const random = seededRandom(1);
 const blobs = new Map<Digest, Uint8Array>();

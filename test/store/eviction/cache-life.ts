@@ -16,15 +16,15 @@ import { LeasingStore } from '../../../src/store/eviction/leasing-store.js';
 import type { Reachability } from '../../../src/store/gc/reachability.js';
 import type { RetainingStoreDeps } from '../../../src/store/gc/retaining-store.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
-import { bytesOf, streamOf } from '../../support/file-service.js';
-import { ForgetfulRowDb } from '../../support/forgetful-row-db.js';
-import { openStoreIn } from '../../support/local-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { noEvictionHooks } from '../../support/no-hooks.js';
-import { type SeededRandom, seededRandom } from '../../support/random.js';
-import { memoryStorage, openRetainedOver } from '../../support/retained.js';
-import { tasksOn } from '../../support/tasks.js';
-import { file, sorted } from '../../support/trees.js';
+import { file, sorted } from '../../support/content/trees.js';
+import { ForgetfulRowDb } from '../../support/metadata/forgetful-row-db.js';
+import { bytesOf, streamOf } from '../../support/servers/file-service.js';
+import { memoryStorage, openRetainedOver } from '../../support/servers/retained.js';
+import { type SeededRandom, seededRandom } from '../../support/simulation/random.js';
+import { openStoreIn } from '../../support/stores/local-store.js';
+import { noEvictionHooks } from '../../support/stores/no-hooks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const keepSeconds = 4;
 /** Few, so that blobs share cells. */

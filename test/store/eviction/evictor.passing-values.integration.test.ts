@@ -3,8 +3,8 @@
 import { expect, it, vi } from 'vitest';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { passingValue } from '../../../src/store/gc/retaining-store.js';
-import { seededRandom } from '../../support/random.js';
-import { withCache } from '../../support/small-cache.js';
+import { withCache } from '../../support/build-caches/small-cache.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const bytesMax = 1_000_000;
 

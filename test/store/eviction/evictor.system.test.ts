@@ -7,10 +7,10 @@ import { errorCode } from '../../../src/base/errors.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { earlyEvictionReportedSeconds } from '../../../src/store/eviction/evictor.js';
-import { streamOf } from '../../support/file-service.js';
-import { itRandom } from '../../support/it-random.js';
-import { seededRandom } from '../../support/random.js';
-import { keepSeconds, type TestCache, withCache } from '../../support/small-cache.js';
+import { keepSeconds, type TestCache, withCache } from '../../support/build-caches/small-cache.js';
+import { streamOf } from '../../support/servers/file-service.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const mib = 2 ** 20;
 

@@ -8,11 +8,11 @@ import type { EvictableStore } from '../../../src/store/eviction/eviction-scan.j
 import { Evictor } from '../../../src/store/eviction/evictor.js';
 import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
 import type { SweepOptions } from '../../../src/store/gc/retaining-store.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { noEvictionHooks } from '../../support/no-hooks.js';
-import { seededRandom } from '../../support/random.js';
-import { tasksOn } from '../../support/tasks.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { noEvictionHooks } from '../../support/stores/no-hooks.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const [blobBytes, bytesMax] = [1000, 1_000_000];
 

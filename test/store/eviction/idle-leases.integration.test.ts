@@ -9,10 +9,10 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { type IdleLeaseStorage, IdleLeases } from '../../../src/store/eviction/idle-leases.js';
 import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
 import { idleLeasesFile, readLeases } from '../../../src/store/eviction/leases-file.js';
-import { itRandom } from '../../support/it-random.js';
-import { withDirectory } from '../../support/local-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { tasksOn } from '../../support/tasks.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { withDirectory } from '../../support/stores/local-store.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 
 const keepSeconds = 20;
 const blobs = Array.from({ length: 30 }, (_, index) => digestBlob(Buffer.from(`blob ${index}`)));

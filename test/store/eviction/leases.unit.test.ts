@@ -6,8 +6,8 @@ import { LeasingStore } from '../../../src/store/eviction/leasing-store.js';
 import { resetLeases } from '../../../src/store/eviction/saved-leases.js';
 import { flag } from '../../../src/store/eviction/use-table.js';
 import { shareHolds } from '../../../src/store/gc/holds.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { seededRandom } from '../../support/random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
 
 const blob = hashBytes(Buffer.from('a blob'));
 

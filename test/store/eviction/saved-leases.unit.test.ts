@@ -9,8 +9,8 @@ import {
   resetLeases,
   savedBlobWords,
 } from '../../../src/store/eviction/saved-leases.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { seededRandom } from '../../support/random.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 it('hands over every active lease in a copy that lists only some blobs', () => {
   lowerLimits(gcLimits, { handedOverBlobsCountMax: 10 });

@@ -6,9 +6,9 @@ import { gcLimits } from '../../../src/base/limits/gc.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
 import { UnneededBlobs } from '../../../src/store/eviction/unneeded-blobs.js';
-import { lowerLimits } from '../../support/lower-limits.js';
-import { seededRandom } from '../../support/random.js';
-import { keepSeconds, type TestCache, withCache } from '../../support/small-cache.js';
+import { keepSeconds, type TestCache, withCache } from '../../support/build-caches/small-cache.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 /** Holds 13 of the blobs below. */
 const bytesMax = 4 * 2 ** 20;

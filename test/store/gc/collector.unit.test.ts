@@ -11,11 +11,11 @@ import {
   backgroundSliceMilliseconds,
 } from '../../../src/base/tasks/task.js';
 import { type Collected, firstFullGcMilliseconds, gcDelayMilliseconds } from '../../../src/store/gc/collector.js';
-import { bytesOf, streamOf } from '../../support/file-service.js';
-import { itRandom } from '../../support/it-random.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { randomSplit, seededRandom } from '../../support/random.js';
-import { openRetained } from '../../support/retained.js';
+import { bytesOf, streamOf } from '../../support/servers/file-service.js';
+import { openRetained } from '../../support/servers/retained.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { randomSplit, seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const random = seededRandom(3);
 const [first, second] = [random.bytes(20_000), random.bytes(20_000)];

@@ -5,7 +5,7 @@ import { hashKey, toHash } from '../../../src/base/digest.js';
 import { readFrames, writeFrames } from '../../../src/lib/log/frame-file.js';
 import { HashGroups } from '../../../src/store/gc/hash-groups.js';
 import { emptyDisk } from '../../fault/machine.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 itRandom('returns exactly the groups that have a hash and are in use', 4, (random) => {
   const ended = new Set<number>();

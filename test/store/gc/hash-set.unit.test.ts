@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
 import { toHash } from '../../../src/base/digest.js';
 import { HashNumbers, HashSet } from '../../../src/store/gc/hash-set.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 itRandom('a hash set contains exactly what was added', 3, (random) => {
   const set = new HashSet();

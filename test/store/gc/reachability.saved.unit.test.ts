@@ -18,11 +18,11 @@ import {
 } from '../../../src/store/gc/marks-saver.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
 import { emptyDisk } from '../../fault/machine.js';
-import { itRandom } from '../../support/it-random.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { seededRandom } from '../../support/random.js';
-import { openMemoryKv } from '../../support/retained.js';
-import { tasksOn } from '../../support/tasks.js';
+import { openMemoryKv } from '../../support/servers/retained.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { tasksOn } from '../../support/time/tasks.js';
 import { blobs, hashesIn, TestRoots } from './test-roots.js';
 
 const path = '/data/marks';

@@ -9,8 +9,8 @@ import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { Reachability } from '../../../src/store/gc/reachability.js';
 import type { RootKind } from '../../../src/store/gc/root.js';
-import { itRandom } from '../../support/it-random.js';
-import { MemoryRowDb } from '../../support/memory-row-db.js';
+import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 import { blobs, hashesIn, TestRoots } from './test-roots.js';
 
 async function begin() {

@@ -1,9 +1,9 @@
 // A cache keeps its guarantees under crashes and concurrent load, and the simulation detects planted bugs.
 
 import { describe, expect, it } from 'vitest';
-import { findPlantedBug } from '../../support/find-planted-bug.js';
-import { itRandom, roundsFor } from '../../support/it-random.js';
-import { watchAssertions } from '../../support/watch-assertions.js';
+import { findPlantedBug } from '../../support/simulation/find-planted-bug.js';
+import { itRandom, roundsFor } from '../../support/simulation/it-random.js';
+import { watchAssertions } from '../../support/simulation/watch-assertions.js';
 import { CacheLife, type PlantedBug } from '../eviction/cache-life.js';
 
 watchAssertions();

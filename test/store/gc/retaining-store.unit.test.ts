@@ -12,15 +12,15 @@ import { deletionTriesCountMax } from '../../../src/store/gc/explicit-deletes.js
 import { RetainingStore } from '../../../src/store/gc/retaining-store.js';
 import type { Root } from '../../../src/store/gc/root.js';
 import type { SharedBlobs } from '../../../src/store/gc/shared-blobs.js';
-import { streamOf } from '../../support/file-service.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryStore } from '../../support/memory-store.js';
-import { noRetentionHooks } from '../../support/no-hooks.js';
-import { seededRandom } from '../../support/random.js';
-import { openMemoryKv, openRetained } from '../../support/retained.js';
-import { settle } from '../../support/settle.js';
-import { file, sorted } from '../../support/trees.js';
-import { trusted } from '../../support/trusted.js';
+import { file, sorted } from '../../support/content/trees.js';
+import { streamOf } from '../../support/servers/file-service.js';
+import { openMemoryKv, openRetained } from '../../support/servers/retained.js';
+import { seededRandom } from '../../support/simulation/random.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
+import { noRetentionHooks } from '../../support/stores/no-hooks.js';
+import { trusted } from '../../support/stores/trusted.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
+import { settle } from '../../support/time/settle.js';
 
 const bytes = seededRandom(5).bytes(20_000);
 const hashOf = (content: string) => digestBlob(Buffer.from(content)).hash;

@@ -3,7 +3,7 @@
 import { expect } from 'vitest';
 import type { RootKind } from '../../../src/store/gc/root.js';
 import { RootGroups } from '../../../src/store/gc/root-groups.js';
-import { itRandom } from '../../support/it-random.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 
 itRandom('keeps each group until it is dropped, also when its neighbors are', 4, (random) => {
   // With few prefixes, the newest block is often freed and created again.

@@ -8,10 +8,10 @@ import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import type { RootKind } from '../../../src/store/gc/root.js';
 import { UsageMeter } from '../../../src/store/gc/usage.js';
-import { itRandom } from '../../support/it-random.js';
-import { MemoryRowDb } from '../../support/memory-row-db.js';
-import { seededRandom } from '../../support/random.js';
-import { openRetained } from '../../support/retained.js';
+import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
+import { openRetained } from '../../support/servers/retained.js';
+import { itRandom } from '../../support/simulation/it-random.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const blobs = Array.from({ length: 30 }, (_, i) => hashBytes(Buffer.from(`${i}`)));
 const sizeOf = (hash: BlobHash) => 1 + hash[0]!;

@@ -1,9 +1,9 @@
 // Safety and progress of replication while one node is sick.
 
 import { expect } from 'vitest';
-import { itRandom, roundsFor } from '../../support/it-random.js';
-import { SimulatedCluster, sicknesses } from '../../support/simulated-cluster.js';
-import { watchAssertions } from '../../support/watch-assertions.js';
+import { itRandom, roundsFor } from '../../support/simulation/it-random.js';
+import { SimulatedCluster, sicknesses } from '../../support/simulation/simulated-cluster.js';
+import { watchAssertions } from '../../support/simulation/watch-assertions.js';
 
 watchAssertions();
 

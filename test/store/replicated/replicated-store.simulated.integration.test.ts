@@ -1,9 +1,9 @@
 // The invariants of replication while nodes come and go.
 
 import { describe, expect } from 'vitest';
-import { itRandom, roundsFor } from '../../support/it-random.js';
-import { SimulatedCluster } from '../../support/simulated-cluster.js';
-import { watchAssertions } from '../../support/watch-assertions.js';
+import { itRandom, roundsFor } from '../../support/simulation/it-random.js';
+import { SimulatedCluster } from '../../support/simulation/simulated-cluster.js';
+import { watchAssertions } from '../../support/simulation/watch-assertions.js';
 
 watchAssertions();
 

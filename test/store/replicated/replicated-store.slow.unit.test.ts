@@ -7,9 +7,9 @@ import { sleep } from '../../../src/base/clock.js';
 import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { lagBackoffMilliseconds, lateBytesMax } from '../../../src/store/replicated/peers/replica-lag.js';
-import { DelayedStore } from '../../support/delayed-store.js';
-import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';
-import { TurnClock } from '../../support/turn-clock.js';
+import { MemoryCluster, roundPlacement } from '../../support/cluster/memory-cluster.js';
+import { DelayedStore } from '../../support/stores/delayed-store.js';
+import { TurnClock } from '../../support/time/turn-clock.js';
 
 const names = ['a', 'b', 'c'];
 let clock: TurnClock;

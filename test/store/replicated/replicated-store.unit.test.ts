@@ -8,8 +8,8 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { nodeBackoffMilliseconds } from '../../../src/store/replicated/peers/node-stores.js';
 import { replicaTimeoutMilliseconds } from '../../../src/store/replicated/quorum/await-quorum.js';
 import { codeOf } from '../../conformance/blob-store-kit.js';
-import { ManualClock } from '../../support/manual-clock.js';
-import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';
+import { MemoryCluster, roundPlacement } from '../../support/cluster/memory-cluster.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const names = ['a', 'b', 'c'];
 const bytes = Buffer.from('in three places');

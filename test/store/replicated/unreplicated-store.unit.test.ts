@@ -5,7 +5,7 @@ import { storeLimits } from '../../../src/base/limits/store.js';
 import type { BlobStore } from '../../../src/base/store/blob-store.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { UnreplicatedStore } from '../../../src/store/replicated/unreplicated-store.js';
-import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';
+import { MemoryCluster, roundPlacement } from '../../support/cluster/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const bytes = Buffer.alloc(storeLimits.packedBlobBytesMax + 1, 'a long upload');

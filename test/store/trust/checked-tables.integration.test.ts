@@ -10,9 +10,9 @@ import {
   tableCheckMilliseconds,
   tableRecheckMilliseconds,
 } from '../../../src/store/trust/checked-tables.js';
-import { runCairn } from '../../support/cairn-process.js';
-import { serveDirectory } from '../../support/full-store.js';
-import { ManualClock } from '../../support/manual-clock.js';
+import { serveDirectory } from '../../support/disk/full-store.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const root = await mkdtemp(join(tmpdir(), 'cairn-tables-'));
 const data = join(root, 'data');

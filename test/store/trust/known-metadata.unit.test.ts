@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { bucketRevisionMarkerMilliseconds, knownMetadataObject } from '../../../src/store/trust/known-metadata.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
 
 it('stores the latest revision in a single object, and skips unnecessary writes', async () => {
   const objects = new MemoryObjectStore();

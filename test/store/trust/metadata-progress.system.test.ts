@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
-import { withDirectory } from '../../support/local-store.js';
+import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
+import { withDirectory } from '../../support/stores/local-store.js';
 
 it('deletes nothing based on a copy that was made just before the last write and a kill', () =>
   withDirectory(async (work) => {

@@ -6,9 +6,9 @@ import { textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { knownMetadataObject } from '../../../src/store/trust/known-metadata.js';
 import { type Evidence, StoreTrust } from '../../../src/store/trust/store-trust.js';
-import { noPause } from '../../support/converted-blobs.js';
-import { MemoryObjectStore } from '../../support/memory-object-store.js';
-import { memoryStorage, openMemoryKv } from '../../support/retained.js';
+import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { noPause } from '../../support/content/converted-blobs.js';
+import { memoryStorage, openMemoryKv } from '../../support/servers/retained.js';
 
 const refused = { code: 'failed_precondition' };
 const newer = { id: 'cluster', revision: 5 };

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { writeNotices } from '../../../tools/build/notices.js';
 import { readSbom, sbomName } from '../../../tools/build/sbom.js';
-import { projectRoot } from '../../support/project-root.js';
-import { testDirectory } from '../../support/tiers.js';
+import { projectRoot } from '../../support/runner/project-root.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 
 const terms = 'Use it without warranty.\n';
 

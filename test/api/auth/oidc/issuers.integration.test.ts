@@ -7,14 +7,14 @@ import {
 import type { IssuerSettings } from '../../../../src/api/auth/oidc/issuer-settings.js';
 import { Issuers } from '../../../../src/api/auth/oidc/issuers.js';
 import { accessCheck } from '../../../../src/server/health/access-check.js';
-import { basic } from '../../../support/accounts.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { formHeaders, formOf } from '../../../support/multipart.js';
-import { startIssuer, type TestIssuer } from '../../../support/oidc-provider.js';
-import { startScriptedServer } from '../../../support/scripted-server.js';
-import { signingKey } from '../../../support/signing-key.js';
-import { startTeams } from '../../../support/teams.js';
-import { testDirectory } from '../../../support/tiers.js';
+import { basic } from '../../../support/access/accounts.js';
+import { startIssuer, type TestIssuer } from '../../../support/access/oidc-provider.js';
+import { signingKey } from '../../../support/access/signing-key.js';
+import { startTeams } from '../../../support/access/teams.js';
+import { formHeaders, formOf } from '../../../support/protocols/multipart.js';
+import { startScriptedServer } from '../../../support/servers/scripted-server.js';
+import { testDirectory } from '../../../support/servers/tiers.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const audience = 'https://cairn.example.com';
 const pullRequest = { repository: 'acme/web', ref: 'refs/pull/7/merge' };

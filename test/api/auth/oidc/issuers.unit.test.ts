@@ -5,7 +5,7 @@ import type { Principal } from '../../../../src/api/auth/principal.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
-import { signingKey } from '../../../support/signing-key.js';
+import { signingKey } from '../../../support/access/signing-key.js';
 
 const { jwk, sign } = signingKey();
 const refused = 'unauthenticated';

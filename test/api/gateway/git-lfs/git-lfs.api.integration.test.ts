@@ -6,10 +6,10 @@ import { lfsObjectsCountMax } from '../../../../src/api/gateway/git-lfs/batch.js
 import { lfsLockPathCharactersMax } from '../../../../src/api/gateway/git-lfs/lock-routes.js';
 import { connect } from '../../../../src/client/connect.js';
 import { LfsObjects } from '../../../../src/names/cache-key/lfs-objects.js';
-import { password } from '../../../support/accounts.js';
-import { withDirectory } from '../../../support/local-store.js';
-import { type Served, serve } from '../../../support/served.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
+import { password } from '../../../support/access/accounts.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { type Served, serve } from '../../../support/servers/served.js';
+import { withDirectory } from '../../../support/stores/local-store.js';
 
 const mediaType = 'application/vnd.git-lfs+json';
 const oid = 'a'.repeat(64);

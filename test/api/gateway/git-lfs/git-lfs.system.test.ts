@@ -7,9 +7,9 @@ import { connect } from '../../../../src/client/connect.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { encodeTarget } from '../../../../src/names/cache-key/target.js';
 import type { ServerConfig } from '../../../../src/server/config/config.js';
-import { openStoreIn, withDirectory } from '../../../support/local-store.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { serve } from '../../../support/served.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { serve } from '../../../support/servers/served.js';
+import { openStoreIn, withDirectory } from '../../../support/stores/local-store.js';
 
 const oidOf = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex');
 const objectPath = (bytes: Uint8Array) => `/lfs/team/art/objects/${oidOf(bytes)}`;

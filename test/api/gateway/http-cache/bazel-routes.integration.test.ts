@@ -17,10 +17,10 @@ import {
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { TierService } from '../../../../src/gen/cairn/v1/tier_service_pb.js';
 import { encodeCacheKey, recordKeyOf } from '../../../../src/names/cache-key/cache-key.js';
-import { startCuttingProxy } from '../../../support/cutting-proxy.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
-import { startTeams, type TeamCaller, type Teams } from '../../../support/teams.js';
-import { startTier } from '../../../support/tiers.js';
+import { startTeams, type TeamCaller, type Teams } from '../../../support/access/teams.js';
+import { startCuttingProxy } from '../../../support/network/cutting-proxy.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { startTier } from '../../../support/servers/tiers.js';
 
 const data = suiteDirectory('bazel-routes');
 let teams: Teams;

@@ -5,8 +5,8 @@ import { expect, it } from 'vitest';
 import { discardLogMilliseconds, gradleDiscards } from '../../../../src/api/gateway/http-cache/gradle-discards.js';
 import type { Exchange } from '../../../../src/api/http/exchange.js';
 import { CairnError, type ErrorCode } from '../../../../src/base/errors.js';
-import { HeldClock } from '../../../support/accounts.js';
-import { directoryWithAccounts, startTestServer } from '../../../support/tiers.js';
+import { HeldClock } from '../../../support/access/accounts.js';
+import { directoryWithAccounts, startTestServer } from '../../../support/servers/tiers.js';
 
 const gradle = 'Gradle/9.3.1 (Linux;6.1;amd64)';
 

@@ -9,9 +9,9 @@ import { storeLimits } from '../../../../src/base/limits/store.js';
 import { ActionResultSchema } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
 import { encodeCacheKey, recordKeyOf } from '../../../../src/names/cache-key/cache-key.js';
-import { openStoreIn } from '../../../support/local-store.js';
-import { type Served, serve } from '../../../support/served.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { type Served, serve } from '../../../support/servers/served.js';
+import { openStoreIn } from '../../../support/stores/local-store.js';
 
 const sha256 = (bytes: Buffer) => createHash('sha256').update(bytes).digest('hex');
 const blake3 = (bytes: Buffer) => hashHex(hashBytes(bytes));

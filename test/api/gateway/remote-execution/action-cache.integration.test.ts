@@ -16,9 +16,9 @@ import {
 import { CacheKeyWriter } from '../../../../src/names/cache-key/cache-key-writer.js';
 import { EvictedKeys, shareEvictedKeys } from '../../../../src/names/cache-key/evicted-keys.js';
 import { Sha256Store, sha256Digest } from '../../../../src/names/cache-key/sha256-store.js';
-import { noWriteHooks } from '../../../support/no-hooks.js';
-import { seededRandom } from '../../../support/random.js';
-import { keepSeconds, withCache } from '../../../support/small-cache.js';
+import { keepSeconds, withCache } from '../../../support/build-caches/small-cache.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { noWriteHooks } from '../../../support/stores/no-hooks.js';
 
 const toMessage = ({ hash, size }: Digest) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) });
 const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffer.from(`action ${step}`))) });

@@ -14,13 +14,13 @@ import {
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { ServerConfig } from '../../../../src/server/config/config.js';
-import { basic, password } from '../../../support/accounts.js';
-import { runCairn } from '../../../support/cairn-process.js';
-import { withDirectory } from '../../../support/local-store.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
-import { seededRandom } from '../../../support/random.js';
-import { serve } from '../../../support/served.js';
-import { withInsertion } from '../../../support/text-bytes.js';
+import { basic, password } from '../../../support/access/accounts.js';
+import { withInsertion } from '../../../support/content/text-bytes.js';
+import { runCairn } from '../../../support/processes/cairn-process.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
+import { serve } from '../../../support/servers/served.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { withDirectory } from '../../../support/stores/local-store.js';
 
 const { SHA256, BLAKE3 } = DigestFunction_Value;
 const averageBytes = 128 * 1024;

@@ -6,10 +6,10 @@ import { createGrpcTransport } from '@connectrpc/connect-node';
 import { expect, it } from 'vitest';
 import { ByteStream } from '../../../../src/gen/google/bytestream/bytestream_pb.js';
 import { compress } from '../../../../src/lib/zstd/zstd.js';
-import { compressibleBytes } from '../../../support/converted-blobs.js';
-import { withDirectory } from '../../../support/local-store.js';
-import { seededRandom } from '../../../support/random.js';
-import { serve } from '../../../support/served.js';
+import { compressibleBytes } from '../../../support/content/converted-blobs.js';
+import { serve } from '../../../support/servers/served.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { withDirectory } from '../../../support/stores/local-store.js';
 
 const random = seededRandom(1);
 const oneFrame = (bytes: Uint8Array) => [compress(bytes, 19)];

@@ -7,7 +7,7 @@ import {
   FindMissingBlobsRequestSchema,
   FindMissingBlobsResponseSchema,
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const digestOf = (sizeBytes: bigint) => ({ hash: Buffer.from(random.bytes(32)).toString('hex'), sizeBytes });

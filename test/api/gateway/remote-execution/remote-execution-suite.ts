@@ -24,7 +24,7 @@ import {
 import { ByteStream } from '../../../../src/gen/google/bytestream/bytestream_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { compress as compressAt, decompress } from '../../../../src/lib/zstd/zstd.js';
-import { type Served, serve } from '../../../support/served.js';
+import { type Served, serve } from '../../../support/servers/served.js';
 
 const { SHA256, BLAKE3 } = DigestFunction_Value;
 

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { gatewayLimits } from '../../../../src/base/limits/gateway.js';
 import { ByteStream } from '../../../../src/gen/google/bytestream/bytestream_pb.js';
 import { compress } from '../../../../src/lib/zstd/zstd.js';
-import { type Served, serve } from '../../../support/served.js';
+import { type Served, serve } from '../../../support/servers/served.js';
 
 const size = gatewayLimits.resumableBlobBytesMin + 12_345;
 const half = 2 ** 21;

@@ -11,11 +11,11 @@ import { buildTree } from '../../../../src/format/tree/build-tree.js';
 import type { TreeItem } from '../../../../src/format/tree/tree-item.js';
 import { encodeNode } from '../../../../src/format/tree/tree-node.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { collectGarbage } from '../../../support/collect-garbage.js';
-import { ask, type HttpVersion, type TestRequest } from '../../../support/http-client.js';
-import { seededRandom } from '../../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../../support/served.js';
-import { emptyDirectory, file, leaf, link, projectItems, sorted } from '../../../support/trees.js';
+import { emptyDirectory, file, leaf, link, projectItems, sorted } from '../../../support/content/trees.js';
+import { ask, type HttpVersion, type TestRequest } from '../../../support/protocols/http-client.js';
+import { collectGarbage } from '../../../support/runner/collect-garbage.js';
+import { type Served, serve, WatchedStore } from '../../../support/servers/served.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(11);
 const store = new WatchedStore();

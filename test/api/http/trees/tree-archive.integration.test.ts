@@ -12,9 +12,9 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { memoryLimits } from '../../../../src/base/limits/memory.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../../../src/format/tree/tree-item.js';
-import { seededRandom } from '../../../support/random.js';
-import { WatchedStore } from '../../../support/served.js';
-import { streamMemory } from '../../../support/stream-memory.js';
+import { WatchedStore } from '../../../support/servers/served.js';
+import { streamMemory } from '../../../support/servers/stream-memory.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(7);
 const never = new AbortController().signal;

@@ -4,8 +4,8 @@ import { formatHash } from '../../../../src/base/digest.js';
 import { callLimits } from '../../../../src/base/limits/call.js';
 import type { TreeItem } from '../../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../../src/format/tree/tree-reader.js';
-import { itRandom } from '../../../support/it-random.js';
-import { emptyDirectory, file, link, NodeShelf, randomItems, sorted } from '../../../support/trees.js';
+import { emptyDirectory, file, link, NodeShelf, randomItems, sorted } from '../../../support/content/trees.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
 
 async function readerOf(items: readonly TreeItem[]): Promise<{ reader: TreeReader; shelf: NodeShelf }> {
   const shelf = new NodeShelf();

@@ -5,8 +5,8 @@ import { type ApiRoute, apiRoute } from '../../../../src/api/http/v1/api-route.j
 import { jsonBodyBytesMax } from '../../../../src/api/http/v1/json-body.js';
 import { oneOf, pageQuery } from '../../../../src/api/http/v1/schemas.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { type ServedRoutes, serveRoutes } from '../../../support/api-routes.js';
-import { ask } from '../../../support/http-client.js';
+import { ask } from '../../../support/protocols/http-client.js';
+import { type ServedRoutes, serveRoutes } from '../../../support/servers/api-routes.js';
 
 const routes: readonly ApiRoute[] = [
   apiRoute({

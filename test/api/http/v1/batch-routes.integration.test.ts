@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { FileServer, type JsonObject } from '../../../support/file-server.js';
-import { formHeaders, formOf, partsOf } from '../../../support/multipart.js';
-import { seededRandom } from '../../../support/random.js';
+import { formHeaders, formOf, partsOf } from '../../../support/protocols/multipart.js';
+import { FileServer, type JsonObject } from '../../../support/servers/file-server.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 let server: FileServer;
 beforeAll(async () => {

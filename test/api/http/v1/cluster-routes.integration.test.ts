@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { FileServer } from '../../../support/file-server.js';
+import { FileServer } from '../../../support/servers/file-server.js';
 
 const bytes = Buffer.from('some blob');
 const chunkId = `c_${hashHex(digestBlob(bytes).hash)}`;

@@ -3,10 +3,10 @@
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { ask } from '../../../support/http-client.js';
-import { formHeaders, formOf } from '../../../support/multipart.js';
-import { seededRandom } from '../../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../../support/served.js';
+import { ask } from '../../../support/protocols/http-client.js';
+import { formHeaders, formOf } from '../../../support/protocols/multipart.js';
+import { type Served, serve, WatchedStore } from '../../../support/servers/served.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const content = seededRandom(7).bytes(12 << 20);
 

@@ -3,9 +3,9 @@ import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { FileServer, type JsonObject } from '../../../support/file-server.js';
-import { type FormFile, formHeaders, formOf } from '../../../support/multipart.js';
-import { seededRandom } from '../../../support/random.js';
+import { type FormFile, formHeaders, formOf } from '../../../support/protocols/multipart.js';
+import { FileServer, type JsonObject } from '../../../support/servers/file-server.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 let server: FileServer;
 beforeAll(async () => {

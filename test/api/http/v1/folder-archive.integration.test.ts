@@ -4,8 +4,8 @@ import type { Exchange } from '../../../../src/api/http/exchange.js';
 import type { BodyPieces } from '../../../../src/api/http/response.js';
 import { folderArchive } from '../../../../src/api/http/v1/folder-archive.js';
 import type { NamedFiles } from '../../../../src/names/file/named-files.js';
-import { withFiles } from '../../../support/file-service.js';
-import { openRetained } from '../../../support/retained.js';
+import { withFiles } from '../../../support/servers/file-service.js';
+import { openRetained } from '../../../support/servers/retained.js';
 
 async function beginArchive(files: NamedFiles): Promise<BodyPieces> {
   const exchange = { principal: unrestrictedPrincipal, signal: new AbortController().signal, supportsChunked: true };

@@ -11,12 +11,12 @@ import { buildTree } from '../../../../src/format/tree/build-tree.js';
 import type { TreeItem } from '../../../../src/format/tree/tree-item.js';
 import { AccessService } from '../../../../src/gen/cairn/v1/access_service_pb.js';
 import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
-import { runCairn } from '../../../support/cairn-process.js';
-import { FileServer } from '../../../support/file-server.js';
-import { convertBothWays, sharedConversions } from '../../../support/folder-conversions.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
-import { everything, startTeams, type TeamCaller, type Teams } from '../../../support/teams.js';
-import { emptyDirectory, file, link, sorted } from '../../../support/trees.js';
+import { everything, startTeams, type TeamCaller, type Teams } from '../../../support/access/teams.js';
+import { convertBothWays, sharedConversions } from '../../../support/content/folder-conversions.js';
+import { emptyDirectory, file, link, sorted } from '../../../support/content/trees.js';
+import { runCairn } from '../../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { FileServer } from '../../../support/servers/file-server.js';
 
 const directory = suiteDirectory('folders');
 let teams: Teams;

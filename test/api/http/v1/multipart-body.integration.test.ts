@@ -3,9 +3,9 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ApiRoute, apiRoute } from '../../../../src/api/http/v1/api-route.js';
 import { formFieldsCountMax, readFileParts, readOnlyFilePart } from '../../../../src/api/http/v1/multipart-body.js';
-import { type ServedRoutes, serveRoutes } from '../../../support/api-routes.js';
-import { ask } from '../../../support/http-client.js';
-import { itRandom } from '../../../support/it-random.js';
+import { ask } from '../../../support/protocols/http-client.js';
+import { type ServedRoutes, serveRoutes } from '../../../support/servers/api-routes.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
 
 /** The most bytes of one part that were consumed while a slow reader slept. */
 let taken = 0;

@@ -5,8 +5,8 @@ import { Readable } from 'node:stream';
 import { Upload, type UploadOptions } from 'tus-js-client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { FileClient } from '../../../../src/client/files/file-client.js';
-import { FileServer } from '../../../support/file-server.js';
-import { seededRandom } from '../../../support/random.js';
+import { FileServer } from '../../../support/servers/file-server.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 let server: FileServer;
 beforeAll(async () => {

@@ -1,8 +1,8 @@
 // Lookups of tus uploads by callers with partial rights.
 
 import { expect, it, onTestFinished } from 'vitest';
-import { startTeams } from '../../../support/teams.js';
-import { testDirectory } from '../../../support/tiers.js';
+import { startTeams } from '../../../support/access/teams.js';
+import { testDirectory } from '../../../support/servers/tiers.js';
 
 it('completes a fully received upload only for a caller that may write it', async () => {
   const teams = await startTeams(await testDirectory());

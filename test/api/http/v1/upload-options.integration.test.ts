@@ -7,8 +7,8 @@ import { uploadToLink } from '../../../../src/client/browser.js';
 import type { FileClient } from '../../../../src/client/client.js';
 import type { VersionOptions } from '../../../../src/names/file/version-options.js';
 import { startRecordingProxy } from '../../../clients/recording-proxy.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
-import { startTeams, type Teams } from '../../../support/teams.js';
+import { startTeams, type Teams } from '../../../support/access/teams.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('upload-options');
 const content = 'Grüße';

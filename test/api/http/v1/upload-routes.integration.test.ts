@@ -1,8 +1,8 @@
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { FileServer, type JsonObject } from '../../../support/file-server.js';
-import { seededRandom } from '../../../support/random.js';
+import { FileServer, type JsonObject } from '../../../support/servers/file-server.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 let server: FileServer;
 beforeAll(async () => {

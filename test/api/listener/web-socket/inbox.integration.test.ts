@@ -11,9 +11,9 @@ import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { mib } from '../../../../src/base/units.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { settle } from '../../../support/settle.js';
-import { testDirectory } from '../../../support/tiers.js';
+import { testDirectory } from '../../../support/servers/tiers.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
+import { settle } from '../../../support/time/settle.js';
 
 async function acceptWebSocket() {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });

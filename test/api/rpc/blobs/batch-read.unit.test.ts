@@ -7,7 +7,7 @@ import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
 import { BatchReadRequestSchema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
-import { MemoryStore } from '../../../support/memory-store.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
 
 it('yields to other calls between the reads of a synchronous store', async () => {
   const store = new MemoryStore();

@@ -5,8 +5,8 @@ import { memoryLimits } from '../../../../src/base/limits/memory.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { collect, freshBlob } from '../../../conformance/wire-blobs.js';
-import { settle } from '../../../support/settle.js';
-import { streamMemory } from '../../../support/stream-memory.js';
+import { streamMemory } from '../../../support/servers/stream-memory.js';
+import { settle } from '../../../support/time/settle.js';
 
 function heldBlob(size: number, read: (range: ByteRange) => Promise<void> = async () => {}) {
   const blob = freshBlob(size);

@@ -6,8 +6,8 @@ import { callLimits } from '../../../../src/base/limits/call.js';
 import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
 import { DigestSchema } from '../../../../src/gen/zako/v1/digest/digest_pb.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
-import { MemoryStore } from '../../../support/memory-store.js';
-import { settle } from '../../../support/settle.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
+import { settle } from '../../../support/time/settle.js';
 
 const never = new AbortController().signal;
 const lookups = new TurnBudget(callLimits.lookupSliceCountMax);

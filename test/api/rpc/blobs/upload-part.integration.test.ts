@@ -5,11 +5,11 @@ import { encodeDigest } from '../../../../src/client/transport/wire.js';
 import { BlobService } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { collect } from '../../../conformance/wire-blobs.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
-import { startTeams, TeamCaller } from '../../../support/teams.js';
-import { startTestServer, startTiers, testDirectory } from '../../../support/tiers.js';
+import { startTeams, TeamCaller } from '../../../support/access/teams.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
+import { startTestServer, startTiers, testDirectory } from '../../../support/servers/tiers.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const content = Buffer.from(seededRandom(1).bytes(1_500_000));
 const size = content.length;

@@ -7,8 +7,8 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MemberService } from '../../../../src/gen/cairn/v1/member_service_pb.js';
 import { allProtocols } from '../../../conformance/wire-protocols.js';
-import { MemoryStore } from '../../../support/memory-store.js';
-import { type Served, serve } from '../../../support/served.js';
+import { type Served, serve } from '../../../support/servers/served.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
 
 let served: Served;
 let session: ClientHttp2Session;

@@ -3,8 +3,8 @@ import { EnvelopeReader } from '../../../../src/api/rpc/call/envelope-reader.js'
 import { messageLimitsOf } from '../../../../src/api/rpc/call/method-rules.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { envelopeOf } from '../../../../src/base/network/envelope.js';
-import { itRandom } from '../../../support/it-random.js';
-import { randomSplit } from '../../../support/random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { randomSplit } from '../../../support/simulation/random.js';
 
 /** All complete messages, with their runs joined. */
 function readAll(reader: EnvelopeReader, messages: { flags: number; runs: Uint8Array[] }[]): void {

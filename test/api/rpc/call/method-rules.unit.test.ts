@@ -5,7 +5,7 @@ import { permissionOfMethod, rulesOf } from '../../../../src/api/rpc/call/method
 import { rpcRoutes } from '../../../../src/api/rpc/call/rpc-service.js';
 import { rpcServices } from '../../../../src/api/rpc/rpc-services.js';
 import { services } from '../../../fuzz/services.js';
-import { testAccounts } from '../../../support/accounts.js';
+import { testAccounts } from '../../../support/access/accounts.js';
 import { testDeps } from '../rpc-server.js';
 
 it('every method has a required permission, and only the expected ones are public', async () => {

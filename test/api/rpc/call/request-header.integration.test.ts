@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { boundedDeadline } from '../../../../src/api/rpc/call/deadline.js';
 import { normalizeHeaders } from '../../../../src/api/rpc/call/request-header.js';
-import { ask } from '../../../support/http-client.js';
-import { MemoryStore } from '../../../support/memory-store.js';
-import { serve } from '../../../support/served.js';
+import { ask } from '../../../support/protocols/http-client.js';
+import { serve } from '../../../support/servers/served.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
 
 it.each([
   { header: 'connect-timeout-ms', value: '60000', want: '60000' },

@@ -3,7 +3,7 @@ import { TransportTokens } from '../../../../src/api/rpc/call/transport-tokens.j
 import { type Clock, systemClock } from '../../../../src/base/clock.js';
 import { accessLimits } from '../../../../src/base/limits/access.js';
 import { systemRandom } from '../../../../src/base/random.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
 
 function setUp() {
   let now = 1_700_000_000_000;

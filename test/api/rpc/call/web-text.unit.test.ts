@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { decodeText, encodeText } from '../../../../src/api/rpc/call/web-text.js';
-import { randomSplit, seededRandom } from '../../../support/random.js';
+import { randomSplit, seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(3);
 const bytes = Buffer.from(random.bytes(1000));

@@ -6,8 +6,8 @@ import { wholeMessages } from '../../../../src/api/rpc/call/whole-messages.js';
 import { callLimits } from '../../../../src/base/limits/call.js';
 import { envelopeOf } from '../../../../src/base/network/envelope.js';
 import { Transport } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { randomSplit, seededRandom } from '../../../support/random.js';
+import { randomSplit, seededRandom } from '../../../support/simulation/random.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const bytesMax = 100_000;
 const stream = { 'content-type': 'application/connect+json' };

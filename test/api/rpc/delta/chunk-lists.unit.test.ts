@@ -6,7 +6,7 @@ import {
 } from '../../../../src/api/rpc/delta/chunk-lists.js';
 import { transferLimits } from '../../../../src/base/limits/transfer.js';
 import { ChunkList, listChunks } from '../../../../src/format/delta/chunk-list.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const bytes = seededRandom(1).bytes(400_000);
 const averageBytes = transferLimits.deltaChunkBytesMin;

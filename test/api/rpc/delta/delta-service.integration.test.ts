@@ -11,11 +11,11 @@ import { defaultChunking } from '../../../../src/format/chunk/chunking.js';
 import { type AssembleRequestSchema, DeltaService } from '../../../../src/gen/cairn/v1/delta_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { allProtocols } from '../../../conformance/wire-protocols.js';
-import { password } from '../../../support/accounts.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { seededRandom } from '../../../support/random.js';
-import { type Served, serve, WatchedStore } from '../../../support/served.js';
-import { all } from '../../../support/trees.js';
+import { password } from '../../../support/access/accounts.js';
+import { all } from '../../../support/content/trees.js';
+import { type Served, serve, WatchedStore } from '../../../support/servers/served.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 import { startRpcServer } from '../rpc-server.js';
 
 type Request = MessageInitShape<typeof AssembleRequestSchema>;

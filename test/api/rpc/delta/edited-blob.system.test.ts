@@ -7,12 +7,12 @@ import { hashHex } from '../../../../src/base/digest.js';
 import { diskSpaceOf } from '../../../../src/base/node/disk-space.js';
 import { mib } from '../../../../src/base/units.js';
 import { connect } from '../../../../src/client/client.js';
-import { startCairnServer } from '../../../support/cairn-process.js';
-import { noise, smallEdits, spliced } from '../../../support/edits.js';
-import { serve } from '../../../support/served.js';
-import { describeWith } from '../../../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../../../support/small-disk.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
+import { noise, smallEdits, spliced } from '../../../support/content/edits.js';
+import { makeSmallDisk, smallDisks } from '../../../support/disk/small-disk.js';
+import { startCairnServer } from '../../../support/processes/cairn-process.js';
+import { describeWith } from '../../../support/runner/shared.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { serve } from '../../../support/servers/served.js';
 
 const size = 48 * mib;
 const directory = suiteDirectory('first-edit');

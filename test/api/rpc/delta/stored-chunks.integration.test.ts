@@ -16,12 +16,12 @@ import { ChunkList } from '../../../../src/format/delta/chunk-list.js';
 import { type AssembleRequestSchema, DeltaService } from '../../../../src/gen/cairn/v1/delta_service_pb.js';
 import { digestBlob, hashBytes } from '../../../../src/lib/blake3/hasher.js';
 import { allProtocols } from '../../../conformance/wire-protocols.js';
-import { runCairn } from '../../../support/cairn-process.js';
-import { noise, randomEdit, smallEdits } from '../../../support/edits.js';
-import { itRandom } from '../../../support/it-random.js';
-import { serve, WatchedStore } from '../../../support/served.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
-import { all } from '../../../support/trees.js';
+import { noise, randomEdit, smallEdits } from '../../../support/content/edits.js';
+import { all } from '../../../support/content/trees.js';
+import { runCairn } from '../../../support/processes/cairn-process.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { serve, WatchedStore } from '../../../support/servers/served.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
 
 type Request = MessageInitShape<typeof AssembleRequestSchema>;
 

@@ -6,9 +6,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { errorCode } from '../../../../src/base/errors.js';
 import { connect } from '../../../../src/client/client.js';
 import type { ServerEvent, WatchOptions } from '../../../../src/client/services/event-client.js';
-import { serve } from '../../../support/served.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
-import { startTeams } from '../../../support/teams.js';
+import { startTeams } from '../../../support/access/teams.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { serve } from '../../../support/servers/served.js';
 
 type Client = ReturnType<typeof connect>;
 

@@ -16,7 +16,7 @@ import {
   Task_Phase,
 } from '../../../../src/gen/cairn/v1/event_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { FileServer } from '../../../support/file-server.js';
+import { FileServer } from '../../../support/servers/file-server.js';
 
 let server: FileServer;
 let transport: ClientTransport;

@@ -5,9 +5,9 @@ import { sendEvent, sendMark, streamEvent } from '../../../../src/api/rpc/events
 import { eventMarkMilliseconds, eventsWithProgress } from '../../../../src/api/rpc/events/events-with-progress.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { type Event, EventSchema } from '../../../../src/gen/cairn/v1/event_service_pb.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { seededRandom } from '../../../support/random.js';
-import { openMemoryKv } from '../../../support/retained.js';
+import { openMemoryKv } from '../../../support/servers/retained.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it('reports progress, so that a client can resume after a long quiet period', async () => {
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];

@@ -8,7 +8,7 @@ import {
   encodeBatchWritten,
 } from '../../../../src/api/rpc/fast-path/batch-write-wire.js';
 import { BatchWriteRequestSchema, BatchWriteResponseSchema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(1);
 /** Strings compare much faster than thousands of bytes. */

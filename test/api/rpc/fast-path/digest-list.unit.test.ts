@@ -2,7 +2,7 @@ import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
 import { DigestList } from '../../../../src/api/rpc/fast-path/digest-list.js';
 import { NegotiateBlobsRequestSchema, NegotiateBlobsResponseSchema } from '../../../../src/gen/zako/v1/cas/cas_pb.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const sizes = [0, 1, 127, 128, 16_383, 16_384, 2 ** 32, 2 ** 53 - 1];

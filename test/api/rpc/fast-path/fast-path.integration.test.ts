@@ -21,9 +21,9 @@ import {
   UploadRequestSchema,
 } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { chunkMessage, freshBlob, metadataMessage } from '../../../conformance/wire-blobs.js';
-import { grpcTrailers } from '../../../support/grpc-trailers.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryStore } from '../../../support/memory-store.js';
+import { grpcTrailers } from '../../../support/protocols/grpc-trailers.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 import { type GivenDeps, startRpcServer } from '../rpc-server.js';
 
 const cleanUps: (() => void | Promise<void>)[] = [];

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { binaryMessage, jsonEnvelope } from '../../../../src/api/rpc/fast-path/json-messages.js';
 import { envelopeOf } from '../../../../src/base/network/envelope.js';
 import { BatchReadResponseSchema as schema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const bytes = Buffer.from(random.bytes(1000));

@@ -28,7 +28,7 @@ import { NegotiateBlobsRequestSchema } from '../../../../src/gen/zako/v1/cas/cas
 import { DownloadRequestSchema, UploadRequestSchema } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { compress } from '../../../../src/lib/zstd/zstd.js';
 import { chunkMessage, metadataMessage, namedBlob, type TestBlob } from '../../../conformance/wire-blobs.js';
-import { randomSplit, type SeededRandom } from '../../../support/random.js';
+import { randomSplit, type SeededRandom } from '../../../support/simulation/random.js';
 import type { RawCall } from './raw-call.js';
 
 export interface RandomCall extends Omit<RawCall, 'headers'> {

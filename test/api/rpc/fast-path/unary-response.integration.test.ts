@@ -11,8 +11,8 @@ import { callLimits } from '../../../../src/base/limits/call.js';
 import { connectionLimits } from '../../../../src/base/limits/connection.js';
 import { KvState } from '../../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryRowDb } from '../../../support/memory-row-db.js';
+import { MemoryRowDb } from '../../../support/metadata/memory-row-db.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 import { type GivenDeps, startRpcServer } from '../rpc-server.js';
 
 const path = '/cairn.v1.BlobService/FindMissing';

@@ -4,7 +4,7 @@ import { BatchBuffers } from '../../../../src/api/flow/batch-buffers.js';
 import { abortWhenSuspended, drainedUploadPauseMilliseconds } from '../../../../src/api/rpc/fast-path/upload.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { gatewayLimits } from '../../../../src/base/limits/gateway.js';
-import { ManualClock } from '../../../support/manual-clock.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it("ends another node's upload only if the replica drains, and waits for the sender", () => {
   const memory = { clock: new ManualClock(), budget: new ByteBudget(0) };

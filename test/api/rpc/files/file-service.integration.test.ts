@@ -9,8 +9,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { FileService } from '../../../../src/gen/cairn/v1/file_service_pb.js';
 import { hashBytes } from '../../../../src/lib/blake3/hasher.js';
 import { collect } from '../../../conformance/wire-blobs.js';
-import { seededRandom } from '../../../support/random.js';
-import { everything, startTeams, type Teams } from '../../../support/teams.js';
+import { everything, startTeams, type Teams } from '../../../support/access/teams.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const large = Buffer.from(seededRandom(1).bytes(1_300_000));
 const [one, two] = [Buffer.from('one'), Buffer.from('two')];

@@ -12,7 +12,7 @@ import { ContentAddressableStorage } from '../../../../src/gen/zako/v1/cas/cas_p
 import { Transport } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, freshBlob, type TestBlob, uploadMessages } from '../../../conformance/wire-blobs.js';
 import { mainProtocols as protocols } from '../../../conformance/wire-protocols.js';
-import { basic, password, type TestAccounts, testAccounts } from '../../../support/accounts.js';
+import { basic, password, type TestAccounts, testAccounts } from '../../../support/access/accounts.js';
 import { type RpcServer, startRpcServer } from '../rpc-server.js';
 
 const codeOf = (call: Promise<unknown>) =>

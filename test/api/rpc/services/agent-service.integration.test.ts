@@ -12,8 +12,8 @@ import { AgentService } from '../../../../src/gen/cairn/v1/agent_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import type { NodeKeyRecords } from '../../../../src/store/replicated/key-records/node-key-records.js';
-import { openStoreIn, withDirectory } from '../../../support/local-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../../support/stores/local-store.js';
 import { startRpcServer } from '../rpc-server.js';
 
 const random = seededRandom(5);

@@ -7,7 +7,7 @@ import { type ClientTransport, openNodeTransport } from '../../../../src/client/
 import { MemberCluster } from '../../../../src/cluster/member-cluster.js';
 import { NothingToMove } from '../../../../src/cluster/rebalancing.js';
 import { ClusterService, NodeOrder, NodeRole, NodeStatus } from '../../../../src/gen/cairn/v1/cluster_service_pb.js';
-import { SimulatedCluster, type SimulatedNode } from '../../../support/cluster-nodes.js';
+import { SimulatedCluster, type SimulatedNode } from '../../../support/cluster/cluster-nodes.js';
 import { type RpcServer, startRpcServer } from '../rpc-server.js';
 
 let cluster: SimulatedCluster;

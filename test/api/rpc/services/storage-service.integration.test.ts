@@ -5,7 +5,7 @@ import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { BlockService } from '../../../../src/gen/cairn/v1/block_service_pb.js';
 import { StorageService } from '../../../../src/gen/hugo/v1/storage/storage_pb.js';
-import { type Served, serve, WatchedStore } from '../../../support/served.js';
+import { type Served, serve, WatchedStore } from '../../../support/servers/served.js';
 import { bytesOf, storageSuite } from './storage-suite.js';
 
 let served: Served;

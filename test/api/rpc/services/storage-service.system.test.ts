@@ -8,9 +8,9 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { afterAll, beforeAll } from 'vitest';
 import type { StorageService } from '../../../../src/gen/hugo/v1/storage/storage_pb.js';
-import { projectRoot } from '../../../support/project-root.js';
-import { type Served, serve, WatchedStore } from '../../../support/served.js';
-import { describeShared } from '../../../support/shared.js';
+import { projectRoot } from '../../../support/runner/project-root.js';
+import { describeShared } from '../../../support/runner/shared.js';
+import { type Served, serve, WatchedStore } from '../../../support/servers/served.js';
 import { storageSuite } from './storage-suite.js';
 
 let served: Served;

@@ -9,8 +9,8 @@ import type { FollowedRecord, StreamClient } from '../../../../src/client/servic
 import { EventKind, EventService, StreamEvent_Type } from '../../../../src/gen/cairn/v1/event_service_pb.js';
 import { StreamRecord_Type as RecordType, StreamService } from '../../../../src/gen/cairn/v1/stream_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { startCuttingProxy } from '../../../support/cutting-proxy.js';
-import { type Served, serve, WatchedStore } from '../../../support/served.js';
+import { startCuttingProxy } from '../../../support/network/cutting-proxy.js';
+import { type Served, serve, WatchedStore } from '../../../support/servers/served.js';
 
 let served: Served;
 beforeAll(async () => {

@@ -7,7 +7,7 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { callLimits } from '../../../../src/base/limits/call.js';
 import { buildTree } from '../../../../src/format/tree/build-tree.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { projectItems } from '../../../support/trees.js';
+import { projectItems } from '../../../support/content/trees.js';
 import { useRpcServer } from '../rpc-clients.js';
 import { WatchedStore } from '../watched-store.js';
 

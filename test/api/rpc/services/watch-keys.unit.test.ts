@@ -5,8 +5,8 @@ import { errorCode } from '../../../../src/base/errors.js';
 import { WatchKeysRequestSchema } from '../../../../src/gen/cairn/v1/meta_service_pb.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { putOne } from '../../../conformance/kv-kit.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { openMemoryKv } from '../../../support/retained.js';
+import { openMemoryKv } from '../../../support/servers/retained.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it('reports the progress of a quiet watch, so that a client can resume', async () => {
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];

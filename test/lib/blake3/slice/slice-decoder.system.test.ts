@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { describeShared } from '../../../support/shared.js';
-import { openSlice, parentsOf, sliceOf } from '../../../support/slices.js';
+import { openSlice, parentsOf, sliceOf } from '../../../support/content/slices.js';
+import { describeShared } from '../../../support/runner/shared.js';
 
 interface Vectors {
   readonly encode: readonly { readonly input_len: number; readonly encoded_blake3: string }[];

@@ -3,9 +3,9 @@
 import { describe, expect, it } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { itRandom } from '../../../support/it-random.js';
-import { randomSplit } from '../../../support/random.js';
-import { openSlice, sliceOf } from '../../../support/slices.js';
+import { openSlice, sliceOf } from '../../../support/content/slices.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { randomSplit } from '../../../support/simulation/random.js';
 import { knownInput } from '../known-vectors.js';
 import { plainSlice } from './plain-tree.js';
 

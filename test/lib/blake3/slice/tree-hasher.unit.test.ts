@@ -4,8 +4,8 @@ import { allParentsBytes } from '../../../../src/lib/blake3/slice/compute-parent
 import { groupBytes } from '../../../../src/lib/blake3/slice/slice-walk.js';
 import { parentBytes, SubtreeHasher } from '../../../../src/lib/blake3/slice/subtree-hasher.js';
 import { TreeHasher } from '../../../../src/lib/blake3/slice/tree-hasher.js';
-import { seededRandom } from '../../../support/random.js';
-import { parentsOf } from '../../../support/slices.js';
+import { parentsOf } from '../../../support/content/slices.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const aroundGroups = (...counts: number[]) =>
   counts.flatMap((count) => [-1, 0, 1].map((by) => count * groupBytes + by));

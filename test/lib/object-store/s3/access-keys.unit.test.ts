@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { type AccessKeys, RenewedKeys } from '../../../../src/lib/object-store/s3/access-keys.js';
-import { ManualClock } from '../../../support/manual-clock.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const minute = 60_000;
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FailedAttempt, withRetries } from '../../../../src/lib/object-store/s3/attempts.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it.each([
   { name: 'a silent server', transfer: 0, grace: 0, want: [4000, 8000, 8000] },

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FailedAttempt } from '../../../../src/lib/object-store/s3/attempts.js';
 import { ConnectionPool } from '../../../../src/lib/object-store/s3/connection-pool.js';
-import { ManualClock } from '../../../support/manual-clock.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it.each([
   { name: 'waits behind slow requests', fails: () => false, want: 10 },

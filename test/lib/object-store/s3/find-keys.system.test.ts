@@ -10,14 +10,14 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { openObjectStore } from '../../../../src/lib/object-store/open-object-store.js';
 import { objectStoreEnvironment } from '../../../../src/server/backend/open-bucket.js';
-import { runCairn } from '../../../support/cairn-process.js';
-import { useAuthority } from '../../../support/certificates.js';
+import { useAuthority } from '../../../support/network/certificates.js';
+import { runCairn } from '../../../support/processes/cairn-process.js';
 import {
   type ScriptedResponse,
   type ScriptedServer,
   type SeenRequest,
   startScriptedServer,
-} from '../../../support/scripted-server.js';
+} from '../../../support/servers/scripted-server.js';
 
 type Texts = Readonly<Record<string, string>>;
 

@@ -8,13 +8,13 @@ import { afterAll, beforeAll, expect } from 'vitest';
 import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
 import { BodySenders, type BodyService, bodyService } from '../../../../src/server/threads/body-senders.js';
 import { Channel } from '../../../../src/server/threads/channel.js';
-import { startFaultyProxy } from '../../../support/faulty-proxy.js';
-import { itRandom } from '../../../support/it-random.js';
-import { objectStores } from '../../../support/object-stores.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
-import type { Seaweed } from '../../../support/seaweedfs.js';
-import { describeWith } from '../../../support/shared.js';
-import { testDirectory } from '../../../support/tiers.js';
+import { objectStores } from '../../../support/bucket/object-stores.js';
+import type { Seaweed } from '../../../support/bucket/seaweedfs.js';
+import { startFaultyProxy } from '../../../support/network/faulty-proxy.js';
+import { describeWith } from '../../../support/runner/shared.js';
+import { testDirectory } from '../../../support/servers/tiers.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
 
 const mib = 1024 * 1024;
 

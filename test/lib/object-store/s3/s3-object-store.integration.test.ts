@@ -11,13 +11,13 @@ import type { ObjectStore } from '../../../../src/lib/object-store/object-store.
 import { type AccessKeys, RenewedKeys } from '../../../../src/lib/object-store/s3/access-keys.js';
 import { bucketAddress } from '../../../../src/lib/object-store/s3/bucket-address.js';
 import { S3ObjectStore } from '../../../../src/lib/object-store/s3/s3-object-store.js';
-import { ManualClock } from '../../../support/manual-clock.js';
 import {
   type Script,
   type ScriptedResponse,
   type ScriptedServer,
   startScriptedServer,
-} from '../../../support/scripted-server.js';
+} from '../../../support/servers/scripted-server.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const mib = 1024 * 1024;
 const keys: AccessKeys = { accessKeyId: 'AKID', secretAccessKey: 'very-secret' };

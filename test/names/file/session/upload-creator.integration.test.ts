@@ -19,13 +19,13 @@ import { type CreateUploadOptions, UploadSessions } from '../../../../src/names/
 import type { UploadInfo } from '../../../../src/names/file/upload-rows.js';
 import { NameQuotas } from '../../../../src/names/namespace/name-quotas.js';
 import { countNamedBytes } from '../../../../src/names/namespace/named-bytes.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryStaging } from '../../../support/memory-staging.js';
-import { MemoryStore } from '../../../support/memory-store.js';
-import { noWriteHooks } from '../../../support/no-hooks.js';
-import { seededRandom } from '../../../support/random.js';
-import { suiteDirectory } from '../../../support/suite-directory.js';
-import { withoutDeletions } from '../../../support/without-deletions.js';
+import { suiteDirectory } from '../../../support/runner/suite-directory.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { MemoryStaging } from '../../../support/stores/memory-staging.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
+import { noWriteHooks } from '../../../support/stores/no-hooks.js';
+import { withoutDeletions } from '../../../support/stores/without-deletions.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const directory = suiteDirectory('upload-creator');
 let count = 0;

@@ -9,13 +9,13 @@ import { putUpload } from '../../../../src/names/file/session/upload-writer.js';
 import { slicesOf } from '../../../../src/names/file/upload-file.js';
 import { type UploadRow, uploadKeys } from '../../../../src/names/file/upload-rows.js';
 import { countNamedBytes } from '../../../../src/names/namespace/named-bytes.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryStaging } from '../../../support/memory-staging.js';
-import { MemoryStore } from '../../../support/memory-store.js';
-import { noWriteHooks } from '../../../support/no-hooks.js';
-import { seededRandom } from '../../../support/random.js';
-import { testDirectory } from '../../../support/tiers.js';
-import { withoutDeletions } from '../../../support/without-deletions.js';
+import { testDirectory } from '../../../support/servers/tiers.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { MemoryStaging } from '../../../support/stores/memory-staging.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
+import { noWriteHooks } from '../../../support/stores/no-hooks.js';
+import { withoutDeletions } from '../../../support/stores/without-deletions.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 async function start() {
   const kv = await LevelKv.open({ directory: await testDirectory(), nodeId: 'test' });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
 import { UploadLeases } from '../../../../src/names/file/session/upload-leases.js';
-import { ManualClock } from '../../../support/manual-clock.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it('delivers an interrupt that arrived before the callback was registered', async () => {
   const leases = new UploadLeases(new ManualClock());

@@ -20,16 +20,16 @@ import {
   uploadStartupGraceMilliseconds,
 } from '../../../../src/names/file/session/upload-sessions.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
-import { bytesOf, streamOf } from '../../../support/file-service.js';
-import { itRandom } from '../../../support/it-random.js';
-import { withDirectory } from '../../../support/local-store.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryStaging } from '../../../support/memory-staging.js';
-import { MemoryStore } from '../../../support/memory-store.js';
-import { noWriteHooks } from '../../../support/no-hooks.js';
-import { randomSplit, seededRandom } from '../../../support/random.js';
-import { tasksOn } from '../../../support/tasks.js';
-import { withoutDeletions } from '../../../support/without-deletions.js';
+import { bytesOf, streamOf } from '../../../support/servers/file-service.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { randomSplit, seededRandom } from '../../../support/simulation/random.js';
+import { withDirectory } from '../../../support/stores/local-store.js';
+import { MemoryStaging } from '../../../support/stores/memory-staging.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
+import { noWriteHooks } from '../../../support/stores/no-hooks.js';
+import { withoutDeletions } from '../../../support/stores/without-deletions.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
+import { tasksOn } from '../../../support/time/tasks.js';
 
 const small: Chunking = { kind: 'fastcdc', averageBytes: 1024 };
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { type BlobUse, noUse } from '../../../../src/store/bucket/delete/blob-use.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
+import { BucketNodes } from '../../../support/bucket/bucket-nodes.js';
 
 it('hands leases over to the other nodes, except from a node without clients', async () => {
   const nodes = await BucketNodes.open();

@@ -7,8 +7,8 @@ import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { replacedPrefix } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
-import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { seededRandom } from '../../../support/random.js';
+import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const keepDeletedSeconds = 120;
 const keeping = { keepDeletedSeconds, maintenanceIntervalMilliseconds: 1000 };

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { type BlobHash, hashesEqual } from '../../../../src/base/digest.js';
 import { type BlobUse, noUse } from '../../../../src/store/bucket/delete/blob-use.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { BucketNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 it('evicts only standalone blobs that no client of any node has used', async () => {
   const nodes = await BucketNodes.open();

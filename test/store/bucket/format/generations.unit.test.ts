@@ -1,11 +1,11 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
 import { Generations } from '../../../../src/store/bucket/format/generations.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { MemoryRowDb } from '../../../support/memory-row-db.js';
-import { seededRandom } from '../../../support/random.js';
-import { openMemoryKv } from '../../../support/retained.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { MemoryRowDb } from '../../../support/metadata/memory-row-db.js';
+import { openMemoryKv } from '../../../support/servers/retained.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 async function advance(generations: Generations, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await generations.store((await generations.record(await generations.compare()))!);

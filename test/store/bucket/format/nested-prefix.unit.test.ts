@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
 import { refuseNestedPrefix } from '../../../../src/store/bucket/format/nested-prefix.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
 
 const query = '?endpoint=http://127.0.0.1:9000/log';
 const stores = [`s3://one/cairn${query}`, `s3://two${query}`, `s3://two/log/existing${query}`];

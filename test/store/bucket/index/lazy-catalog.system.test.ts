@@ -17,12 +17,12 @@ import {
   readWhole,
   smallRunSizes as runSizes,
   withTurningNodes,
-} from '../../../support/bucket-nodes.js';
-import { blobItem } from '../../../support/fill-bucket.js';
-import { itRandom, roundsFor } from '../../../support/it-random.js';
-import { MemoryIndex } from '../../../support/memory-index.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
+} from '../../../support/bucket/bucket-nodes.js';
+import { blobItem } from '../../../support/bucket/fill-bucket.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { itRandom, roundsFor } from '../../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
+import { MemoryIndex } from '../../../support/stores/memory-index.js';
 
 const eager = { runSizes, maintenanceIntervalMilliseconds: 200 };
 

@@ -20,11 +20,11 @@ import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintena
 import type { BucketStoreOptions } from '../../../../src/store/bucket/open-bucket-store.js';
 import { blobRecordBytes, encodeKeyRecord } from '../../../../src/store/cas/rows/blob-records.js';
 import { levelIndexHome } from '../../../../src/store/cas/rows/level-index.js';
-import { BucketNodes, smallRunSizes, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { CountedReads } from '../../../support/counted-reads.js';
-import { blobItem } from '../../../support/fill-bucket.js';
-import { MemoryRowDb } from '../../../support/memory-row-db.js';
-import { TurnClock } from '../../../support/turn-clock.js';
+import { BucketNodes, smallRunSizes, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { CountedReads } from '../../../support/bucket/counted-reads.js';
+import { blobItem } from '../../../support/bucket/fill-bucket.js';
+import { MemoryRowDb } from '../../../support/metadata/memory-row-db.js';
+import { TurnClock } from '../../../support/time/turn-clock.js';
 
 let nodes: BucketNodes;
 let directory: string;

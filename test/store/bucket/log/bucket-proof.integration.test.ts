@@ -10,9 +10,9 @@ import { otherBucketCheck } from '../../../../src/server/health/watched-bucket.j
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { challengeKey, keptKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { bucketSilenceMilliseconds } from '../../../../src/store/bucket/log/heartbeat.js';
-import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const refused = { code: 'failed_precondition', message: expect.stringContaining('stop all servers, copy') };

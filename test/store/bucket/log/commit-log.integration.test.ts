@@ -5,10 +5,10 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { KeyRange, KvStore, WatchBatch, WatchOptions } from '../../../../src/meta/kv.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
-import { blobItem } from '../../../support/fill-bucket.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { BucketNodes } from '../../../support/bucket/bucket-nodes.js';
+import { blobItem } from '../../../support/bucket/fill-bucket.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 /** Temporarily reports certain objects as missing when their tables of contents are read. */
 class ForgetfulObjects extends MemoryObjectStore {

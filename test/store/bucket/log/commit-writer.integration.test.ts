@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
-import { withTurningNodes } from '../../../support/bucket-nodes.js';
-import { seededRandom } from '../../../support/random.js';
+import { withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const maintenanceIntervalMilliseconds = 3_600_000;
 

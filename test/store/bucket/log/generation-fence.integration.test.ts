@@ -14,11 +14,11 @@ import { bucketProbePollMilliseconds } from '../../../../src/store/bucket/log/ge
 import { bucketSilenceMilliseconds } from '../../../../src/store/bucket/log/heartbeat.js';
 import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 import { bucketFirstOrphanScanMilliseconds } from '../../../../src/store/bucket/maintenance/session-maintenance.js';
-import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { MemoryRowDb } from '../../../support/memory-row-db.js';
-import { seededRandom } from '../../../support/random.js';
-import { openMemoryKv } from '../../../support/retained.js';
+import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { MemoryRowDb } from '../../../support/metadata/memory-row-db.js';
+import { openMemoryKv } from '../../../support/servers/retained.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const maintained = { maintenanceIntervalMilliseconds: 1000 };
 const random = seededRandom(1);

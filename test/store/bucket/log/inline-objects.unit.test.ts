@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { encodeObjectRow, objectKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { InlineObjects } from '../../../../src/store/bucket/log/inline-objects.js';
 import { OpenReads } from '../../../../src/store/bucket/log/open-reads.js';
-import { openMemoryKv } from '../../../support/retained.js';
+import { openMemoryKv } from '../../../support/servers/retained.js';
 
 it('holds the read watermark during an upload, so that a replaced object is deleted only afterwards', async () => {
   const [name, kv] = ['log/session/1', await openMemoryKv()];

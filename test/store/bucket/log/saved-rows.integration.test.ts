@@ -2,12 +2,12 @@ import { expect, it } from 'vitest';
 import type { ByteRange } from '../../../../src/base/range.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import type { IndexHome } from '../../../../src/store/cas/rows/index-db.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
-import { FaultFileSystem } from '../../../support/fault-file-system.js';
-import { MemoryIndex } from '../../../support/memory-index.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
-import { TurnClock } from '../../../support/turn-clock.js';
+import { BucketNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { MemoryIndex } from '../../../support/stores/memory-index.js';
+import { TurnClock } from '../../../support/time/turn-clock.js';
 
 class CountingObjects extends MemoryObjectStore {
   reads = 0;

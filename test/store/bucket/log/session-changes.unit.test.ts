@@ -6,9 +6,9 @@ import { textKey } from '../../../../src/meta/keys.js';
 import { encodeNumber, lastChangeKey, sessionKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../../src/store/bucket/log/heartbeat.js';
 import { SessionChanges } from '../../../../src/store/bucket/log/session-changes.js';
-import { seededRandom } from '../../../support/random.js';
-import { openMemoryKv } from '../../../support/retained.js';
-import { TurnClock } from '../../../support/turn-clock.js';
+import { openMemoryKv } from '../../../support/servers/retained.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { TurnClock } from '../../../support/time/turn-clock.js';
 
 it('fails each queued change at its own deadline while the metadata is unavailable', async () => {
   const clock = new TurnClock(100);

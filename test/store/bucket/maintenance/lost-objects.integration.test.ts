@@ -8,9 +8,9 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { logName } from '../../../../src/store/bucket/format/log-names.js';
 import { bucketFirstOrphanScanMilliseconds } from '../../../../src/store/bucket/maintenance/session-maintenance.js';
 import { packedBlobRecord } from '../../../../src/store/cas/rows/blob-records.js';
-import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const maintained = { maintenanceIntervalMilliseconds: 1000, cacheBytesMax: 0 };
 const random = seededRandom(1);

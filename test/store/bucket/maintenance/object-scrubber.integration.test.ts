@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { BlobHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { BucketNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 it('finds damaged blobs, which then count as missing', async () => {
   const nodes = await BucketNodes.open();

@@ -4,9 +4,9 @@ import type { Digest } from '../../../../src/base/digest.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import type { BlobStore } from '../../../../src/base/store/blob-store.js';
 import { bucketFirstOrphanScanMilliseconds } from '../../../../src/store/bucket/maintenance/session-maintenance.js';
-import { type BucketNodes, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { blobItem } from '../../../support/fill-bucket.js';
-import { seededRandom } from '../../../support/random.js';
+import { type BucketNodes, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { blobItem } from '../../../support/bucket/fill-bucket.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const [small, large, unknown] = [100, 2 * bucketLimits.sharedObjectBlobBytesMax, 200].map((size) =>

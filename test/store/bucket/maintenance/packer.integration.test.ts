@@ -7,11 +7,11 @@ import { ObjectRows } from '../../../../src/store/bucket/log/object-rows.js';
 import { bucketPackObjectsCountMin, PackQueues } from '../../../../src/store/bucket/maintenance/pack-queues.js';
 import { ObjectCache } from '../../../../src/store/bucket/read-cache/object-cache.js';
 import { encodeKeyRecord } from '../../../../src/store/cas/rows/blob-records.js';
-import { BucketNodes, readWhole, smallRunSizes, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { blobItem } from '../../../support/fill-bucket.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { BucketNodes, readWhole, smallRunSizes, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { blobItem } from '../../../support/bucket/fill-bucket.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const deletion = (hash: BlobHash): LogItem => ({ entry: { kind: 'deleted', hash } });
 

@@ -4,13 +4,13 @@ import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import type { Digest } from '../../../../src/base/digest.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
-import { BucketNodes, readWhole } from '../../../support/bucket-nodes.js';
-import { FaultFileSystem } from '../../../support/fault-file-system.js';
-import { FaultyObjectStore } from '../../../support/faulty-object-store.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
-import { TurnClock } from '../../../support/turn-clock.js';
+import { BucketNodes, readWhole } from '../../../support/bucket/bucket-nodes.js';
+import { FaultyObjectStore } from '../../../support/bucket/faulty-object-store.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { TurnClock } from '../../../support/time/turn-clock.js';
 
 const [blobBytes, liveCount] = [5000, 3000];
 const noFaults = {

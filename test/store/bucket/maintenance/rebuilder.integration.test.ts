@@ -9,10 +9,10 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
 import { commitLogPrefix, nameAfter } from '../../../../src/store/bucket/format/commit-log-rows.js';
-import { readBytes, storeChunks } from '../../../support/bucket-chunks.js';
-import { withTurningNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
+import { readBytes, storeChunks } from '../../../support/bucket/bucket-chunks.js';
+import { withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
 
 class Ledger {
   readonly there = new Map<string, Uint8Array>();

@@ -6,9 +6,9 @@ import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { taskLimits } from '../../../../src/base/limits/task.js';
 import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
 import { bucketPackObjectsCountMin } from '../../../../src/store/bucket/maintenance/pack-queues.js';
-import { type BucketNodes, withTurningNodes } from '../../../support/bucket-nodes.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { type BucketNodes, withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const random = seededRandom(1);
 const small = random.bytes(200);

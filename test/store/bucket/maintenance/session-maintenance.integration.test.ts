@@ -4,10 +4,10 @@ import { sleep } from '../../../../src/base/clock.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { largeFolder } from '../../../../src/store/bucket/format/large-object.js';
 import { bucketPackReadsConcurrencyMax } from '../../../../src/store/bucket/maintenance/pack-writer.js';
-import { withTurningNodes } from '../../../support/bucket-nodes.js';
-import { blobItem } from '../../../support/fill-bucket.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { tasksOn } from '../../../support/tasks.js';
+import { withTurningNodes } from '../../../support/bucket/bucket-nodes.js';
+import { blobItem } from '../../../support/bucket/fill-bucket.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { tasksOn } from '../../../support/time/tasks.js';
 
 it('frees the space of a deleted blob while the packer waits for its concurrent reads', () =>
   withTurningNodes(async (nodes, clock) => {

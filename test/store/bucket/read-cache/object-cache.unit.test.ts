@@ -5,9 +5,9 @@ import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import type { OpenFile } from '../../../../src/lib/log/file-system.js';
 import { ObjectCache } from '../../../../src/store/bucket/read-cache/object-cache.js';
-import { FaultFileSystem } from '../../../support/fault-file-system.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const page = bucketLimits.cachePageBytes;
 let cache: ObjectCache;

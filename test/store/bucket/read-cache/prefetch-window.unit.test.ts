@@ -11,8 +11,8 @@ import {
   prefetchSpansCount,
   prefetchWindowBytes,
 } from '../../../../src/store/bucket/read-cache/prefetch-window.js';
-import { FaultFileSystem } from '../../../support/fault-file-system.js';
-import { ManualClock } from '../../../support/manual-clock.js';
+import { FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const mib = 2 ** 20;
 const objectBytes = 1024 * mib;

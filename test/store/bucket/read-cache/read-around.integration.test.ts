@@ -3,10 +3,10 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { concurrently } from '../../../../src/base/async/concurrently.js';
 import type { Digest } from '../../../../src/base/digest.js';
-import { BucketNodes, readWhole } from '../../../support/bucket-nodes.js';
-import { bucketWorker } from '../../../support/bucket-worker.js';
-import { CountedReads } from '../../../support/counted-reads.js';
-import { seededRandom } from '../../../support/random.js';
+import { BucketNodes, readWhole } from '../../../support/bucket/bucket-nodes.js';
+import { bucketWorker } from '../../../support/bucket/bucket-worker.js';
+import { CountedReads } from '../../../support/bucket/counted-reads.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const blobBytes = 5000;
 const maintenanceIntervalMilliseconds = 3_600_000;

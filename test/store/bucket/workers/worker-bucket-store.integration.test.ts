@@ -5,11 +5,11 @@ import { deferred } from '../../../../src/base/async/deferred.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { endOfSession } from '../../../../src/store/bucket/log/heartbeat.js';
-import { convertToChunks, noPause, readBytes } from '../../../support/bucket-chunks.js';
-import { BucketNodes } from '../../../support/bucket-nodes.js';
-import { bucketWorker } from '../../../support/bucket-worker.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { convertToChunks, noPause, readBytes } from '../../../support/bucket/bucket-chunks.js';
+import { BucketNodes } from '../../../support/bucket/bucket-nodes.js';
+import { bucketWorker } from '../../../support/bucket/bucket-worker.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const small = Buffer.from(seededRandom(1).bytes(1000));
 const large = Buffer.from(seededRandom(2).bytes(3 << 20));

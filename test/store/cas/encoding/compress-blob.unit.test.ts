@@ -5,8 +5,8 @@ import type { ByteRange } from '../../../../src/base/range.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { decompress } from '../../../../src/lib/zstd/zstd.js';
 import { compressBlob } from '../../../../src/store/cas/encoding/compress-blob.js';
-import { compressibleBytes, noPause } from '../../../support/converted-blobs.js';
-import { seededRandom } from '../../../support/random.js';
+import { compressibleBytes, noPause } from '../../../support/content/converted-blobs.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const { blockBytes } = storeLimits;
 

@@ -7,7 +7,7 @@ import type { ByteRange } from '../../../../src/base/range.js';
 import type { RecordReader } from '../../../../src/lib/log/record-reader.js';
 import { FrameTable } from '../../../../src/store/cas/encoding/frame-table.js';
 import { FileFrames, framePageBlocks } from '../../../../src/store/cas/encoding/stored-frames.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const blocksCount = 2 * framePageBlocks + 100;
 const readBlocksMax = storeLimits.readBytesMax / storeLimits.blockBytes + 1;

@@ -6,9 +6,9 @@ import { errorCode } from '../../../../src/base/errors.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import type { ByteRange } from '../../../../src/base/range.js';
 import { blockPieceBytes, ChecksumPage } from '../../../../src/store/cas/files/checksum-page.js';
-import { checksumTable } from '../../../support/checksum-table.js';
-import { itRandom } from '../../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
+import { checksumTable } from '../../../support/content/checksum-table.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
 
 const { blockBytes } = storeLimits;
 const size = 5 * blockBytes + 1000;

@@ -19,9 +19,9 @@ import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import type { SharedChange } from '../../../../src/store/cas/main-thread-store.js';
 import { SharedStore } from '../../../../src/store/cas/shared-store.js';
 import { codeOf } from '../../../conformance/blob-store-kit.js';
-import { openStoreIn, withDirectory } from '../../../support/local-store.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../../support/stores/local-store.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const { blockBytes } = storeLimits;
 const size = 6 * blockBytes + 10;

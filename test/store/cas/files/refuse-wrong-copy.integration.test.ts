@@ -4,13 +4,13 @@ import { expect, it, onTestFinished } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { flipInLog } from '../../../support/damage-blobs.js';
-import { openStoreIn } from '../../../support/local-store.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
-import { MemoryObjectStore } from '../../../support/memory-object-store.js';
-import { seededRandom } from '../../../support/random.js';
-import { startTestServer, testDirectory } from '../../../support/tiers.js';
-import { expectUnreadable, rightBytes, scrubWhole, storeWrongBlob } from '../../../support/wrong-blob.js';
+import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
+import { flipInLog } from '../../../support/disk/damage-blobs.js';
+import { expectUnreadable, rightBytes, scrubWhole, storeWrongBlob } from '../../../support/disk/wrong-blob.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
+import { startTestServer, testDirectory } from '../../../support/servers/tiers.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { openStoreIn } from '../../../support/stores/local-store.js';
 
 it.each(['disk', 'bucket'])('serves no part of a blob with a wrong manifest on a %s, until an upload', async (kind) => {
   const [data, objects] = [await testDirectory(), new Map<string, Uint8Array>()];

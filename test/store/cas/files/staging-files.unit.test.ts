@@ -3,8 +3,8 @@
 import { describe, expect, it } from 'vitest';
 import type { StagingArea } from '../../../../src/base/store/staging.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
-import { FaultFileSystem } from '../../../support/fault-file-system.js';
-import { MemoryStaging } from '../../../support/memory-staging.js';
+import { FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { MemoryStaging } from '../../../support/stores/memory-staging.js';
 
 const areas: readonly { name: string; create: () => Promise<StagingArea> }[] = [
   { name: 'files', create: () => StagingFiles.open(new FaultFileSystem(), '/staging') },

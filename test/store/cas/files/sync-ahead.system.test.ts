@@ -4,8 +4,8 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { syncAheadBytes } from '../../../../src/store/cas/files/sync-ahead.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import { type Disk, emptyDisk } from '../../../fault/machine.js';
-import type { Operation } from '../../../support/fault-file-system.js';
-import { openStoreIn } from '../../../support/local-store.js';
+import type { Operation } from '../../../support/disk/fault-file-system.js';
+import { openStoreIn } from '../../../support/stores/local-store.js';
 
 const mib = 1024 * 1024;
 const pieces = (2.5 * syncAheadBytes) / mib;

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import type { OpenFile } from '../../../../src/lib/log/file-system.js';
 import { TemporaryFiles } from '../../../../src/store/cas/files/temporary-files.js';
-import { FaultFileSystem } from '../../../support/fault-file-system.js';
-import { seededRandom } from '../../../support/random.js';
+import { FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 it('removes a file whose close fails, and reports the error', async () => {
   const fs = new FaultFileSystem();

@@ -8,8 +8,8 @@ import { storeLimits } from '../../../../src/base/limits/store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import { LevelIndex } from '../../../../src/store/cas/rows/level-index.js';
-import { openStoreIn, withDirectory } from '../../../support/local-store.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../../support/stores/local-store.js';
 
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
 const keyOf = (name: string) => digestBlob(Buffer.from(`key of ${name}`)).hash;

@@ -14,12 +14,12 @@ import {
   outboardFreeBytesMin,
   outboardScanMilliseconds,
 } from '../../../../src/store/cas/outboards/outboard-scanner.js';
-import { openStoreIn } from '../../../support/local-store.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { parentsOf } from '../../../support/slices.js';
-import { tasksOn } from '../../../support/tasks.js';
-import { testDirectory } from '../../../support/tiers.js';
+import { parentsOf } from '../../../support/content/slices.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
+import { testDirectory } from '../../../support/servers/tiers.js';
+import { openStoreIn } from '../../../support/stores/local-store.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
+import { tasksOn } from '../../../support/time/tasks.js';
 
 const large = new Uint8Array(1_200_000);
 const namesOf = (...blobs: Digest[]) => blobs.map(({ hash }) => hashHex(hash)).sort();

@@ -6,8 +6,8 @@ import {
   OutboardSweeper,
   remoteOutboardsDiskFractionMax,
 } from '../../../../src/store/cas/outboards/outboard-sweeper.js';
-import { FaultFileSystem } from '../../../support/fault-file-system.js';
-import { MemoryStore } from '../../../support/memory-store.js';
+import { FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
 
 const task = { pacer: () => async () => {}, progress() {}, signal: new AbortController().signal };
 

@@ -16,10 +16,10 @@ import {
   idleOutboardsCountMax,
   Outboards,
 } from '../../../../src/store/cas/outboards/outboards.js';
-import { openStoreIn, withDirectory } from '../../../support/local-store.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { seededRandom } from '../../../support/random.js';
-import { sliceOf } from '../../../support/slices.js';
+import { sliceOf } from '../../../support/content/slices.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../../support/stores/local-store.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const clock = new ManualClock();
 const blob = seededRandom(3).bytes(2 * 2 ** 20 + 5);

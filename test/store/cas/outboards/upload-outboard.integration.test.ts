@@ -10,12 +10,12 @@ import { SubtreeHasher } from '../../../../src/lib/blake3/slice/subtree-hasher.j
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import { openStopped } from '../../../../src/server/offline/backup/open-stopped.js';
 import { outboardPath } from '../../../../src/store/cas/outboards/outboard-paths.js';
-import { itRandom } from '../../../support/it-random.js';
-import { openStoreIn, withDirectory } from '../../../support/local-store.js';
-import { lowerLimits } from '../../../support/lower-limits.js';
-import { randomSplit, seededRandom } from '../../../support/random.js';
-import { parentsOf } from '../../../support/slices.js';
-import { testDirectory } from '../../../support/tiers.js';
+import { parentsOf } from '../../../support/content/slices.js';
+import { lowerLimits } from '../../../support/runner/lower-limits.js';
+import { testDirectory } from '../../../support/servers/tiers.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { randomSplit, seededRandom } from '../../../support/simulation/random.js';
+import { openStoreIn, withDirectory } from '../../../support/stores/local-store.js';
 
 const blob = seededRandom(1).bytes(300_000);
 const digest = digestBlob(blob);

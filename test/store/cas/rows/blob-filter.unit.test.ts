@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, toHash } from '../../../../src/base/digest.js';
 import { BlobFilter, filterBlockBytes } from '../../../../src/store/cas/rows/blob-filter.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
 
 function strangers(filter: BlobFilter, random: SeededRandom, make: (random: SeededRandom) => BlobHash): number {
   const asked = 20_000;

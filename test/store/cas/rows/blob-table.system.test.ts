@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { toHash } from '../../../../src/base/digest.js';
 import { BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 test('stores many blobs in at most 64 bytes each', () => {
   const count = 300_000;

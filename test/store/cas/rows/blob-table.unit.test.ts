@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { type BlobHash, hashHex, toHash } from '../../../../src/base/digest.js';
 import { type BlobRow, BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
 import { decodeSlots, isUsed, shardCount, slotBytes, wordsPerSlot } from '../../../../src/store/cas/rows/table-slot.js';
-import { itRandom } from '../../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
 
 const row = (size: number): BlobRow => ({ size, segment: 1, offset: 8 * size, large: false });
 

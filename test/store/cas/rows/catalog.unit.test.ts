@@ -9,8 +9,8 @@ import { BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
 import { Catalog } from '../../../../src/store/cas/rows/catalog.js';
 import { MemoryRows, sharesOf } from '../../../../src/store/cas/rows/memory-rows.js';
 import { SegmentUsage } from '../../../../src/store/cas/rows/segment-usage.js';
-import { MemoryIndex } from '../../../support/memory-index.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { MemoryIndex } from '../../../support/stores/memory-index.js';
 
 const random = seededRandom(1);
 

@@ -24,8 +24,8 @@ import {
 } from '../../../../src/store/cas/rows/index-row.js';
 import { SegmentUsage } from '../../../../src/store/cas/rows/segment-usage.js';
 import { type BlobRow, readRow, wordsPerSlot, writeRow } from '../../../../src/store/cas/rows/table-slot.js';
-import { itRandom } from '../../../support/it-random.js';
-import type { SeededRandom } from '../../../support/random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../../support/simulation/random.js';
 
 /** A record, and what its row must say. */
 function randomRecord(random: SeededRandom): { record: NewRecord; want: Partial<BlobRow>; storedSize?: number } {

@@ -2,7 +2,7 @@ import { expect } from 'vitest';
 import type { BlobRow } from '../../../../src/store/cas/rows/blob-table.js';
 import { addToUsage, decodeUsage, encodeUsage } from '../../../../src/store/cas/rows/index-row.js';
 import { SegmentUsage } from '../../../../src/store/cas/rows/segment-usage.js';
-import { itRandom } from '../../../support/it-random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
 
 function viewOf(value: Uint8Array) {
   const usage = decodeUsage(value);

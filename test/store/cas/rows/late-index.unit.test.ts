@@ -3,7 +3,7 @@ import { toHash } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import type { IndexHome } from '../../../../src/store/cas/rows/index-db.js';
 import { lateIndexHome } from '../../../../src/store/cas/rows/late-index.js';
-import { MemoryIndex } from '../../../support/memory-index.js';
+import { MemoryIndex } from '../../../support/stores/memory-index.js';
 
 it('deletes the old index, and refuses batches until it may open', async () => {
   const hash = toHash(new Uint8Array(32).fill(1));

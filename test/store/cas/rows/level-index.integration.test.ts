@@ -12,9 +12,9 @@ import type { BlobRow } from '../../../../src/store/cas/rows/blob-table.js';
 import type { IndexChange, IndexDb, IndexEntry } from '../../../../src/store/cas/rows/index-db.js';
 import { encodeRowKey, firstRowKey, stateKey } from '../../../../src/store/cas/rows/index-row.js';
 import { LevelIndex } from '../../../../src/store/cas/rows/level-index.js';
-import { itRandom } from '../../../support/it-random.js';
-import { MemoryIndex } from '../../../support/memory-index.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
+import { MemoryIndex } from '../../../support/stores/memory-index.js';
 
 let root: string;
 let directory: string;

@@ -8,9 +8,9 @@ import { describe, expect } from 'vitest';
 import { type BlobHash, type Digest, hashHex, toHash } from '../../../../src/base/digest.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
-import { itRandom } from '../../../support/it-random.js';
-import { openStoreIn } from '../../../support/local-store.js';
-import type { SeededRandom } from '../../../support/random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import type { SeededRandom } from '../../../support/simulation/random.js';
+import { openStoreIn } from '../../../support/stores/local-store.js';
 
 const segmentBytesTarget = 20_000;
 

@@ -4,10 +4,10 @@ import { errorCode } from '../../../../src/base/errors.js';
 import type { FileSystem } from '../../../../src/lib/log/file-system.js';
 import { type BlobRow, BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
 import { loadTable, saveTable, tablePieceBytesMax } from '../../../../src/store/cas/rows/table-file.js';
-import { CrashError, FaultFileSystem } from '../../../support/fault-file-system.js';
-import { itRandom } from '../../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
-import { tableSource } from '../../../support/table-source.js';
+import { CrashError, FaultFileSystem } from '../../../support/disk/fault-file-system.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
+import { tableSource } from '../../../support/stores/table-source.js';
 
 const path = '/data/table';
 const position = { segment: 2 ** 33, offset: 2 ** 41 };

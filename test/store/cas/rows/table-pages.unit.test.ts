@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { type BlobHash, hashHex, toHash } from '../../../../src/base/digest.js';
 import { type BlobRow, BlobTable } from '../../../../src/store/cas/rows/blob-table.js';
 import { tablePage } from '../../../../src/store/cas/rows/table-pages.js';
-import { itRandom } from '../../../support/it-random.js';
-import { seededRandom } from '../../../support/random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const row: BlobRow = { size: 7, segment: 1, offset: 0, large: false };
 

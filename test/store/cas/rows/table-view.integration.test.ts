@@ -4,7 +4,7 @@ import { type BlobHash, toHash } from '../../../../src/base/digest.js';
 import { BlobTable, type ShardBuffer } from '../../../../src/store/cas/rows/blob-table.js';
 import { mixHash, shardOfMix } from '../../../../src/store/cas/rows/table-slot.js';
 import { TableView } from '../../../../src/store/cas/rows/table-view.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 function hashOf(number: number): BlobHash {
   return toHash(seededRandom(number).bytes(32));

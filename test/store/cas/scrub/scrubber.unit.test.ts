@@ -9,9 +9,9 @@ import type { ListOptions } from '../../../../src/base/store/blob-store.js';
 import { Scrubber, type ScrubberDeps } from '../../../../src/store/cas/scrub/scrubber.js';
 import { type ScrubRecord, scrubRangeCount } from '../../../../src/store/cas/scrub-record.js';
 import type { BlobCondition, OnRead } from '../../../../src/store/cas/verify-blob.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { seededRandom } from '../../../support/random.js';
-import { tasksOn } from '../../../support/tasks.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
+import { tasksOn } from '../../../support/time/tasks.js';
 
 const roundTime = taskLimits.scrubRoundMilliseconds;
 const rangeTime = roundTime / scrubRangeCount;

@@ -10,10 +10,10 @@ import { SharedStore } from '../../../../src/store/cas/shared-store.js';
 import { copyCheckMillisecondsMax } from '../../../../src/store/cas/writes/copy-checks.js';
 import { damage } from '../../../fault/damage.js';
 import { emptyDisk } from '../../../fault/machine.js';
-import { boundlessQuota } from '../../../support/boundless-quota.js';
-import { named, openStoreOn, readBlob } from '../../../support/converted-blobs.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { seededRandom } from '../../../support/random.js';
+import { named, openStoreOn, readBlob } from '../../../support/content/converted-blobs.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { boundlessQuota } from '../../../support/stores/boundless-quota.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const random = seededRandom(1);
 const [small, large, huge] = [

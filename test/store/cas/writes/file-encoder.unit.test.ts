@@ -10,9 +10,9 @@ import { storeProxy, storeService } from '../../../../src/server/threads/store-p
 import type { LocalStoreOptions } from '../../../../src/store/cas/open-local-store.js';
 import { SharedStore } from '../../../../src/store/cas/shared-store.js';
 import { crashDisk, emptyDisk } from '../../../fault/machine.js';
-import { compressibleBytes, cut, named, openStoreOn, readBlob } from '../../../support/converted-blobs.js';
-import { streamOf } from '../../../support/file-service.js';
-import { seededRandom } from '../../../support/random.js';
+import { compressibleBytes, cut, named, openStoreOn, readBlob } from '../../../support/content/converted-blobs.js';
+import { streamOf } from '../../../support/servers/file-service.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const { blockBytes } = storeLimits;
 const random = seededRandom(1);

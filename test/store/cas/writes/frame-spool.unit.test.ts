@@ -5,8 +5,8 @@ import { rawFrame } from '../../../../src/lib/zstd/frame-format.js';
 import { compress } from '../../../../src/lib/zstd/zstd.js';
 import { writeFramed } from '../../../../src/store/copy/copy-target.js';
 import { emptyDisk } from '../../../fault/machine.js';
-import { compressibleBytes, cut, named, openStoreOn, readBlob } from '../../../support/converted-blobs.js';
-import { seededRandom } from '../../../support/random.js';
+import { compressibleBytes, cut, named, openStoreOn, readBlob } from '../../../support/content/converted-blobs.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 const blobOf = (size: number, seed = 1) => named(compressibleBytes(seededRandom(seed), size));
 const blocksOf = (bytes: Uint8Array) => cut(bytes, storeLimits.blockBytes).map((block) => block.bytes);

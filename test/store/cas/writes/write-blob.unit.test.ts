@@ -15,10 +15,10 @@ import type { LocalStore } from '../../../../src/store/cas/local-store.js';
 import type { MainThreadStore } from '../../../../src/store/cas/main-thread-store.js';
 import { SharedStore } from '../../../../src/store/cas/shared-store.js';
 import { crashDisk, type Disk, emptyDisk } from '../../../fault/machine.js';
-import { compressibleBytes, cut, openStoreOn, readBlob } from '../../../support/converted-blobs.js';
-import { streamOf } from '../../../support/file-service.js';
-import { noWriteHooks } from '../../../support/no-hooks.js';
-import { seededRandom } from '../../../support/random.js';
+import { compressibleBytes, cut, openStoreOn, readBlob } from '../../../support/content/converted-blobs.js';
+import { streamOf } from '../../../support/servers/file-service.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { noWriteHooks } from '../../../support/stores/no-hooks.js';
 
 const random = seededRandom(1);
 const wholeBlobs = new WholeBlobs(new ByteBudget(1 << 20));

@@ -10,9 +10,9 @@ import { InFlightChanges } from '../../../../src/store/replicated/quorum/in-flig
 import type { DeleteParticipant } from '../../../../src/store/replicated/replica/delete-participant.js';
 import { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
 import { pendingDeleteWaitMilliseconds } from '../../../../src/store/replicated/replica/pending-deletes.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
-import { seededRandom } from '../../../support/random.js';
+import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const names = ['a', 'b', 'c'];
 const bytes = Buffer.from('a part');

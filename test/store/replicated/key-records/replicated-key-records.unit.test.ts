@@ -13,8 +13,8 @@ import { ReplicatedKeyRecords } from '../../../../src/store/replicated/key-recor
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import type { Partition } from '../../../../src/store/replicated/placement/placement.js';
 import { replicaTimeoutMilliseconds } from '../../../../src/store/replicated/quorum/await-quorum.js';
-import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
-import { MemoryKeyRecords } from '../../../support/memory-key-records.js';
+import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
+import { MemoryKeyRecords } from '../../../support/stores/memory-key-records.js';
 
 const { hash: key } = digestBlob(Buffer.from('key'));
 const blob = digestBlob(Buffer.from('blob')).hash;

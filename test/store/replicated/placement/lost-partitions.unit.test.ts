@@ -12,8 +12,8 @@ import { loseStore } from '../../../../src/store/replicated/placement/lost-store
 import { encodePlacement, type Partition, placementKey } from '../../../../src/store/replicated/placement/placement.js';
 import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
 import { staleMarkKey } from '../../../../src/store/replicated/placement/stale-marks.js';
-import { MemoryRowDb } from '../../../support/memory-row-db.js';
-import { seededRandom } from '../../../support/random.js';
+import { MemoryRowDb } from '../../../support/metadata/memory-row-db.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 let kv: LevelKv;
 let rows: FollowedRows;

@@ -5,7 +5,7 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { forgetNodeTxn } from '../../../../src/cluster/node-rows.js';
 import { FollowedRows } from '../../../../src/meta/followed-rows.js';
 import { hasStoreDeparted, recordStoreId } from '../../../../src/store/replicated/placement/lost-store.js';
-import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
 
 type Change = (cluster: MemoryCluster) => unknown;
 

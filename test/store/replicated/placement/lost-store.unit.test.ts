@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import type { Digest } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import type { WriteResult } from '../../../../src/base/store/blob-store.js';
-import { seededRandom } from '../../../support/random.js';
-import { SimulatedCluster } from '../../../support/simulated-cluster.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { SimulatedCluster } from '../../../support/simulation/simulated-cluster.js';
 
 it.each([
   { name: 'when the other replicas are current', isOneBehind: false },

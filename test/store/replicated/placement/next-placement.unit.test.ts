@@ -6,8 +6,8 @@ import { nextPlacement } from '../../../../src/store/replicated/placement/next-p
 import { majority, type Placement } from '../../../../src/store/replicated/placement/placement.js';
 import { firstPlacement, withFilled, withLeft } from '../../../../src/store/replicated/placement/placement-events.js';
 import { type DataNode, possibleReplicas } from '../../../../src/store/replicated/placement/placement-target.js';
-import { itRandom } from '../../../support/it-random.js';
-import { type SeededRandom, seededRandom } from '../../../support/random.js';
+import { itRandom } from '../../../support/simulation/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/simulation/random.js';
 
 /** A model of a cluster, in which blobs are just numbers. */
 class ModelCluster {

@@ -19,8 +19,8 @@ import {
 } from '../../../../src/store/replicated/placement/placement-controller.js';
 import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
 import { mayHideWrite } from '../../../../src/store/replicated/quorum/replica-set.js';
-import { MemoryCluster } from '../../../support/memory-cluster.js';
-import { tasksOn } from '../../../support/tasks.js';
+import { MemoryCluster } from '../../../support/cluster/memory-cluster.js';
+import { tasksOn } from '../../../support/time/tasks.js';
 
 interface Change {
   readonly placement: Placement;

@@ -13,7 +13,7 @@ import {
   partitionOf,
   placementKey,
 } from '../../../../src/store/replicated/placement/placement.js';
-import { seededRandom } from '../../../support/random.js';
+import { seededRandom } from '../../../support/simulation/random.js';
 
 it.each([0, 1, 8, 13, 16])('every hash sorts after lastBefore of its partition, with 2^%d partitions', (bits) => {
   const random = seededRandom(bits);

@@ -7,8 +7,8 @@ import { FollowedRows } from '../../../../src/meta/followed-rows.js';
 import { textKey } from '../../../../src/meta/keys.js';
 import { encodePlacement, placementKey } from '../../../../src/store/replicated/placement/placement.js';
 import { countStale, StaleMarks } from '../../../../src/store/replicated/placement/stale-marks.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { MemoryCluster } from '../../../support/cluster/memory-cluster.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it('a failed transaction fails all marks of its batch', async () => {
   const staleMarks = new StaleMarks({

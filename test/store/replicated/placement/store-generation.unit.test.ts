@@ -3,8 +3,8 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import { generationMilliseconds as interval } from '../../../../src/store/replicated/placement/store-generation.js';
-import { seededRandom } from '../../../support/random.js';
-import { SimulatedCluster } from '../../../support/simulated-cluster.js';
+import { seededRandom } from '../../../support/simulation/random.js';
+import { SimulatedCluster } from '../../../support/simulation/simulated-cluster.js';
 
 it.each([
   { name: 'an old copy', pause: 5 * interval, isThirdAway: false, rollbacksCount: 1 },

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { type BlobHash, hashKey, toHash } from '../../../../src/base/digest.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { tombstonesPerShardCount } from '../../../../src/store/replicated/quorum/tombstones.js';
-import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const kept = tombstonesPerShardCount.usually;

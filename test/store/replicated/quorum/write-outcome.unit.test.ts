@@ -1,7 +1,7 @@
 // The error of a rejected write gives the cause and the remedy.
 
 import { expect, it } from 'vitest';
-import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { MemoryCluster } from '../../../support/cluster/memory-cluster.js';
 
 it.each([
   { replicas: 'abc', state: 'inMaintenance', want: /b is in maintenance, c is in maintenance.*maintenance b off/ },

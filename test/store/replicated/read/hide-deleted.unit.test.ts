@@ -3,7 +3,7 @@
 import { expect, it, vi } from 'vitest';
 import { CairnError } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
 const bytes = Buffer.from('on a stale node');

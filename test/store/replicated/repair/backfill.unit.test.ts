@@ -9,7 +9,7 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import { backfillPartition, type MoveDeps } from '../../../../src/store/replicated/repair/backfill.js';
 import type { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
-import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
 

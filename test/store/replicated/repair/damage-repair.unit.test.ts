@@ -2,9 +2,9 @@ import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { damageCheckMilliseconds, repairDamage } from '../../../../src/store/replicated/repair/damage-repair.js';
-import { MemoryCluster } from '../../../support/memory-cluster.js';
-import { tasksOn } from '../../../support/tasks.js';
-import { TurnClock } from '../../../support/turn-clock.js';
+import { MemoryCluster } from '../../../support/cluster/memory-cluster.js';
+import { tasksOn } from '../../../support/time/tasks.js';
+import { TurnClock } from '../../../support/time/turn-clock.js';
 
 const bytes = Buffer.from('damaged on a');
 const digest = digestBlob(bytes);

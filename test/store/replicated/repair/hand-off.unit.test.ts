@@ -3,7 +3,7 @@
 import { expect, it } from 'vitest';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { handOffPartition } from '../../../../src/store/replicated/repair/hand-off.js';
-import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { MemoryCluster } from '../../../support/cluster/memory-cluster.js';
 
 it('makes a blob standalone on replicas that have it as collectable', async () => {
   const partition = { replicas: ['b'], joining: [], leaving: ['a'] };

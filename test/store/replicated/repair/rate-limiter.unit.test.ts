@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import { RateLimiter, rateLimiterCheckMilliseconds } from '../../../../src/store/replicated/repair/rate-limiter.js';
-import { TurnClock } from '../../../support/turn-clock.js';
+import { TurnClock } from '../../../support/time/turn-clock.js';
 
 it('keeps to the rate, and releases the waiting callers when the rate ends', async () => {
   const clock = new TurnClock(100);

@@ -11,9 +11,9 @@ import {
   Rebalancer,
   strayScanMilliseconds,
 } from '../../../../src/store/replicated/repair/rebalancer.js';
-import { MemoryCluster } from '../../../support/memory-cluster.js';
-import { tasksOn } from '../../../support/tasks.js';
-import { TurnClock } from '../../../support/turn-clock.js';
+import { MemoryCluster } from '../../../support/cluster/memory-cluster.js';
+import { tasksOn } from '../../../support/time/tasks.js';
+import { TurnClock } from '../../../support/time/turn-clock.js';
 
 it.each([
   { name: 'reports when a node has blobs only of its own partitions', replicas: ['a'], leaving: [], isNotified: true },

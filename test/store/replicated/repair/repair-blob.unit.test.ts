@@ -9,8 +9,8 @@ import { ForwardingStore } from '../../../../src/base/store/forwarding-store.js'
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import { repairBlob } from '../../../../src/store/replicated/repair/repair-blob.js';
-import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
-import { MemoryStore } from '../../../support/memory-store.js';
+import { MemoryCluster, roundPlacement } from '../../../support/cluster/memory-cluster.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
 
 /** A store whose blob is damaged until it is written again. */
 class DamagedStore extends ForwardingStore {

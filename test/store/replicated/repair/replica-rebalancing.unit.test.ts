@@ -7,8 +7,8 @@ import { countMoves } from '../../../../src/store/replicated/placement/partition
 import { firstPlacement, withFilled } from '../../../../src/store/replicated/placement/placement-events.js';
 import type { DataNode, PlacementTarget } from '../../../../src/store/replicated/placement/placement-target.js';
 import { ReplicaRebalancing } from '../../../../src/store/replicated/repair/replica-rebalancing.js';
-import { ManualClock } from '../../../support/manual-clock.js';
-import { MemoryRowDb } from '../../../support/memory-row-db.js';
+import { MemoryRowDb } from '../../../support/metadata/memory-row-db.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 const node = (nodeId: string): DataNode => ({ nodeId, zone: '', weight: 1, use: 'open' });
 const target = (...names: readonly string[]): PlacementTarget => ({

@@ -9,7 +9,7 @@ import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.j
 import type { Placement } from '../../../../src/store/replicated/placement/placement.js';
 import { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
 import { NodeWrites } from '../../../../src/store/replicated/write/node-writes.js';
-import { MemoryStore } from '../../../support/memory-store.js';
+import { MemoryStore } from '../../../support/stores/memory-store.js';
 
 const blobs = Array.from({ length: 40 }, (_, i): NamedBlob => {
   const bytes = Buffer.from(`blob ${i}`);

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { PendingDeletes } from '../../../../src/store/replicated/replica/pending-deletes.js';
-import { ManualClock } from '../../../support/manual-clock.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 it('lets many lookups wait for one transaction without a listener warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning');

@@ -6,7 +6,7 @@ import {
   ReplicaLag,
 } from '../../../../src/store/replicated/peers/replica-lag.js';
 import { SharedSource } from '../../../../src/store/replicated/write/shared-source.js';
-import { ManualClock } from '../../../support/manual-clock.js';
+import { ManualClock } from '../../../support/time/manual-clock.js';
 
 async function* pieces() {
   // One buffer for all pieces, as when reading a file.
