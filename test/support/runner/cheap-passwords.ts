@@ -3,7 +3,7 @@
 
 export const cheapCost = { logN: 4, r: 8, p: 1 };
 
-const dear = "import { passwordCost } from '../../../api/auth/password-hasher.js';";
+const dear = "import { passwordCost } from '../../api/auth/password-hasher.js';";
 
 export const cheapPasswords = {
   name: 'cheap-passwords',
