@@ -1,4 +1,4 @@
-// The zstd engine of later Nodes, which the unit tests do not reach on Node 20.
+// The zstd engine of later Nodes exchanges stores with that of Node 20.
 
 import { expect, it } from 'vitest';
 import { connect, digestBlob } from '../../../src/client/client.js';
@@ -6,13 +6,10 @@ import type { SavedSpace } from '../../../src/client/services/retention-client.j
 import { nodeEngine } from '../../../src/lib/zstd/node-engine.js';
 import { textBytes, withInsertion } from '../../support/content/text-bytes.js';
 import { runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
-import { oldestNode } from '../../support/processes/oldest-node.js';
+import { oldestNode } from '../../support/processes/node-versions.js';
 import { describeWith } from '../../support/runner/shared.js';
 import { seededRandom } from '../../support/simulation/random.js';
 import { withDirectory } from '../../support/stores/local-store.js';
-import './compress-in-steps.unit.test.js';
-import './decompress-stream.unit.test.js';
-import './zstd.unit.test.js';
 
 describeWith('a store', 'a Node with zstd, and Node 20', nodeEngine && oldestNode, (oldest) => {
   const random = seededRandom(1);
