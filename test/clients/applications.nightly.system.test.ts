@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { manifestOf } from '../../tools/project.js';
 import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
-import { oldestNode } from '../support/processes/oldest-node.js';
+import { oldestNode } from '../support/processes/node-versions.js';
 import { projectRoot } from '../support/runner/project-root.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { run } from './toolchains.js';

@@ -6,11 +6,12 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { findRuntime, platform } from '../../tools/release/node-runtime.js';
 import { run } from '../clients/toolchains.js';
+import { testedNodes } from '../support/processes/node-versions.js';
 import { projectRoot } from '../support/runner/project-root.js';
 import { describeWith } from '../support/runner/shared.js';
 import { projectFiles, readProjectFile } from '../support/runner/source-tree.js';
@@ -93,7 +94,7 @@ async function expectWorkingLibrary(cwd: string): Promise<void> {
     await server.close();`;
   await writeFile(join(cwd, 'program.ts'), program);
   await compile(cwd, 'program.ts');
-  expect(await run(process.execPath, ['program.js'], [0], { cwd })).toEqual({ stdout: '1 true\n', stderr: '' });
+  expect(await run('node', ['program.js'], [0], { cwd })).toEqual({ stdout: '1 true\n', stderr: '' });
 }
 
 function compile(cwd: string, ...args: string[]) {
@@ -208,6 +209,7 @@ describeWith(
 );
 
 describe('the npm package, packed from a git URL', () => {
+  let tarball: string;
   let cwd: string;
 
   beforeAll(async () => {
@@ -220,7 +222,8 @@ describe('the npm package, packed from a git URL', () => {
     await git('add', '.');
     await git('commit', '--quiet', '--message', 'Add all files');
     const { stdout } = await npm(work, 'pack', '--silent', `git+file://${repository}`);
-    cwd = await projectWith(join(work, stdout.trim()));
+    tarball = join(work, stdout.trim());
+    cwd = await projectWith(tarball);
   });
 
   it('takes at most 60 MB with all its dependencies', async () => {
@@ -228,9 +231,17 @@ describe('the npm package, packed from a git URL', () => {
     expect(1024 * Number.parseInt(stdout, 10)).toBeLessThan(bytesMax);
   });
 
-  it('has the command', () => expectWorkingCommand(join(cwd, 'node_modules/.bin/cairn'), process.env.PATH!));
-
-  it('has the library, the server and the descriptors, with their types', () => expectWorkingLibrary(cwd));
+  it.each(testedNodes)(
+    'installs with %s, and has the command, the library, the server and the descriptors',
+    async (node) => {
+      vi.stubEnv('PATH', `${dirname(node)}${delimiter}${process.env.PATH}`);
+      onTestFinished(() => void vi.unstubAllEnvs());
+      const project = await projectWith(tarball);
+      expect((await run('node', ['--version'])).stdout).toBe((await run(node, ['--version'])).stdout);
+      await expectWorkingCommand(join(project, 'node_modules/.bin/cairn'), process.env.PATH!);
+      await expectWorkingLibrary(project);
+    },
+  );
 
   it('runs the example for vitest', async () => {
     await cp(join(projectRoot, 'examples/vitest'), cwd, { recursive: true });

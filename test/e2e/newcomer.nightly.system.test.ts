@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePorts } from '../support/network/free-ports.js';
-import { oldestNode } from '../support/processes/oldest-node.js';
+import { oldestNode } from '../support/processes/node-versions.js';
 import { ShellTerminal, terminalProgram } from '../support/processes/shell-terminal.js';
 import { projectRoot } from '../support/runner/project-root.js';
 import { describeWith } from '../support/runner/shared.js';

@@ -6,7 +6,6 @@ import * as http from 'node:http';
 import { connect as connectHttp2, constants } from 'node:http2';
 import * as https from 'node:https';
 import { connect as connectTcp } from 'node:net';
-import { delimiter } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
@@ -14,6 +13,7 @@ import { beforeAll, describe, expect } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { useAuthority } from '../support/network/certificates.js';
 import { startCairnServer } from '../support/processes/cairn-process.js';
+import { testedNodes } from '../support/processes/node-versions.js';
 import { type Download, storeForDownloads } from '../support/protocols/content-routes.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { itRandom, roundsFor } from '../support/simulation/it-random.js';
@@ -151,7 +151,7 @@ const servers = {
   "Node's HTTP/2 and the general handler": () => ['--http2', 'node', '--no-fast-path'],
 };
 
-describe.each((process.env.CAIRN_NODES ?? process.execPath).split(delimiter))('on %s', (node) => {
+describe.each(testedNodes)('on %s', (node) => {
   for (const [name, flags] of Object.entries(servers)) {
     itRandom(`a server with ${name} sends no wrong byte`, roundsFor({ usual: 1, all: 3 }), async (random) => {
       const server = await startCairnServer([...commonFlags(), ...flags()], { ownProcess: true, node });
