@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { startServer } from '../../src/server/server.js';
+import { serverDefaults } from '../support/servers/server-defaults.js';
 import { type WireScope, wireSuite } from './wire.js';
 
 export function composedWireSuite(
@@ -15,7 +16,14 @@ export function composedWireSuite(
     const directory = await mkdtemp(join(tmpdir(), 'cairn-wire-'));
     const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
     const server = await startServer(
-      serverConfig({ listen, ...settings, logLevel: 'silent', drainMilliseconds: 0, data: join(directory, 'data') }),
+      serverConfig({
+        ...serverDefaults,
+        listen,
+        ...settings,
+        logLevel: 'silent',
+        drainMilliseconds: 0,
+        data: join(directory, 'data'),
+      }),
     );
     return {
       baseUrl: server.listeners[0]!.url,

@@ -104,9 +104,9 @@ describe.each([
   { name: 'a large one', bytes: large },
 ])('a damaged blob ($name)', ({ bytes }) => {
   it.each([
-    { from: 'the store', memory: 2 ** 30 },
+    { from: 'the store', memory: 2 ** 24 },
     { from: 'the store, with no row in memory', memory: 0 },
-    { from: 'another thread', memory: 2 ** 30 },
+    { from: 'another thread', memory: 2 ** 24 },
     { from: 'another thread, with no row in memory', memory: 0 },
   ])('is missing in all threads from its first read until it is stored again: from $from', async ({ from, memory }) => {
     const disk = emptyDisk(1);
@@ -150,7 +150,7 @@ describe.each([
 
   it.each([1, 2, 3, 4])('stays missing after a crash, or intact if it was stored again (%i)', async (seed) => {
     let disk = emptyDisk(seed);
-    const options = { indexMemoryBytes: seed % 2 === 0 ? 0 : 2 ** 30 };
+    const options = { indexMemoryBytes: seed % 2 === 0 ? 0 : 2 ** 24 };
     let store = await open(disk, options);
     const { digest } = await store.write(bytes);
     await store.list({ limit: 1 });

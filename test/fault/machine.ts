@@ -16,7 +16,7 @@ const directory = '/data';
 const segmentBytesTarget = 12_000;
 
 /** Index memory for no rows, for about a hundred, and for any number. */
-const indexMemories = [0, 8000, 2 ** 30];
+const indexMemories = [0, 8000, 2 ** 24];
 
 export interface Disk {
   readonly fs: FaultFileSystem;

@@ -82,7 +82,7 @@ class SavingLife {
       storeOptions: {
         fs: slowFileSystem(this.#disk.fs, random),
         maintenanceIntervalMilliseconds: 1000,
-        indexMemoryBytes: random.pick([0, 2 ** 30]),
+        indexMemoryBytes: random.pick([0, 2 ** 24]),
       },
     });
     const { local, store, savings } = server;

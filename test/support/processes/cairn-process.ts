@@ -107,7 +107,7 @@ export interface CairnServerProcess {
 
 /**
  * Runs `cairn serve` and resolves once it is listening, on a free loopback port unless `args` has `--listen`. By
- * default it has the workers of `serverDefaults`.
+ * default it has the settings of `serverDefaults`.
  * Unless `ownProcess` is set, the process is reused for other commands.
  */
 export async function startCairnServer(
@@ -117,7 +117,15 @@ export async function startCairnServer(
   const anywhere = args.includes('--listen') ? [] : ['--listen', '127.0.0.1:0'];
   // A tier has no workers.
   const workers = args.includes('--upstream') ? 0 : serverDefaults.workers;
-  const given = ['serve', ...anywhere, '--log-level', 'warn', '--workers', `${workers}`, ...args];
+  const defaults = [
+    '--log-level',
+    'warn',
+    '--workers',
+    `${workers}`,
+    '--index-memory',
+    `${serverDefaults.indexMemoryBytes}`,
+  ];
+  const given = ['serve', ...anywhere, ...defaults, ...args];
   // Worker threads end only with their process.
   const server =
     options.ownProcess || workers > 0

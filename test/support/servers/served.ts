@@ -67,7 +67,14 @@ export interface Served {
 export async function serve(store: BlobStore | undefined, settings: Partial<ServerConfig> = {}): Promise<Served> {
   const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: 0 }];
   const workers = store || settings.upstream ? 0 : serverDefaults.workers;
-  const config = serverConfig({ listen, workers, logLevel: 'silent', drainMilliseconds: 0, ...settings });
+  const config = serverConfig({
+    ...serverDefaults,
+    listen,
+    workers,
+    logLevel: 'silent',
+    drainMilliseconds: 0,
+    ...settings,
+  });
   const server = await (store === undefined ? startServer(config) : startOver(store, config));
   const url = server.listeners[0]!.url;
   return { server, url, port: Number(new URL(url).port) };

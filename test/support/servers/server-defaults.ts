@@ -1,7 +1,11 @@
 // The settings of a test's servers, unless the test sets them. Servers without workers start in half the time, so the gate has none.
 // Users get workers, so `.ci/run --all` sets CAIRN_WORKERS.
 
-export const serverDefaults = { workers: 0 };
+export const serverDefaults = {
+  workers: 0,
+  /** A store reserves a quarter of this at its start. Linux refuses to fork a process that has reserved more than the machine has. */
+  indexMemoryBytes: 16 * 2 ** 20,
+};
 
 /** The files whose servers have no workers in any run, by reason. */
 const withoutWorkers: Readonly<Record<string, readonly string[]>> = {

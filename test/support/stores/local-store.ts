@@ -10,6 +10,7 @@ import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { type LocalStoreOptions, openLocalStore } from '../../../src/store/cas/open-local-store.js';
 import { levelIndexHome } from '../../../src/store/cas/rows/level-index.js';
+import { serverDefaults } from '../servers/server-defaults.js';
 
 const never = 2 ** 31 - 1;
 
@@ -19,7 +20,7 @@ export function openStoreIn(directory: string, options: Partial<LocalStoreOption
     fs: nodeFileSystem,
     index: levelIndexHome(join(directory, 'index')),
     durability: 'disk',
-    indexMemoryBytes: 2 ** 30,
+    indexMemoryBytes: serverDefaults.indexMemoryBytes,
     tableSaveChangesMin: storeLimits.tableSaveChangesMin,
     segmentBytesTarget: 1 << 20,
     maintenanceIntervalMilliseconds: never,
