@@ -56,24 +56,60 @@ export async function* surplusVersions<Version extends DatedVersion>(
 ): AsyncGenerator<SurplusVersion<Version>> {
   const keeps = retentionFilter(rule);
   if (next !== undefined) keeps(next);
+  const sparedAsDisplaced = displacedGrace(rule);
+  const sparedAsComplete = completeGrace(next !== undefined);
   let replacedAt = next ?? now;
-  // The newest complete version stays. One that a restore has displaced from that role gets the restore's grace period.
-  let completeSparedUntil = next === undefined ? Number.POSITIVE_INFINITY : 0;
-  // Below a recent restore, a second filter starts to count, and so selects what the rule kept before that restore.
-  let restore: { readonly until: number; readonly kept: typeof keeps } | undefined;
+  // The three functions above have state, so they also see the versions that the rule keeps.
   for await (const version of newestFirst) {
-    const { storedAt, isRestored } = version;
-    let sparedUntil = restore?.kept(storedAt) ? restore.until : 0;
-    const graceEnd = isRestored && storedAt + graceMilliseconds > now ? storedAt + graceMilliseconds : 0;
-    if (graceEnd > 0) restore = { until: graceEnd, kept: retentionFilter(rule) };
-    sparedUntil = Math.max(sparedUntil, graceEnd);
-    if (moved && version.version <= moved.version) sparedUntil = Math.max(sparedUntil, moved.at + graceMilliseconds);
-    if (isComplete?.(version))
-      [sparedUntil, completeSparedUntil] = [Math.max(sparedUntil, completeSparedUntil), graceEnd];
+    const restoreGraceEnd = restoreGraceEndOf(version, now);
+    const sparedUntil = Math.max(
+      restoreGraceEnd,
+      moveGraceEndOf(version, moved),
+      sparedAsDisplaced(version.storedAt, restoreGraceEnd),
+      isComplete?.(version) ? sparedAsComplete(restoreGraceEnd) : 0,
+    );
     const keptUntil = rule.withinSeconds ? replacedAt + rule.withinSeconds * 1000 : 0;
-    replacedAt = storedAt;
-    if (!keeps(storedAt)) yield { version, keptUntil, sparedUntil };
+    replacedAt = version.storedAt;
+    if (!keeps(version.storedAt)) yield { version, keptUntil, sparedUntil };
   }
+}
+
+/** The end of the grace period of the restore that added the version. 0 if no restore did, or if the period is over. */
+function restoreGraceEndOf({ isRestored, storedAt }: DatedVersion, now: number): number {
+  const end = storedAt + graceMilliseconds;
+  return isRestored && end > now ? end : 0;
+}
+
+/** The end of the move's grace period. 0 unless the version existed at the move. */
+function moveGraceEndOf({ version }: DatedVersion, moved: RuleChange | undefined): number {
+  return moved !== undefined && version <= moved.version ? moved.at + graceMilliseconds : 0;
+}
+
+/**
+ * Spares what the rule kept before a restore, for that restore's grace period. Call the result with each version, newest
+ * first. It returns until when the version is spared, or 0.
+ */
+function displacedGrace(rule: KeepRule): (storedAt: number, restoreGraceEnd: number) => number {
+  // The nearest newer restore in its grace period. Its filter counts only the versions that are older than it.
+  let restore: { readonly graceEnd: number; readonly keptBefore: (storedAt: number) => boolean } | undefined;
+  return (storedAt, restoreGraceEnd) => {
+    const sparedUntil = restore?.keptBefore(storedAt) ? restore.graceEnd : 0;
+    if (restoreGraceEnd > 0) restore = { graceEnd: restoreGraceEnd, keptBefore: retentionFilter(rule) };
+    return sparedUntil;
+  };
+}
+
+/**
+ * Spares the newest complete version forever, unless a version is about to be added. One that a restore has displaced from
+ * that role gets the restore's grace period. Call the result with each complete version, newest first.
+ */
+function completeGrace(isAdding: boolean): (restoreGraceEnd: number) => number {
+  let nextSparedUntil = isAdding ? 0 : Number.POSITIVE_INFINITY;
+  return (restoreGraceEnd) => {
+    const sparedUntil = nextSparedUntil;
+    nextSparedUntil = restoreGraceEnd;
+    return sparedUntil;
+  };
 }
 
 /** Sums up the versions in a grace period, also those that `withinSeconds` keeps longer. Undefined if there are none. */
