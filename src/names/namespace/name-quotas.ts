@@ -85,13 +85,43 @@ class Tally {
   }
 }
 
-/** A write that does not fit. */
-interface Shortage {
-  readonly excessBytes: number;
-  /** Its own share of the pending bytes. */
-  readonly heldBytes: number;
-  /** The tally's `changesCount` when the write arrived. */
+/** The state of one `QuotaReservation`. */
+interface Reserved {
+  /** The quotas that apply to the name. */
+  readonly limits: readonly { readonly quota: NamespaceQuota; readonly tally: Tally }[];
+  /** Its share of the pending bytes of each tally. */
+  bytes: number;
+}
+
+/** A request to raise a reservation to `bytes`, under one of its quotas. The getters follow the tally as it changes. */
+class Demand {
+  /** The tally's `changesCount` when the request arrived. */
   readonly changesCount: number;
+
+  constructor(
+    readonly quota: NamespaceQuota,
+    readonly tally: Tally,
+    readonly reserved: Reserved,
+    readonly bytes: number,
+  ) {
+    this.changesCount = tally.changesCount;
+  }
+
+  /** Without the reservation itself. */
+  get usedBytes(): number {
+    return this.tally.usedOf(this.quota) - this.reserved.bytes;
+  }
+
+  get excessBytes(): number {
+    return this.usedBytes + this.bytes - this.quota.quotaBytes;
+  }
+}
+
+const exceedsQuota = (demand: Demand) => demand.excessBytes > 0;
+
+function release(reserved: Reserved, isWritten = false): void {
+  for (const { tally } of reserved.limits) tally.settle(reserved.bytes, isWritten);
+  reserved.bytes = 0;
 }
 
 export class NameQuotas implements WriteRules {
@@ -126,44 +156,8 @@ export class NameQuotas implements WriteRules {
   reserve(name: string, movedFrom = ''): QuotaReservation | undefined {
     const quotas = quotasOf(this.deps.catalog.all, name).filter(({ namespace }) => !covers(namespace, movedFrom));
     if (quotas.length === 0) return undefined;
-    const tallies = quotas.map(({ namespace }) => this.#tallyOf(namespace));
-    let heldBytes = 0;
-    const release = (isWritten = false) => {
-      for (const tally of tallies) tally.settle(heldBytes, isWritten);
-      heldBytes = 0;
-    };
-    const growTo = async (bytes: number) => {
-      if (heldBytes > 0 && bytes <= heldBytes) return;
-      const usedOf = (index: number) => tallies[index]!.usedOf(quotas[index]!) - heldBytes;
-      const isOver = ({ quotaBytes }: NamespaceQuota, index: number) => usedOf(index) + bytes > quotaBytes;
-      const changes = tallies.map(({ changesCount }) => changesCount);
-      for (const [index, quota] of quotas.entries()) {
-        const tally = tallies[index]!;
-        const age = this.deps.clock.monotonic() - tally.countedAt;
-        if (!Number.isFinite(age) || isOver(quota, index))
-          await this.#recount(quota.namespace, tally, isOver(quota, index) && this.#hasKeepRule(quota));
-        // The next write retries a count that fails.
-        else if (age > accessLimits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
-        // Only another count shows whether the last one has seen the writes that overlapped it.
-        if (isOver(quota, index) && usedOf(index) + bytes - tally.overlapBytes <= quota.quotaBytes)
-          await this.#count(quota.namespace, tally, this.#hasKeepRule(quota));
-      }
-      const deadline = this.deps.clock.monotonic() + quotaWaitMillisecondsMax;
-      let index = quotas.findLastIndex(isOver);
-      for (let mayFit = true; index >= 0 && mayFit && this.#hasKeepRule(quotas[index]!); ) {
-        const { namespace, quotaBytes } = quotas[index]!;
-        const shortage = { excessBytes: usedOf(index) + bytes - quotaBytes, heldBytes, changesCount: changes[index]! };
-        mayFit = bytes <= quotaBytes && (await this.#pruneFor(namespace, tallies[index]!, shortage));
-        mayFit &&= this.deps.clock.monotonic() < deadline;
-        index = quotas.findLastIndex(isOver);
-      }
-      if (index >= 0) {
-        release();
-        throw overQuota(quotas[index]!, usedOf(index), tallies[index]!.uploadBytes, bytes);
-      }
-      for (const tally of tallies) tally.pendingBytes += bytes - heldBytes;
-      heldBytes = bytes;
-    };
+    const limits = quotas.map((quota) => ({ quota, tally: this.#tallyOf(quota.namespace) }));
+    const reserved: Reserved = { limits, bytes: 0 };
     const commit = async <T>(write: () => Promise<T>) => {
       let mayBeWritten = true;
       try {
@@ -172,10 +166,44 @@ export class NameQuotas implements WriteRules {
         mayBeWritten = !refusals.includes(errorCode(error));
         throw error;
       } finally {
-        release(mayBeWritten);
+        release(reserved, mayBeWritten);
       }
     };
-    return { growTo, commit, release };
+    return { growTo: (bytes) => this.#growTo(reserved, bytes), commit, release: () => release(reserved) };
+  }
+
+  /** Nothing is awaited between the last check and the reservation, or at all if the bytes fit in tallies that have a count. */
+  async #growTo(reserved: Reserved, bytes: number): Promise<void> {
+    if (reserved.bytes > 0 && bytes <= reserved.bytes) return;
+    const { clock } = this.deps;
+    const demands = reserved.limits.map(({ quota, tally }) => new Demand(quota, tally, reserved, bytes));
+
+    for (const demand of demands) {
+      const { quota, tally } = demand;
+      const age = clock.monotonic() - tally.countedAt;
+      if (exceedsQuota(demand)) await this.#recount(quota.namespace, tally, this.#hasKeepRule(quota));
+      else if (!Number.isFinite(age)) await this.#recount(quota.namespace, tally);
+      // The next write retries a count that fails.
+      else if (age > accessLimits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
+      // Only another count shows whether the last one has seen the writes that overlapped it.
+      if (exceedsQuota(demand) && demand.excessBytes <= tally.overlapBytes)
+        await this.#count(quota.namespace, tally, this.#hasKeepRule(quota));
+    }
+
+    const deadline = clock.monotonic() + quotaWaitMillisecondsMax;
+    let unmet = demands.findLast(exceedsQuota);
+    while (unmet !== undefined && bytes <= unmet.quota.quotaBytes && this.#hasKeepRule(unmet.quota)) {
+      const mayFit = await this.#pruneFor(unmet);
+      unmet = demands.findLast(exceedsQuota);
+      if (!mayFit || clock.monotonic() >= deadline) break;
+    }
+
+    if (unmet !== undefined) {
+      release(reserved);
+      throw overQuota(unmet);
+    }
+    for (const { tally } of demands) tally.pendingBytes += bytes - reserved.bytes;
+    reserved.bytes = bytes;
   }
 
   onFreed(name: string): void {
@@ -207,21 +235,17 @@ export class NameQuotas implements WriteRules {
   }
 
   /** Prunes and counts again, if necessary after the next write in flight. Returns false if that cannot help. */
-  async #pruneFor(
-    namespace: string,
-    tally: Tally,
-    { excessBytes, heldBytes, changesCount }: Shortage,
-  ): Promise<boolean> {
+  async #pruneFor({ quota, tally, reserved, excessBytes, changesCount }: Demand): Promise<boolean> {
     if (tally.pruned !== undefined && tally.pruned.changesCount >= changesCount) {
       const unprunedBytes = tally.writtenBytes - tally.pruned.writtenBytes;
       // The tally has a write twice if it overlapped the count.
-      if (excessBytes > 2 * (unprunedBytes + tally.pendingBytes - heldBytes)) return false;
+      if (excessBytes > 2 * (unprunedBytes + tally.pendingBytes - reserved.bytes)) return false;
       if (unprunedBytes === 0) {
         tally.settling ??= deferred();
         return (await resultWithin(this.deps.clock, quotaWriteWaitMillisecondsMax, tally.settling.promise)) ?? false;
       }
     }
-    await this.#count(namespace, tally, true);
+    await this.#count(quota.namespace, tally, true);
     return true;
   }
 
@@ -273,7 +297,7 @@ export class NameQuotas implements WriteRules {
   }
 }
 
-function overQuota(quota: NamespaceQuota, usedBytes: number, uploadBytes: number, bytes: number): CairnError {
+function overQuota({ quota, tally: { uploadBytes }, usedBytes, bytes }: Demand): CairnError {
   const { namespace, quotaBytes } = quota;
   const uploads = uploadBytes > 0 ? `, including ${formatBytes(uploadBytes)} for unfinished uploads` : '';
   const state = `uses ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}${uploads}`;
