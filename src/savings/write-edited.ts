@@ -13,6 +13,7 @@ import type { ChunkBatch, ChunkSink, StoringSink } from '../names/file/chunk-sin
 import { ChunkWriter, type ChunkWriterDeps } from '../names/file/chunk-writer.js';
 import type { Outboards } from '../store/cas/outboards/outboards.js';
 import type { CopiedRange } from './savings-backend.js';
+import { BasePiece, ChunkPiece } from './stored-piece.js';
 
 /** The copied ranges that an edit passes to the conversion of its base, which reads all else. */
 const copiedRangesCountMax = 16_384;
@@ -38,18 +39,13 @@ export interface BlobSink extends ChunkSink, Pick<StoringSink, 'reuse'> {
   commit(last: ChunkBatch, copies: readonly CopiedRange[]): Promise<WriteResult>;
 }
 
-/** The next bytes of a blob. */
-export type BlobPiece = Uint8Array & {
-  /** Set if the server has read exactly these bytes from that stored chunk. */
-  readonly chunk?: Chunk;
-  /** Set if the server has read them from this offset of the base. */
-  readonly baseStart?: number;
-};
-
-/** Like `BlobStore.write`. The caller closes the sink. The pieces must not exceed the expected size. */
+/**
+ * Like `BlobStore.write`. The caller closes the sink. The pieces must not exceed the expected size. A `ChunkPiece` is reused,
+ * and the range of a `BasePiece` is passed to the conversion of the base.
+ */
 export async function writeEdited(
   deps: ChunkWriterDeps & { readonly sink: BlobSink; readonly outboards?: Pick<Outboards, 'beginUpload'> },
-  pieces: AsyncIterable<BlobPiece>,
+  pieces: AsyncIterable<Uint8Array>,
   { expect, signal }: { readonly expect: Digest; readonly signal: AbortSignal | undefined },
 ): Promise<WriteResult> {
   const { sink } = deps;
@@ -60,10 +56,10 @@ export async function writeEdited(
   const listReused = () => (reused.length > 0 ? sink.reuse(reused.splice(0)) : undefined);
   try {
     const hasher = outboard?.createHasher();
-    for await (const piece of verified<BlobPiece>(interruptible(pieces, signal), expect, undefined, hasher)) {
+    for await (const piece of verified(interruptible(pieces, signal), expect, undefined, hasher)) {
       if (outboard) await outboard.flush();
       copies.add(piece);
-      if (piece.chunk === undefined) {
+      if (!(piece instanceof ChunkPiece)) {
         await listReused();
         writer ??= new ChunkWriter(deps);
         await writer.take(piece);
@@ -98,7 +94,9 @@ class CopiedRanges {
     this.#lengthMin = chunking.kind === 'fixed' ? chunking.chunkBytes : chunking.averageBytes;
   }
 
-  add({ baseStart, length }: BlobPiece): void {
+  add(piece: Uint8Array): void {
+    const { length } = piece;
+    const baseStart = piece instanceof BasePiece ? piece.baseStart : undefined;
     const open = this.#open;
     if (open !== undefined && baseStart === open.baseStart + open.length) {
       this.#open = { ...open, length: open.length + length };

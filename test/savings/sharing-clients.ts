@@ -9,7 +9,8 @@ import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import type { BlobStore } from '../../src/base/store/blob-store.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { Savings } from '../../src/savings/savings.js';
-import { type BlobPiece, writeEdited } from '../../src/savings/write-edited.js';
+import { BasePiece, ChunkPiece } from '../../src/savings/stored-piece.js';
+import { writeEdited } from '../../src/savings/write-edited.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
 import { type RetainingStore, referrerOf } from '../../src/store/gc/retaining-store.js';
 import { compressibleBytes, readBlob } from '../support/content/converted-blobs.js';
@@ -128,7 +129,7 @@ export class SharingClients {
     try {
       const stored = await store.stat(hashes, { intent: 'hold' });
       held.splice(0, held.length, ...hashes.filter((_, at) => stored[at]));
-      const pieces = parts.map((part, at) => Object.assign(part.subarray(), stored[at] && { chunk: chunks[at]! }));
+      const pieces = parts.map((part, at) => (stored[at] ? new ChunkPiece(part, chunks[at]!) : part));
       return await writeEdit(node, blob, pieces, { chunkBytes: 33_000 });
     } finally {
       endHold();
@@ -170,7 +171,7 @@ export class SharingClients {
 export function writeFirstEdit(node: SharingNode): Promise<unknown> {
   const chunkBytes = parts[0]!.length;
   const pieces = copiedParts.map((at, index) =>
-    Object.assign(firstEdit.parts[index]!.subarray(), at === undefined ? {} : { baseStart: at * chunkBytes }),
+    at === undefined ? firstEdit.parts[index]! : new BasePiece(firstEdit.parts[index]!, at * chunkBytes),
   );
   return writeEdit(node, firstEdit, pieces, { chunkBytes, wholeBase: editedBase.digest.hash });
 }
@@ -178,7 +179,7 @@ export function writeFirstEdit(node: SharingNode): Promise<unknown> {
 async function writeEdit(
   { store, stack = store, savings }: SharingNode,
   { digest, bytes }: SplicedBlob,
-  pieces: readonly BlobPiece[],
+  pieces: readonly Uint8Array[],
   { chunkBytes, wholeBase }: { readonly chunkBytes: number; readonly wholeBase?: BlobHash },
 ): Promise<unknown> {
   const sink = await savings.edits.beginBlob({ digest, wholeBase, sharedBytes: digest.size });

@@ -117,7 +117,7 @@ class OpenUpload {
   append(offset: number, piece: Uint8Array): Promise<WriteResult | undefined> {
     return this.#turns.run(async () => {
       if (offset > this.receivedBytes && !this.#result) throw notReceived(offset, this.receivedBytes);
-      // A whole piece keeps its identity, since it may be a `BlobPiece`.
+      // A whole piece keeps its identity, since it may be a `StoredPiece`.
       const rest = offset < this.receivedBytes ? piece.subarray(this.receivedBytes - offset) : piece;
       if (rest.length > 0 && !this.#result && this.#failure === undefined) {
         this.#consumed = deferred();

@@ -21,7 +21,7 @@ import type { NamedFiles } from '../../../names/file/named-files.js';
 import type { OpenFileDeps } from '../../../names/file/open-file.js';
 import type { UploadOptions } from '../../../names/file/pending-version.js';
 import { type FilePiece, uploadChanges } from '../../../names/file/upload-changes.js';
-import type { BlobPiece } from '../../../savings/write-edited.js';
+import { BasePiece } from '../../../savings/stored-piece.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
 import { writerOf } from '../../auth/writers.js';
@@ -143,11 +143,11 @@ async function* assembled<Reused>(
 }
 
 /** Tells an edited blob where in its base the pieces are. */
-async function* withOffsets(pieces: AsyncIterable<Uint8Array>, start: number): AsyncGenerator<BlobPiece> {
+async function* withOffsets(pieces: AsyncIterable<Uint8Array>, start: number): AsyncGenerator<BasePiece> {
   let baseStart = start;
   for await (const piece of pieces) {
     const { length } = piece;
-    yield Object.assign(piece, { baseStart });
+    yield new BasePiece(piece, baseStart);
     baseStart += length;
   }
 }

@@ -11,7 +11,8 @@ import { ForwardingStore } from '../../../base/store/forwarding-store.js';
 import { formatBytes } from '../../../base/text/quantities.js';
 import { blobAverageBytes, type Chunking } from '../../../format/chunk/chunking.js';
 import { PieceReader } from '../../../format/delta/piece-reader.js';
-import { type BlobEdit, type BlobPiece, writeEdited } from '../../../savings/write-edited.js';
+import { ChunkPiece } from '../../../savings/stored-piece.js';
+import { type BlobEdit, writeEdited } from '../../../savings/write-edited.js';
 import { publicMessage } from '../../common/error-map.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { reusableChunks } from './stored-chunks.js';
@@ -80,7 +81,7 @@ export function chunkPieces(
   store: BlobStore,
   base: StoredContent,
   signal: AbortSignal,
-): (range: ByteRange) => AsyncGenerator<BlobPiece> {
+): (range: ByteRange) => AsyncGenerator<Uint8Array> {
   const read = (range: ByteRange) => base.read([range], { recycles: true });
   if (base.blob === undefined || base.manifest === undefined) return read;
   const chunksIn = reusableChunks(store, base.manifest, signal);
@@ -90,7 +91,7 @@ export function chunkPieces(
       for await (const chunks of chunksIn(range)) {
         for (const chunk of chunks) {
           const bytes = await reader.takeJoined(chunk.digest.size);
-          yield bytes.length < savingsLimits.sharedChunkBytesMin ? bytes : Object.assign(bytes, { chunk });
+          yield bytes.length < savingsLimits.sharedChunkBytesMin ? bytes : new ChunkPiece(bytes, chunk);
         }
       }
     } finally {
