@@ -16,7 +16,7 @@ import { taskLimits } from '../../base/limits/task.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
-import { takeCensus } from './lease-census.js';
+import { isUnneededEntry, registerStoredBlobs } from './lease-census.js';
 import { Leases, type SharedLeases } from './leases.js';
 import { copyEntry, restoreLeases, type SavedLeases, savedBlobWords } from './saved-leases.js';
 import { field, flag } from './use-table.js';
@@ -110,7 +110,10 @@ export class IdleLeases {
   async checkpoint(store: Pick<BlobStore, 'list'>): Promise<void> {
     const { table } = this.#leases;
     if (table.count < this.#censusCount) return this.#lock.run(() => this.#record(() => false));
-    const isUnneeded = await takeCensus(this.#leases, store, this.#task.pacer('soon'));
+    const census = await registerStoredBlobs(this.#leases, store, this.#task.pacer('soon'));
+    // A blob without an entry is now a new one, for which no lease has to be assumed.
+    Atomics.store(this.#leases.shared.assumed, 0, 0);
+    const isUnneeded = (entry: number) => isUnneededEntry(this.#leases, census, entry);
     try {
       await this.#lock.run(() => this.#record(isUnneeded));
     } finally {

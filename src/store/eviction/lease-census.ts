@@ -7,12 +7,20 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Leases } from './leases.js';
 import { field, highKey, lowKey } from './use-table.js';
 
-/** Returns a test for the entries that are no longer needed. */
-export async function takeCensus(
+/** What one listing of the store has found. */
+export interface LeaseCensus {
+  /** By entry: 1 if its blob was listed, and otherwise 0. It ends at the last entry that existed when the listing began. */
+  readonly isListed: Uint8Array;
+  /** `Leases.latestExpiry` when the listing began. */
+  readonly latestExpiry: number;
+}
+
+/** Gives each stored blob an entry. If the table is full, the blob's cell takes over the assumed lease. */
+export async function registerStoredBlobs(
   leases: Leases,
   store: Pick<BlobStore, 'list'>,
   pause: () => Promise<void>,
-): Promise<(entry: number) => boolean> {
+): Promise<LeaseCensus> {
   const { table, shared, latestExpiry } = leases;
   const isListed = new Uint8Array(table.last + 1);
   for (let after: BlobHash | undefined; ; await pause()) {
@@ -26,10 +34,15 @@ export async function takeCensus(
     if (page.length < gcLimits.gcBatchCountMax) break;
     after = page.at(-1)!.hash;
   }
-  Atomics.store(shared.assumed, 0, 0);
+  return { isListed, latestExpiry };
+}
+
+/** Whether the entry's blob is gone, and the entry has no lease that must be kept. */
+export function isUnneededEntry(leases: Leases, { isListed, latestExpiry }: LeaseCensus, entry: number): boolean {
   // The listing may have missed a blob that was used since it began. A leased one may be on another node.
-  return (entry) =>
+  return (
     isListed[entry] === 0 &&
     leases.rankAt(entry) < latestExpiry &&
-    (leases.breaksLeases || leases.expiryAt(entry) <= leases.now);
+    (leases.breaksLeases || leases.expiryAt(entry) <= leases.now)
+  );
 }
