@@ -1,5 +1,6 @@
 // A worker's writes of values, over a real channel and a local store that compresses.
 
+import { basename, dirname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { readWhole } from '../../../src/api/gateway/read-whole.js';
@@ -9,6 +10,8 @@ import { systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { WholeBlobs } from '../../../src/base/node/whole-blobs.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import type { FileSystem } from '../../../src/lib/log/file-system.js';
+import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
 import { compress } from '../../../src/lib/zstd/zstd.js';
 import { readCacheKey } from '../../../src/names/cache-key/cache-key.js';
 import { CacheKeyWriter } from '../../../src/names/cache-key/cache-key-writer.js';
@@ -25,17 +28,18 @@ import { seededRandom } from '../../support/simulation/random.js';
 import { openStoreIn } from '../../support/stores/local-store.js';
 import { noWriteHooks } from '../../support/stores/no-hooks.js';
 import { withoutDeletions } from '../../support/stores/without-deletions.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 const directory = suiteDirectory('values');
 const random = seededRandom(1);
-let store: LocalStore;
+let sharedStore: LocalStore;
 
 beforeAll(async () => {
-  store = await openStoreIn(directory, { compresses: true });
+  sharedStore = await openStoreIn(directory, { compresses: true });
 });
-afterAll(() => store.close());
+afterAll(() => sharedStore.close());
 
-function connect() {
+function connect(store = sharedStore) {
   const { port1, port2 } = new MessageChannel();
   onTestFinished(() => port1.close());
   const holds = new Set<unknown>();
@@ -54,11 +58,11 @@ function connect() {
   mainThread.expose('values', valueService({ keyWriter, usage: () => store.usage() }, worker.signal));
   const keys = valueProxy(new Channel<object, { values: ValueService }>(port2), true);
   const put = putValue.bind(undefined, { keys, store, wholeBlobs: new WholeBlobs(new ByteBudget(1 << 20)) });
-  return { put, holds, keyWriter, worker, posted: vi.spyOn(port2, 'postMessage') };
+  return { put, store, holds, keyWriter, worker, posted: vi.spyOn(port2, 'postMessage') };
 }
 
 it.each([0, 100, 50_000, 200_000, 600_000])('stores a value of %i bytes once', async (size) => {
-  const { put, holds } = connect();
+  const { put, store, holds } = connect();
   const [name, value] = [{ namespace: 'nx/', key: `${size}` }, compressibleBytes(random, size)];
   const write = () => put(name, streamOf([value]), { size, details: { tag: 'a' }, mustBeNew: true });
   await write();
@@ -69,7 +73,7 @@ it.each([0, 100, 50_000, 200_000, 600_000])('stores a value of %i bytes once', a
 });
 
 it.each([100, 600_000])('lets one of several new values of %i bytes win, and keeps it', async (size) => {
-  const { put } = connect();
+  const { put, store } = connect();
   const name = { namespace: 'nx/', key: `contested ${size}` };
   const values = [0, 1, 2, 3].map(() => random.bytes(size));
   const won = deferred<unknown>();
@@ -88,7 +92,7 @@ it.each([100, 600_000])('lets one of several new values of %i bytes win, and kee
 });
 
 it('takes a new value again after its eviction', async () => {
-  const { put } = connect();
+  const { put, store } = connect();
   const [name, value] = [{ namespace: 'nx/', key: 'evicted' }, random.bytes(100)];
   await put(name, value, { mustBeNew: true });
   await store.delete([digestBlob(value).hash]);
@@ -104,11 +108,35 @@ it('sends a small value compressed, in one message', async () => {
 });
 
 it('commits a new key together with its large value', async () => {
-  const { put, keyWriter } = connect();
-  const setAfterwards = vi.spyOn(keyWriter, 'set');
-  const name = { namespace: 'nx/', key: 'large' };
-  await put(name, random.bytes(600_000));
-  expect([await readCacheKey(store.keyRecords, name), setAfterwards.mock.calls]).toMatchObject([name, []]);
+  let syncsCount = 0;
+  const create: FileSystem['create'] = async (path) => {
+    const file = await nodeFileSystem.create(path);
+    const sync = file.sync.bind(file);
+    file.sync = () => {
+      if (basename(dirname(path)) === 'log') syncsCount++;
+      return sync();
+    };
+    return file;
+  };
+  // No other test writes to this store, and its clock stands still, so each sync of its log belongs to a `put`.
+  const store = await openStoreIn(await testDirectory(), {
+    fs: { ...nodeFileSystem, create },
+    clock: new ManualClock(),
+  });
+  onTestFinished(() => store.close());
+  const { put } = connect(store);
+  const logSyncsOfPut = async (key: string) => {
+    const [name, value] = [{ namespace: 'nx/', key }, random.bytes(600_000)];
+    syncsCount = 0;
+    await put(name, value);
+    expect(await readCacheKey(store.keyRecords, name)).toMatchObject({ ...name, blob: digestBlob(value) });
+    return syncsCount;
+  };
+  // The first value creates a log segment.
+  await logSyncsOfPut('first');
+  expect(await logSyncsOfPut('large')).toBe(1);
+  // A key that has a record is written after its value.
+  expect(await logSyncsOfPut('large')).toBe(2);
 });
 
 it('holds a large value that has no key yet, until its worker dies', async () => {
