@@ -2,6 +2,7 @@
 // an alert can notice backups that have stopped.
 
 import { resultWithin } from '../base/async/result-within.js';
+import { SingleFlight } from '../base/async/single-flight.js';
 import type { Clock } from '../base/clock.js';
 import { healthLimits } from '../base/limits/health.js';
 import { keyText, textKey } from '../meta/keys.js';
@@ -16,23 +17,22 @@ export async function recordBackup(server: Pick<KvStore, 'txn'>, time: number): 
 
 export class LastBackup {
   #time: number | undefined;
-  #reading: Promise<void> | undefined;
+  readonly #reading = new SingleFlight<void>();
 
   constructor(private readonly deps: { readonly kv: Pick<KvStore, 'get'>; readonly clock: Pick<Clock, 'after'> }) {}
 
   /** Undefined if the server never had a backup. While the metadata does not respond, returns the time that it read last. */
   async read(): Promise<number | undefined> {
     const { kv, clock } = this.deps;
-    this.#reading ??= kv
-      .get(key, { stale: true })
-      .then((row) => {
-        this.#time = (row && Number(keyText(row.value))) || undefined;
-      })
-      .catch(() => {})
-      .finally(() => {
-        this.#reading = undefined;
-      });
-    await resultWithin(clock, healthLimits.healthWaitMillisecondsMax, this.#reading);
+    const reading = this.#reading.run('', () =>
+      kv
+        .get(key, { stale: true })
+        .then((row) => {
+          this.#time = (row && Number(keyText(row.value))) || undefined;
+        })
+        .catch(() => {}),
+    );
+    await resultWithin(clock, healthLimits.healthWaitMillisecondsMax, reading);
     return this.#time;
   }
 }

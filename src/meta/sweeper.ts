@@ -2,6 +2,7 @@
 // is obsolete: the version that each change replaced and, for a delete, its tombstone. A row records the progress.
 // Steps must become durable in order, or removing a tombstone could resurrect older versions of its key.
 
+import { SingleFlight } from '../base/async/single-flight.js';
 import { storeLimits } from '../base/limits/store.js';
 import { rowsIn } from './read-rows.js';
 import type { Row, RowChange, RowDb } from './row-db.js';
@@ -17,7 +18,7 @@ import {
 
 export class Sweeper {
   #target = 0;
-  #running: Promise<void> | undefined;
+  readonly #sweeping = new SingleFlight<void>();
   #isStopped = false;
 
   constructor(private readonly db: RowDb) {}
@@ -27,19 +28,17 @@ export class Sweeper {
     if (revision <= this.#target || this.#isStopped) return;
     this.#target = revision;
     // The database reports a failed write itself. Sweeping resumes on the next state change or restart.
-    this.#running ??= this.#sweep()
-      .catch(() => {
+    void this.#sweeping.run('', () =>
+      this.#sweep().catch(() => {
         this.#target = 0;
-      })
-      .finally(() => {
-        this.#running = undefined;
-      });
+      }),
+    );
   }
 
   /** Resolves when no step is in progress. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await this.#running;
+    await this.#sweeping.inFlight('');
   }
 
   async #sweep(): Promise<void> {

@@ -1,6 +1,7 @@
 // A server's Prometheus metrics. Each server has its own registry, so that several can run in one process.
 
 import { AggregatorRegistry, Counter, collectDefaultMetrics, Gauge, type MetricObject, Registry } from 'prom-client';
+import { SingleFlight } from '../../base/async/single-flight.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { type HealthReport, healthStates } from '../../base/monitoring/health.js';
 import { type Activity, sumOf } from '../../base/monitoring/history.js';
@@ -284,13 +285,8 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
 
 function addHealthGauges(registry: Registry, read: () => Promise<HealthReport>): void {
   // The registry collects both gauges at the same time, so they share one report.
-  let reading: Promise<HealthReport> | undefined;
-  const report = () => {
-    reading ??= read().finally(() => {
-      reading = undefined;
-    });
-    return reading;
-  };
+  const reading = new SingleFlight<HealthReport>();
+  const report = () => reading.run('', read);
   new Gauge({
     name: 'cairn_health',
     help: 'Health of each component (label part): 0 ok, 1 degraded, 2 unknown, 3 failing.',

@@ -13,6 +13,11 @@ export class SingleFlight<Result> {
     return running;
   }
 
+  /** The run that a caller with this key would join now. Starts none. */
+  inFlight(key: string | number): Promise<Result> | undefined {
+    return this.#running.get(key);
+  }
+
   /** Makes later callers start new runs. The runs in flight continue for their callers. */
   forgetAll(): void {
     this.#running.clear();

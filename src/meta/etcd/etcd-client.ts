@@ -9,6 +9,7 @@ import type { SecureContext } from 'node:tls';
 import { type CallOptions, type Client, Code, ConnectError, createClient, type Interceptor } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
 import { backoff } from '../../base/async/backoff.js';
+import { SingleFlight } from '../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
@@ -63,7 +64,7 @@ export class EtcdClient {
   readonly #access: EtcdAccess;
   #current = 0;
   #login: EtcdLogin | undefined;
-  #loggingIn: Promise<EtcdLogin> | undefined;
+  readonly #loggingIn = new SingleFlight<EtcdLogin>();
 
   /** Throws `invalid_argument` for an endpoint that is not an http or https URL. */
   constructor(endpoints: readonly string[], clock: Clock, access: EtcdAccess = {}) {
@@ -109,10 +110,7 @@ export class EtcdClient {
   /** Concurrent callers share one login. Fails with `unavailable` if etcd rejects the password. */
   async login(): Promise<EtcdLogin> {
     if (this.#login !== undefined) return this.#login;
-    this.#loggingIn ??= this.#authenticate().finally(() => {
-      this.#loggingIn = undefined;
-    });
-    this.#login = await this.#loggingIn;
+    this.#login = await this.#loggingIn.run('', () => this.#authenticate());
     return this.#login;
   }
 

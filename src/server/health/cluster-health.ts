@@ -151,7 +151,7 @@ function preventsVoting({ part, state, code }: Condition): boolean {
 }
 
 export class ClusterHealth implements ClusterHealthSource {
-  #round: Promise<Round> | undefined;
+  readonly #round = new SingleFlight<Round>();
   readonly #linkTrial = new SingleFlight<BrokenLink[]>();
   /** The result of the last trial. */
   #brokenLinks: readonly BrokenLink[] = [];
@@ -245,7 +245,7 @@ export class ClusterHealth implements ClusterHealthSource {
 
   async #freshView(): Promise<StopView> {
     // A round that began before the call may have seen a node that the caller has stopped since.
-    await this.#round;
+    await this.#round.inFlight('');
     return this.#viewOf(await this.#query());
   }
 
@@ -313,10 +313,7 @@ export class ClusterHealth implements ClusterHealthSource {
 
   /** Concurrent callers share one round. */
   #query(): Promise<Round> {
-    this.#round ??= this.#queryAll().finally(() => {
-      this.#round = undefined;
-    });
-    return this.#round;
+    return this.#round.run('', () => this.#queryAll());
   }
 
   async #queryAll(): Promise<Round> {

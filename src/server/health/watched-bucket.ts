@@ -1,6 +1,7 @@
 // An `ObjectStore` decorator that records which kinds of request have failed, and the health check that reports them. A
 // server that is not ready gets no traffic, so the check probes the bucket to detect its recovery.
 
+import { SingleFlight } from '../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { healthLimits } from '../../base/limits/health.js';
@@ -31,7 +32,7 @@ export function watchBucket(objects: ObjectStore, clock: Clock, random: Random):
   let probeBytes = 1;
   /** An object of the last delete that failed. The probe's own object alone would test neither a batch nor that folder. */
   let undeleted: readonly string[] = [];
-  let probing: Promise<void> | undefined;
+  const probes = new SingleFlight<void>();
   let probeId = '';
 
   async function watched<T>(access: Access, request: Promise<T>): Promise<T> {
@@ -100,13 +101,12 @@ export function watchBucket(objects: ObjectStore, clock: Clock, random: Random):
         // Missing delete permission is a lasting state, which is not worth a probe every second.
         const isBroken = failures.has('writes') || failures.has('reads');
         if (isBroken || (isOnDemand && (isOld || failures.size > 0))) {
-          probing ??= probe().finally(() => {
-            probing = undefined;
-          });
+          const probing = probes.run('', probe);
           // Probing an unreachable bucket is slow, and must not delay the report of known failures.
           await Promise.race([probing, sleep(clock, healthLimits.healthWaitMillisecondsMax / 2)]);
         }
-        if (failures.size === 0 && probing !== undefined) await probing;
+        const unfinished = probes.inFlight('');
+        if (failures.size === 0 && unfinished !== undefined) await unfinished;
         return [...failures].map(([access, error]) => accessFinding(access, error));
       },
     },

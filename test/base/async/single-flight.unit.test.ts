@@ -25,3 +25,12 @@ it('keeps sharing a new run when a forgotten one ends', async () => {
   result.resolve(2);
   expect(await Promise.all([forgotten, current, later])).toEqual([1, 2, 2]);
 });
+
+it('has a run in flight until its callers resume', async () => {
+  const flight = new SingleFlight<number>();
+  const running = flight.run('a', async () => 1);
+  expect(flight.inFlight('a')).toBe(running);
+  expect(flight.inFlight('b')).toBeUndefined();
+  await running;
+  expect(flight.inFlight('a')).toBeUndefined();
+});

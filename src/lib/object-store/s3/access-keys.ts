@@ -1,5 +1,6 @@
 // The credentials that sign requests. Temporary ones are renewed before they expire.
 
+import { SingleFlight } from '../../../base/async/single-flight.js';
 import type { Clock } from '../../../base/clock.js';
 
 /** Temporary credentials are renewed this long before they expire. A failed renewal is retried at this interval. */
@@ -18,7 +19,7 @@ export interface AccessKeys {
 
 export class RenewedKeys {
   #keys: AccessKeys | undefined;
-  #search: Promise<AccessKeys> | undefined;
+  readonly #search = new SingleFlight<AccessKeys>();
   #searchedAt = Number.NEGATIVE_INFINITY;
   #reloadedAt = Number.NEGATIVE_INFINITY;
 
@@ -45,7 +46,7 @@ export class RenewedKeys {
     const interval = refused.expiresAt === undefined ? objectKeysReloadMilliseconds : objectKeysRetryMilliseconds;
     const isDue = this.#keys === refused && this.clock.monotonic() - this.#reloadedAt >= interval;
     if (isDue) this.#reloadedAt = this.clock.monotonic();
-    await (isDue ? this.#renew() : this.#search)?.catch(() => {});
+    await (isDue ? this.#renew() : this.#search.inFlight(''))?.catch(() => {});
     return (['accessKeyId', 'secretAccessKey', 'sessionToken'] as const).some(
       (part) => this.#keys?.[part] !== refused[part],
     );
@@ -54,16 +55,13 @@ export class RenewedKeys {
   /** Concurrent callers share one lookup. */
   #renew(): Promise<AccessKeys> {
     this.#searchedAt = this.clock.monotonic();
-    this.#search ??= this.find()
-      .then((keys) => {
+    return this.#search.run('', () =>
+      this.find().then((keys) => {
         // During an outage, EC2 issues expired credentials that S3 still accepts. Do not look up new ones for each request.
         const isExpired = keys.expiresAt !== undefined && keys.expiresAt <= this.clock.now();
         this.#keys = isExpired ? { ...keys, expiresAt: this.clock.now() + objectKeysRetryMilliseconds } : keys;
         return this.#keys;
-      })
-      .finally(() => {
-        this.#search = undefined;
-      });
-    return this.#search;
+      }),
+    );
   }
 }

@@ -4,6 +4,7 @@
 
 import { inBatches } from '../../../base/async/in-batches.js';
 import { Listeners } from '../../../base/async/listeners.js';
+import { SingleFlight } from '../../../base/async/single-flight.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import type { BlobHash, Digest } from '../../../base/digest.js';
@@ -28,7 +29,7 @@ export interface LazyCatalogDeps extends CatalogDeps {
 
 export class LazyCatalog extends Catalog {
   #loader: PartitionLoader | undefined;
-  #keepingUp: Promise<void> | undefined;
+  readonly #keepingUp = new SingleFlight<void>();
   /** Called after each step of the load, and when the session ends. */
   readonly #listeners = new Listeners();
 
@@ -141,12 +142,7 @@ export class LazyCatalog extends Catalog {
 
   /** Overlapping calls share one run, which stops when the session ends. */
   override keepUp(isStopped = () => false): Promise<void> {
-    this.#keepingUp ??= super
-      .keepUp(() => isStopped() || this.deps.signal.aborted)
-      .finally(() => {
-        this.#keepingUp = undefined;
-      });
-    return this.#keepingUp;
+    return this.#keepingUp.run('', () => super.keepUp(() => isStopped() || this.deps.signal.aborted));
   }
 
   async #loadPartitions(loader: PartitionLoader, hashes: readonly BlobHash[]): Promise<void> {

@@ -5,6 +5,7 @@
 //   - Marker: if no server responds, the starting one stores a marker object, and names it in the metadata. Every change is
 //     conditional on that row, so a server that was only paused must find the marker in its own bucket before it continues.
 
+import { SingleFlight } from '../../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
@@ -65,8 +66,8 @@ export class BucketProof {
   #mismatch: CairnError | undefined;
   #isResponseDue = false;
   #isResponding = false;
-  #proving: Promise<void> | undefined;
-  #following: Promise<void> | undefined;
+  readonly #proving = new SingleFlight<void>();
+  readonly #following = new SingleFlight<void>();
 
   constructor(private readonly deps: BucketProofDeps) {
     const { objects } = deps;
@@ -109,10 +110,7 @@ export class BucketProof {
 
   /** Accepts the current marker if this server's bucket has it. Otherwise fails with the `mismatch`. */
   followMarker(): Promise<void> {
-    this.#following ??= this.#followMarker().finally(() => {
-      this.#following = undefined;
-    });
-    return this.#following;
+    return this.#following.run('', () => this.#followMarker());
   }
 
   async #followMarker(): Promise<void> {
@@ -150,7 +148,7 @@ export class BucketProof {
   async #respond(): Promise<void> {
     const { kv, objects } = this.deps;
     // A call that is in flight may have read an earlier marker.
-    await this.#following;
+    await this.#following.inFlight('');
     await this.followMarker();
     if (!this.#isProven) return;
     const { items } = await kv.range({ start: keptKey(0), end: keptKey(1) });
@@ -172,10 +170,7 @@ export class BucketProof {
   }
 
   #prove(): Promise<void> {
-    this.#proving ??= this.#proveOnce().finally(() => {
-      this.#proving = undefined;
-    });
-    return this.#proving;
+    return this.#proving.run('', () => this.#proveOnce());
   }
 
   async #proveOnce(): Promise<void> {

@@ -2,6 +2,7 @@
 // log. An append resolves when the object is durable and this node has applied it. Several commits may be in flight.
 // Their order does not matter, because callers never have two appends for one blob in flight.
 
+import { SingleFlight } from '../../../base/async/single-flight.js';
 import { type Clock, nextTurn } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
@@ -58,7 +59,7 @@ export class CommitWriter {
   /** Commits that have failed with an unknown outcome, and how many of them `settle` has covered. */
   #uncertainCount = 0;
   #settledCount = 0;
-  #settling: Promise<void> | undefined;
+  readonly #settling = new SingleFlight<void>();
 
   constructor(private readonly deps: CommitWriterDeps) {}
 
@@ -89,10 +90,7 @@ export class CommitWriter {
    */
   settle(): Promise<void> | undefined {
     if (this.#settledCount === this.#uncertainCount) return undefined;
-    this.#settling ??= this.#settle().finally(() => {
-      this.#settling = undefined;
-    });
-    return this.#settling;
+    return this.#settling.run('', () => this.#settle());
   }
 
   async #settle(): Promise<void> {

@@ -3,6 +3,7 @@
 // so a node that is cut off stops vouching for blobs (`isValid`) before the others stop waiting for its votes. A
 // heartbeat also ends the session if the metadata has been rolled back.
 
+import { SingleFlight } from '../../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { bucketLimits } from '../../../base/limits/bucket.js';
@@ -75,7 +76,7 @@ export class Heartbeat {
   /** The revision of the last confirmed heartbeat. */
   #confirmed = 0;
   #running: Promise<void> | undefined;
-  #beating: Promise<void> | undefined;
+  readonly #beating = new SingleFlight<void>();
   #isFull = false;
   /** Why the session ended, once a heartbeat has detected it. */
   #over: CairnError | undefined;
@@ -129,15 +130,12 @@ export class Heartbeat {
 
   /** Sends a heartbeat now, or joins the one in flight. Rejects with the metadata's error. */
   beat(): Promise<void> {
-    this.#beating ??= this.#beat()
-      .catch((error: unknown) => {
+    return this.#beating.run('', () =>
+      this.#beat().catch((error: unknown) => {
         this.#isFull = errorCode(error) === 'no_space';
         throw error;
-      })
-      .finally(() => {
-        this.#beating = undefined;
-      });
-    return this.#beating;
+      }),
+    );
   }
 
   async #beat(): Promise<void> {
