@@ -6,7 +6,7 @@ import { type ComparisonRow, formatRatio } from './comparison.js';
 const width = 880;
 const margin = 16;
 const top = 40;
-const rowHeight = 46;
+const rowHeight = 58;
 const barHeight = 16;
 /** The position of the ratio 1, and the length of the axis on each side of it. */
 const [center, reach] = [705, 156];
@@ -30,13 +30,14 @@ export function drawChart(rows: readonly ComparisonRow[]): string {
     `<line${ratio === 1 ? ' class="even"' : ''} x1="${xOf(ratio)}" y1="${top - 4}" x2="${xOf(ratio)}" y2="${bottom}"/>`,
     text(xOf(ratio), bottom + 18, 'middle', ratio < 1 ? `1/${1 / ratio}` : `${ratio}`, 'small'),
   ];
-  const drawRow = ({ label, peer, conditions, ratio }: ComparisonRow, index: number) => {
+  const drawRow = ({ job, measure, ours, theirs, peer, conditions, ratio }: ComparisonRow, index: number) => {
     const middle = top + (index + 0.5) * rowHeight;
     const [left, length] = [Math.min(center, xOf(ratio)), Math.abs(xOf(ratio) - center)];
     const isWin = ratio >= 1;
     return [
-      text(margin, middle - 3, 'start', `${label}, against ${peer.split(',')[0]}`),
-      text(margin, middle + 13, 'start', conditions, 'small'),
+      text(margin, middle - 10, 'start', job),
+      text(margin, middle + 6, 'start', `${capitalize(measure)}: Cairn ${ours}, ${peer} ${theirs}`, 'small'),
+      text(margin, middle + 20, 'start', conditions, 'small'),
       `<rect class="${isWin ? 'win' : 'loss'}" x="${left}" y="${middle - barHeight / 2}" width="${length}" height="${barHeight}"/>`,
       // The other side of the axis is free, however long the bar is.
       text(center + (isWin ? -6 : 6), middle + 5, isWin ? 'end' : 'start', formatRatio(ratio)),
@@ -57,12 +58,16 @@ export function drawChart(rows: readonly ComparisonRow[]): string {
   ].join('\n');
 }
 
-function describe({ label, ours, theirs, peer, ratio, conditions }: ComparisonRow): string {
-  return `${label}: ${ours} against ${theirs} of ${peer}, which is ${formatRatio(ratio)}. ${conditions}`;
+function describe({ job, measure, ours, theirs, peer, ratio, conditions }: ComparisonRow): string {
+  return `${job}, ${measure}: ${ours} against ${theirs} of ${peer}, which is ${formatRatio(ratio)}. ${conditions}`;
 }
 
 function text(x: number, y: number, anchor: 'start' | 'middle' | 'end', content: string, kind?: 'small'): string {
   return `<text${kind ? ` class="${kind}"` : ''} x="${x}" y="${y}" text-anchor="${anchor}">${escapeXml(content)}</text>`;
+}
+
+function capitalize(words: string): string {
+  return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
 function escapeXml(content: string): string {

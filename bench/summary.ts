@@ -100,6 +100,12 @@ const headlines: readonly Headline[] = [
     'nginx',
     rows('Ranges of 64 KiB by name: one', 'by file name'),
   ],
+  [
+    'S3 range of 64 KiB from a tree, µs of CPU time',
+    'lower',
+    'MinIO',
+    columns('S3: ranges', '', 'µs of CPU time for a range', '`trees`'),
+  ],
   ['Replay of DuckDB over TLS, ms', 'lower', 'nginx', columns('Ranges of real readers, with TLS', 'ms', 'DuckDB')],
   [
     'Sync of 4 GiB after a later edit (not the first), seconds',

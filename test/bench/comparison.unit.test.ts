@@ -4,12 +4,13 @@ import { compareWithPeers, formatComparison } from '../../bench/comparison.js';
 import { chartFile, resultsFile } from '../../bench/report.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 
-const recorded = compareWithPeers(readProjectFile(resultsFile));
+const results = readProjectFile(resultsFile);
+const recorded = compareWithPeers(results);
 
 const sample = compareWithPeers(`## File stores: named files on one server
 
 | µs of CPU time | Cairn | MinIO |
-| put 4 MiB | 4,000 (9) | 1,000 (8) |
+| put 4 MiB | 4,324 (9) | 1,081 (8) |
 
 ## Small downloads over gRPC
 
@@ -25,11 +26,18 @@ it('has a ratio above 1 only where Cairn is better, and omits what was not recor
   ]);
 });
 
+it('shows microseconds as milliseconds, and a rate as it was recorded', () => {
+  expect(sample.map(({ ours, theirs }) => [ours, theirs])).toEqual([
+    ['400', '100'],
+    ['4.32 ms', '1.08 ms'],
+  ]);
+});
+
 it('names the winner of each row and its factor, unless the two are level', () => {
   const rows = formatComparison([...sample, { ...sample[0]!, ratio: 0.95 }])
     .split('\n')
     .slice(2);
-  expect(rows.map((row) => row.split('|')[4]!.trim())).toEqual(['Cairn, by 4.0×', 'MinIO, by 4.0×', 'neither']);
+  expect(rows.map((row) => row.split('|')[5]!.trim())).toEqual(['Cairn, by 4.0×', 'MinIO, by 4.0×', 'neither']);
 });
 
 it('draws a loss and a win by the same factor equally long, on the two sides of 1', () => {
@@ -42,8 +50,17 @@ it('draws a loss and a win by the same factor equally long, on the two sides of 
 });
 
 it('has a chart of the recorded results', () => {
-  expect(recorded).toHaveLength(9);
+  expect(recorded).toHaveLength(10);
   expect(readProjectFile(chartFile)).toBe(drawChart(recorded));
+});
+
+it('describes the jobs with their recorded sizes', () => {
+  const jobs = recorded.map(({ job }) => job).join('\n');
+  // ccache opens one connection for each file that it compiles.
+  const [, files] = /^\| ccache \S+ hit \| (\d+) /m.exec(results)!;
+  const [, requests, size] = /DuckDB \S+ aggregates .*?\((\d+ requests), (\d+ MiB)\)/.exec(results)!;
+  expect(jobs).toContain(`${files} cached C++ files`);
+  expect(jobs).toContain(`${requests} for ${size}`);
 });
 
 it("is README's table", () => {
