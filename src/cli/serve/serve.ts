@@ -119,7 +119,11 @@ function hint(
     http && `  curl --data-binary @README.md ${http}/blobs`,
   ];
   const forCache = [http && `  curl -T README.md ${http}/cache/demo/readme`, grpc && `  ${command} cache ls${server}`];
-  const forAccounts = [`  ${command} login --user NAME${server}`, `  ${command} status${server}`];
+  // A tier issues no tokens, so it refuses a login. It passes a password on to its upstream.
+  const forAccounts =
+    upstream === undefined
+      ? [`  ${command} login --user NAME${server}`, `  ${command} status${server}`]
+      : [`  ${command} status --user NAME${server}`];
   const isCache = cache !== undefined && gateways.includes('http') && upstream === undefined;
   const lines = hasAccounts() ? forAccounts : isCache ? forCache : forBlobs;
   const page = http === undefined || !ui || upstream !== undefined ? '' : `Or open ${http} in a browser.\n`;

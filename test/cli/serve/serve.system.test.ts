@@ -55,6 +55,29 @@ describe('serve', () => {
     expect(server.stderr()).toMatch(/terminal:\n.* login --user NAME --server/);
   });
 
+  it('suggests a command that a tier serves, in place of a login', async () => {
+    const data = join(directory, 'data');
+    await runCairn(['user', 'add', 'ann', '--role', 'admin', '--data', data], { input: `${password}\n` });
+    const token = (await runCairn(['token', 'create', '--account', 'ann', '--data', data])).stdout;
+    const tokenFile = join(directory, 'token');
+    await writeFile(tokenFile, token);
+    const upstream = await startCairnServer(['--data', data]);
+    try {
+      const flags = ['--upstream', upstream.url, '--upstream-token-file', tokenFile, '--max-size', '64MiB'];
+      const tier = await startCairnServer(['--data', join(directory, 'tier'), ...flags], { ownProcess: true });
+      try {
+        await expect.poll(() => tier.stderr()).toContain(` status --user NAME --server ${tier.url}\n`);
+        expect(tier.stderr()).not.toContain('login --user');
+        const env = { CAIRN_PASSWORD: password };
+        expect(await runCairn(['status', '--user', 'ann'], { server: tier.url, env })).toMatchObject({ code: 0 });
+      } finally {
+        await tier.stop();
+      }
+    } finally {
+      await upstream.stop();
+    }
+  });
+
   it('prints a line for each listener, in order', async () => {
     const server = await startCairnServer([
       ...['--listen', 'grpc=127.0.0.1:0', '--listen', 'http=127.0.0.1:0', '--data', join(directory, 'data')],
