@@ -204,17 +204,18 @@ export class Savings implements NodeSavings {
     const blob = backend.store.findStored(hash);
     const isWhole = lengths !== undefined && lengths.reduce((sum, length) => sum + length, 0) === blob?.size;
     const chosen = isWhole && this.#sharing.accepts(lengths) ? lengths : undefined;
-    const done = { isDeferred: false };
-    if (!config.chunkSharing || blob === undefined || (!chosen && !this.#sharing.isCandidate(blob))) return done;
+    const needsNoRetry = { isDeferred: false };
+    if (!config.chunkSharing || blob === undefined || (!chosen && !this.#sharing.isCandidate(blob)))
+      return needsNoRetry;
     const [claim] = relative === undefined ? [] : await this.claims.of(relative.hash);
-    if (relative !== undefined && claim === undefined) return done;
+    if (relative !== undefined && claim === undefined) return needsNoRetry;
     const newBytes = blob.size - (relative?.sharedBytes ?? 0);
     if (!(await this.#mayShare()) || newBytes > (await space()).workingBytes) return { isDeferred: true };
     // A background pass may be converting the blob at its slow pace.
     await this.#saver.task.hurry(() => this.claims.whileLocked(hash, async () => {}));
     const edit = relative && claim && { manifest: claim.manifest, copies: relative.copies };
     await this.#sharing.convert(hash, chosen, this.#saver.task.pacer('now', signal), edit);
-    return done;
+    return needsNoRetry;
   }
 
   /** Asks every replica of the blob to store it as chunks. Waits for all of them, also if one fails. */
