@@ -13,9 +13,9 @@ import type {
   WriteResult,
 } from '../../../src/base/store/blob-store.js';
 import { type ServerConfig, serverConfig } from '../../../src/server/config/config.js';
-import { type RunningServer, startServer } from '../../../src/server/server.js';
 import { memoryStorage } from '../stores/memory-storage.js';
 import { MemoryStore } from '../stores/memory-store.js';
+import { type DrivenServer, startDrivenServer } from './driven-server.js';
 import { serverDefaults } from './server-defaults.js';
 
 /** Counts open handles. Tests can delay reads, or make them fail. */
@@ -58,7 +58,7 @@ export class WatchedStore extends MemoryStore {
 }
 
 export interface Served {
-  readonly server: RunningServer;
+  readonly server: DrivenServer;
   readonly url: string;
   readonly port: number;
 }
@@ -75,17 +75,17 @@ export async function serve(store: BlobStore | undefined, settings: Partial<Serv
     drainMilliseconds: 0,
     ...settings,
   });
-  const server = await (store === undefined ? startServer(config) : startOver(store, config));
+  const server = await (store === undefined ? startDrivenServer(config) : startOver(store, config));
   const url = server.listeners[0]!.url;
   return { server, url, port: Number(new URL(url).port) };
 }
 
 /** The server's own files, such as unfinished uploads, are in a temporary directory until it is closed. */
-async function startOver(store: BlobStore, config: ServerConfig): Promise<RunningServer> {
+async function startOver(store: BlobStore, config: ServerConfig): Promise<DrivenServer> {
   const data = await mkdtemp(join(tmpdir(), 'cairn-served-'));
   const remove = () => rm(data, { recursive: true, force: true });
   try {
-    const server = await startServer({ ...config, data }, memoryStorage(store));
+    const server = await startDrivenServer({ ...config, data }, memoryStorage(store));
     let closing: Promise<void> | undefined;
     return { ...server, close: () => (closing ??= server.close().finally(remove)) };
   } catch (error) {

@@ -7,6 +7,7 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { MemoryObjectStore } from '../../../support/bucket/memory-object-store.js';
 import { flipInLog } from '../../../support/disk/damage-blobs.js';
 import { expectUnreadable, rightBytes, scrubWhole, storeWrongBlob } from '../../../support/disk/wrong-blob.js';
+import { ask } from '../../../support/protocols/http-client.js';
 import { lowerLimits } from '../../../support/runner/lower-limits.js';
 import { startTestServer, testDirectory } from '../../../support/servers/tiers.js';
 import { seededRandom } from '../../../support/simulation/random.js';
@@ -73,7 +74,8 @@ it.each(['disk', 'bucket'])('opens a chunked blob above the limit unread on a %s
   const range = { headers: { range: 'bytes=0-9' } };
   expect(await server.status(path, range)).toBe(206);
   const headers = { 'accept-encoding': kind === 'disk' ? 'identity' : 'zstd' };
-  await expect(fetch(server.url + path, { headers }).then((response) => response.arrayBuffer())).rejects.toThrow();
+  // From Node 24 on, `fetch` would stop reading after the first zstd frame.
+  await expect(ask('h1', server.url + path, { headers })).rejects.toThrow();
   expect(await server.status(path, range)).toBeGreaterThanOrEqual(400);
 });
 
