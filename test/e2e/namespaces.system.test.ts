@@ -294,7 +294,7 @@ describe('a quota', () => {
   });
 
   it('deletes the oldest cache keys of its own namespace', async () => {
-    const { root, access, scoped } = await start({}, { namespace: 'web', quotaBytes: 10_000 });
+    const { root, access, scoped, runTasks } = await start({}, { namespace: 'web', quotaBytes: 10_000 });
     await root.http('PUT /cache/mobile/old', random.bytes(1000));
     const present = async () => {
       const statuses = await Promise.all([0, 1, 2, 3].map((key) => root.status(`HEAD /cache/web/${key}`)));
@@ -306,10 +306,12 @@ describe('a quota', () => {
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
     // A lookup would count as a use.
-    await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys).toBe(1);
+    await runTasks();
+    expect((await access.namespaces())[0]!.evicted?.keys).toBe(1);
     expect(await present()).toEqual([1, 2, 3]);
     await root.http('PUT /cache/web/huge', random.bytes(20_000));
-    await expect.poll(() => root.status('HEAD /cache/web/huge')).toBe(404);
+    await runTasks();
+    expect(await root.status('HEAD /cache/web/huge')).toBe(404);
     expect([await present(), await root.status('HEAD /cache/mobile/old')]).toEqual([[1, 2, 3], 200]);
     expect((await access.namespaces())[0]!.evicted).toEqual({ keys: 2, ageSeconds: expect.any(Number) });
     const inner = await (await scoped({ 'web/pr': ['read'] })).client.access();
@@ -320,13 +322,14 @@ describe('a quota', () => {
     { name: 'a store', settings: {} },
     { name: 'a cache', settings: { cache: { bytesMax: 2 ** 26, keepSeconds: 3600 } } },
   ])('keeps the oldest key of $name while that is being read', async ({ settings }) => {
-    const { root, access } = await start(settings);
+    const { root, access, runTasks } = await start(settings);
     for (const key of ['read', 'unread']) await root.http(`PUT /cache/web/${key}`, random.bytes(3000));
-    // Uses are ordered by the server's count of seconds. A timer of the same process cannot overtake it.
-    for (let second = 0; second < 3; second++) await new Promise((resolve) => setTimeout(resolve, 1000));
+    // Uses are ordered by the server's count of seconds.
+    await runTasks(3);
     await root.http('GET /cache/web/read');
     await access.setNamespace({ namespace: 'web', quotaBytes: 5000 });
-    await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys).toBe(1);
+    await runTasks();
+    expect((await access.namespaces())[0]!.evicted?.keys).toBe(1);
     expect([await root.status('GET /cache/web/read'), await root.status('GET /cache/web/unread')]).toEqual([200, 404]);
   });
 
@@ -334,15 +337,16 @@ describe('a quota', () => {
     { store: 'a cache', settings: { cache: { bytesMax: 2 ** 26, keepSeconds: 1 } }, keysCount: 8 },
     { store: 'another store', settings: {}, keysCount: 2 },
   ])('keeps $keysCount compressible values of 10 in $store', async ({ settings, keysCount }) => {
-    const { root, access } = await start(settings);
+    const { root, access, runTasks } = await start(settings);
     for (let key = 0; key < 10; key++) await root.http(`PUT /cache/web/${key}`, compressibleBytes(random, 400_000));
     await access.setNamespace({ namespace: 'web', quotaBytes: 950_000 });
-    await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys).toBeDefined();
+    await runTasks();
+    expect((await access.namespaces())[0]!.evicted?.keys).toBeDefined();
     expect((await access.namespaces())[0]!.evicted?.keys).toBe(10 - keysCount);
   });
 
   it('counts a chunk once in a cache, however many of its values have it', async () => {
-    const { root, access } = await start({ cache: { bytesMax: 2 ** 26, keepSeconds: 1 } });
+    const { root, access, runTasks } = await start({ cache: { bytesMax: 2 ** 26, keepSeconds: 1 } });
     const [shared, own] = [random.bytes(600_000), [random.bytes(300_000), random.bytes(300_000)]];
     for (const chunk of [shared, ...own]) await root.http(`PUT /cas/${remoteDigest(chunk).hash}`, chunk);
     for (const chunk of own) {
@@ -354,7 +358,8 @@ describe('a quota', () => {
       await root.rpc(ActionCache).updateActionResult({ instanceName: 'web', actionDigest: digest, actionResult });
     }
     await access.setNamespace({ namespace: 'web', quotaBytes: 2 ** 22 });
-    await expect.poll(async () => (await access.namespaces())[0]!.cacheBytes).toBeGreaterThanOrEqual(1_200_000);
+    await runTasks();
+    expect((await access.namespaces())[0]!.cacheBytes).toBeGreaterThanOrEqual(1_200_000);
     expect((await access.namespaces())[0]!.cacheBytes).toBeLessThan(1_201_000);
   });
 

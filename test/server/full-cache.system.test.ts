@@ -19,6 +19,7 @@ import type { ServerConfig } from '../../src/server/config/config.js';
 import { password } from '../support/access/accounts.js';
 import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
 import { runCairn } from '../support/processes/cairn-process.js';
+import type { DrivenServer } from '../support/servers/driven-server.js';
 import { serve } from '../support/servers/served.js';
 import { seededRandom } from '../support/simulation/random.js';
 import { openStoreIn, withDirectory } from '../support/stores/local-store.js';
@@ -33,6 +34,7 @@ class TestCache {
     readonly url: string,
     public client: CairnClient,
     readonly directory: string,
+    readonly runTasks: DrivenServer['runTasks'],
   ) {}
 
   async store(count: number, size = blobBytes): Promise<Digest[]> {
@@ -53,8 +55,9 @@ class TestCache {
     return Number(new RegExp(`^cairn_cache_${name} (\\S+)$`, 'm').exec(text)?.[1]);
   }
 
-  untilLeasesExpire(): Promise<void> {
-    return expect.poll(() => this.metric('leased_bytes')).toBe(0);
+  async expireLeases(): Promise<void> {
+    await this.runTasks(5);
+    expect(await this.metric('leased_bytes')).toBe(0);
   }
 
   async conditions(): Promise<unknown> {
@@ -77,7 +80,7 @@ async function inCache(
   body: (cache: TestCache) => Promise<void>,
 ): Promise<void> {
   const { server, url } = await serve(undefined, { data: join(directory, 'data'), ...settings });
-  const cache = new TestCache(url, connect(url), directory);
+  const cache = new TestCache(url, connect(url), directory, server.runTasks);
   try {
     await body(cache);
   } finally {
@@ -105,21 +108,23 @@ describe.each([
         const body = seededRandom(100 + key).bytes(1_000_000);
         expect((await fetch(`${cache.url}/cache/ccache/${key}`, { method: 'PUT', body })).status).toBe(200);
       }
-      await expect.poll(() => cache.metric('evicted_blobs_total')).toBeGreaterThan(2);
+      await cache.runTasks();
+      expect(await cache.metric('evicted_blobs_total')).toBeGreaterThan(2);
       expect(await cache.present(leased)).toEqual(leased);
     }));
 
   it('evicts the oldest blobs down to 95.5 %, counts them, and stays healthy, whatever a backup has read', () =>
     withCache({ ...backend(), cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
       const oldest = await cache.store(12);
-      await cache.untilLeasesExpire();
+      await cache.expireLeases();
       const newer = await cache.store(20);
-      await cache.untilLeasesExpire();
+      await cache.expireLeases();
       await cache.cairn('backup', join(cache.directory, 'backup'));
       expect(await cache.metric('leased_bytes')).toBe(0);
       // One write crosses the marks, so the result does not depend on when eviction starts. 8.7 MB shrink to 7.9 MB.
       await cache.store(1, 2_300_000);
-      await expect.poll(() => cache.metric('evicted_blobs_total')).toBe(4);
+      await cache.runTasks();
+      expect(await cache.metric('evicted_blobs_total')).toBe(4);
       expect([(await cache.present(oldest)).length, await cache.present(newer)]).toEqual([8, newer]);
       expect(await cache.metric('evicted_bytes_total')).toBe(4 * blobBytes);
       expect(await cache.metric('evicted_idle_seconds_count')).toBe(4);
@@ -131,22 +136,19 @@ describe.each([
   it('evicts leased blobs with --when-full evict, and counts them', () =>
     withCache({ ...backend(), cache: { bytesMax, keepSeconds: 3600, whenFull: 'evict' } }, async (cache) => {
       const all = await cache.store(60);
-      await expect.poll(async () => (await cache.present(all)).length * blobBytes).toBeLessThan(0.965 * bytesMax);
-      const accounted = async () =>
-        (await cache.metric('evicted_leased_blobs_total')) + (await cache.present(all)).length;
-      await expect.poll(accounted).toBe(60);
+      await cache.runTasks();
+      expect((await cache.present(all)).length * blobBytes).toBeLessThan(0.965 * bytesMax);
+      expect((await cache.metric('evicted_leased_blobs_total')) + (await cache.present(all)).length).toBe(60);
       expect((await cache.present(all)).length * blobBytes).toBeGreaterThan(0.8 * bytesMax);
       expect(await cache.metric('refused_writes_total')).toBe(0);
       expect(await cache.metric('evicted_recent_blobs_total')).toBeGreaterThan(0);
-      await expect
-        .poll(() => cache.conditions())
-        .toContainEqual(
-          expect.objectContaining({
-            code: 'cache_evicts_early',
-            state: 'degraded',
-            message: expect.stringContaining('--when-full evict'),
-          }),
-        );
+      expect(await cache.conditions()).toContainEqual(
+        expect.objectContaining({
+          code: 'cache_evicts_early',
+          state: 'degraded',
+          message: expect.stringContaining('--when-full evict'),
+        }),
+      );
     }));
 
   it('frees the chunks of the blobs that it evicts', () =>
@@ -158,10 +160,11 @@ describe.each([
         const chunked = [(await cache.client.put(Buffer.concat([half, half]))).digest];
         await cache.cairn('gc');
         expect((await cache.client.usage()).blobs).toBeGreaterThan(5);
-        await cache.untilLeasesExpire();
+        await cache.expireLeases();
         const newer = await cache.store(36);
-        await expect.poll(() => cache.present(chunked)).toEqual([]);
-        await expect.poll(async () => (await cache.client.usage()).blobs - (await cache.present(newer)).length).toBe(0);
+        await cache.runTasks();
+        expect(await cache.present(chunked)).toEqual([]);
+        expect((await cache.client.usage()).blobs - (await cache.present(newer)).length).toBe(0);
         expect((await cache.present(newer)).length).toBeGreaterThanOrEqual(30);
       },
     ));
@@ -171,7 +174,8 @@ it('reports a bucket that is above its limit without claiming that it refuses bl
   const bucket = { url: 's3://test', cacheBytesMax: 2 ** 20, objects: new MemoryObjectStore() };
   return withCache({ bucket, cache: { bytesMax, keepSeconds: 3600 } }, async (cache) => {
     await cache.store(1, bytesMax);
-    await expect.poll(() => cache.conditions()).toMatchObject([{ code: 'cache_overfull', state: 'degraded' }]);
+    await cache.runTasks();
+    expect(await cache.conditions()).toMatchObject([{ code: 'cache_overfull', state: 'degraded' }]);
   });
 });
 
@@ -202,7 +206,7 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
     let old: Digest[] = [];
     await inCache(directory, { cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
       old = await cache.store(32);
-      await cache.untilLeasesExpire();
+      await cache.expireLeases();
     });
     await inCache(directory, { cache: { bytesMax, keepSeconds: 3600 }, gateways: ['bazel'] }, async (cache) => {
       await (await cache.client.accounts()).addAccount({ name: 'root', password, roles: ['admin'] });
@@ -235,7 +239,8 @@ it('lets a reader lease some blobs but not the whole cache, and reports which', 
       expect(await cache.present(leased)).toEqual(leased);
       const headers = { authorization: `Basic ${btoa(`root:${password}`)}` };
       const health = async () => (await fetch(`${cache.url}/api/v1/health`, { headers })).text();
-      await expect.poll(health).toMatch(/cache_evicts_early.*used within the last --keep period/);
+      await cache.runTasks();
+      expect(await health()).toMatch(/cache_evicts_early.*used within the last --keep period/);
     });
   }));
 
@@ -272,7 +277,7 @@ it('says so if unclassified blobs fill the cache, until they may be evicted', ()
     await store.keyRecords.write([{ key: toHash(seededRandom(8).bytes(32)), bytes: encodeTarget(digest) }]);
     await store.close();
     await inCache(directory, { cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
-      await cache.untilLeasesExpire();
+      await cache.expireLeases();
       await expect(cache.store(1, 4_000_000)).rejects.toThrow(/4\.8 MiB are unclassified/);
       expect(await cache.conditions()).toMatchObject([
         { code: 'cache_full', advice: expect.stringContaining('--evict-unclassified') },

@@ -79,7 +79,8 @@ const rows: readonly Row[] = [
     async provoke(cache, jobs) {
       await uploadAll(jobs);
       await setQuotas(cache);
-      await expect.poll(() => hitCount(jobs)).toBe(0);
+      await cache.server.runTasks();
+      expect(await hitCount(jobs)).toBe(0);
     },
     causes: ['quota'],
     limit: quota,

@@ -54,7 +54,8 @@ it.each([0, 2])('counts and explains each cause with %i workers, and keeps them 
   await retention.deleteCacheKey('turbo/web', 'deleted');
   await access.setNamespace({ namespace: 'web', quotaBytes: 1000 });
   await server.put(turbo('web', 'quota'), randomBytes(2000), root);
-  await expect.poll(() => causeOf('turbo/web', 'quota')).toBe('quota');
+  await server.runTasks();
+  expect(await causeOf('turbo/web', 'quota')).toBe('quota');
   const causes = ['evicted', 'deleted', 'quota', 'never_stored'];
   for (const cause of causes) {
     expect(await server.status(turbo('web', cause), { token: root })).toBe(404);
@@ -141,9 +142,8 @@ it('splits an http namespace by its settings, and has metrics for each quota', a
 
   await server.put('/cache/web/main/large', randomBytes(2000), root);
   const ofQuota = (name: string) => server.metric(`cairn_quota_${name}{quota="web/main"}`, root);
-  await expect
-    .poll(() => Promise.all(['bytes', 'used_bytes', 'deleted_keys_total'].map(ofQuota)))
-    .toEqual([1000, 128, 1]);
+  await server.runTasks();
+  expect(await Promise.all(['bytes', 'used_bytes', 'deleted_keys_total'].map(ofQuota))).toEqual([1000, 128, 1]);
   expect(await ofQuota('deleted_age_seconds')).toBeGreaterThanOrEqual(0);
 });
 
@@ -151,7 +151,8 @@ it('sums the keys that the quota of a `*` has deleted, for callers that may read
   const { server, root, access, tokenFor } = await startCache();
   await access.setNamespace({ namespace: 'web/pr/*', quotaBytes: 1000 });
   for (const pull of [7, 8]) await server.put(turbo(`web/pr/${pull}`, 'large'), randomBytes(2000), root);
-  await expect.poll(() => server.metric('cairn_quota_deleted_keys_total{quota="web/pr/*"}', root)).toBe(2);
+  await server.runTasks();
+  expect(await server.metric('cairn_quota_deleted_keys_total{quota="web/pr/*"}', root)).toBe(2);
   expect(await access.namespaces()).toMatchObject([{ namespace: 'web/pr/*', evicted: { keys: 2 } }]);
   const token = await tokenFor('web/pr/7');
   const [shared] = await (await server.client(token).access()).namespaces();

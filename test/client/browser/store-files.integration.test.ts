@@ -84,7 +84,8 @@ describe('storeFiles', () => {
   it('leaves no blobs behind when the file is deleted', async () => {
     await send(named('gone', seededRandom(2).bytes(3_000_000) as Uint8Array<ArrayBuffer>));
     await files.delete((await files.find('gone'))!.file_id);
-    await expect.poll(async () => (await blobs.usage()).blobs).toBe(0);
+    await served.server.runTasks();
+    expect((await blobs.usage()).blobs).toBe(0);
   });
 
   it('loses nothing to a concurrent garbage collection', async () => {

@@ -35,7 +35,8 @@ const noises: Record<string, (cache: Cache, index: number) => Promise<unknown>> 
   async "a quota's trim"({ server, root, access }, index) {
     if (index === 0) await access.setNamespace({ namespace: 'noisy', quotaBytes: 500_000 });
     await server.put(`/cache/noisy/${index}`, newValue(), root);
-    await expect.poll(async () => (await access.namespaces())[0]!.evicted?.keys ?? 0).toBe(index);
+    await server.runTasks();
+    expect((await access.namespaces())[0]!.evicted?.keys ?? 0).toBe(index);
   },
 };
 

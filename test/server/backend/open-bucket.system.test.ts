@@ -130,7 +130,8 @@ it('evicts unused blobs as a cache, but no referenced ones', () =>
     const storedBytes = async () =>
       Number(/cairn_store_bytes (\d+)/.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
     // A cache evicts nothing below this share of its size. The last blobs may have arrived after the last eviction.
-    await expect.poll(storedBytes).toBeLessThanOrEqual(0.965 * bytesMax);
+    await server.runTasks();
+    expect(await storedBytes()).toBeLessThanOrEqual(0.965 * bytesMax);
     expect(Buffer.compare(await files.download(fileId), film)).toBe(0);
     client.close();
     await server.close();
@@ -147,7 +148,8 @@ it('converts cold blobs in the background, and counts their stored bytes as a ca
     const versions = ['a', 'b', 'c', 'd', 'e'].map((edit) => withInsertion(text, edit));
     for (const bytes of versions) {
       await client.put(bytes);
-      await expect.poll(async () => (await client.usage()).storedBytes).toBeLessThan(text.length);
+      await server.runTasks();
+      expect((await client.usage()).storedBytes).toBeLessThan(text.length);
     }
     expect((await client.usage()).bytes).toBeGreaterThan(bytesMax);
     for (const bytes of versions) expect(Buffer.from(await client.bytes(digestBlob(bytes)))).toEqual(bytes);

@@ -13,6 +13,7 @@ import type { ServerConfig } from '../../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../../src/server/offline/offline-accounts.js';
 import { S3Client, type S3Request, type S3Response } from '../protocols/s3-client.js';
 import { withWebSocket } from '../protocols/web-socket-call.js';
+import type { DrivenServer } from '../servers/driven-server.js';
 import { serve } from '../servers/served.js';
 
 type SessionManager = NonNullable<GrpcTransportOptions['sessionManager']>;
@@ -175,7 +176,7 @@ export class TeamCaller {
   }
 }
 
-export interface Teams {
+export interface Teams extends Pick<DrivenServer, 'runTasks'> {
   /** The address of the S3 listener. */
   readonly s3Url: string;
   readonly url: string;
@@ -218,6 +219,7 @@ export async function startTeams(data: string, settings: Partial<ServerConfig> =
   return {
     url,
     s3Url,
+    runTasks: server.runTasks,
     root,
     as,
     overWebSocket(caller) {

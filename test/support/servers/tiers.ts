@@ -11,6 +11,7 @@ import { TierClient } from '../../../src/client/services/tier-client.js';
 import type { ServerConfig, UpstreamConfig } from '../../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../../src/server/offline/offline-accounts.js';
 import { startCuttingProxy } from '../network/cutting-proxy.js';
+import type { DrivenServer } from './driven-server.js';
 import { type Served, serve } from './served.js';
 
 export interface CacheRequest {
@@ -21,7 +22,7 @@ export interface CacheRequest {
 }
 
 /** A server that is closed when the test ends. */
-export interface TestServer extends Served {
+export interface TestServer extends Served, Pick<DrivenServer, 'runTasks'> {
   readonly data: string;
   request(path: string, request?: CacheRequest): Promise<Response>;
   status(path: string, request?: CacheRequest): Promise<number>;
@@ -59,6 +60,7 @@ export async function startTestServer(settings: Partial<ServerConfig>): Promise<
   return {
     ...served,
     data,
+    runTasks: served.server.runTasks,
     request,
     status,
     get,

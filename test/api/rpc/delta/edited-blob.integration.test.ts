@@ -55,7 +55,8 @@ async function start(settings: Partial<ServerConfig> = {}) {
   };
   const shareTwo = async () => {
     await edit(first, second);
-    await expect.poll(async () => (await client.usage()).storedBytes).toBeLessThan(1.3 * size);
+    await server.runTasks();
+    expect((await client.usage()).storedBytes).toBeLessThan(1.3 * size);
   };
   await client.put(first);
   return {
