@@ -64,6 +64,8 @@ export const errorReasons = [
   'bucket_refused',
   /** The disk or the cache has no space for the first edit of a blob, which takes as much as a whole upload. */
   'first_edit',
+  /** The write would exceed the quota of a namespace. */
+  'over_quota',
   /** The name exists, and its namespace is write-once. */
   'write_once',
   /** A tier cannot reach its upstream. */
@@ -166,6 +168,12 @@ export function rethrowWithoutDigests(cause: unknown): never {
     subject: subject?.kind === 'chunk' ? undefined : subject,
     publicMessage: publicMessage && redact(publicMessage),
   });
+}
+
+/** The error for a write that the quota of `namespace` refuses. */
+export function quotaRefusal(namespace: string, message: string, details?: ErrorDetails): CairnError {
+  const subject = { kind: 'namespace', id: namespace } as const;
+  return new CairnError('no_space', message, { subject, reason: 'over_quota', ...details });
 }
 
 /** The same failure with another message. */

@@ -4,7 +4,7 @@
 
 import { hash } from 'node:crypto';
 import { type TSchema, Type } from '@sinclair/typebox';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, quotaRefusal } from '../../base/errors.js';
 import { mediaTypeOf } from '../../names/file/file-name.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
@@ -190,7 +190,7 @@ async function admit({ links, authorizer }: UploadLinkDeps, { exchange, path }: 
 /** The holder of a link must not learn what a namespace uses, and cannot follow the advice for its owner. */
 function withoutUsage(cause: unknown): never {
   if (!(cause instanceof CairnError && cause.code === 'no_space' && cause.subject?.kind === 'namespace')) throw cause;
-  throw new CairnError('no_space', 'the file does not fit into the remaining quota', { cause, subject: cause.subject });
+  throw quotaRefusal(cause.subject.id, 'the file does not fit into the remaining quota', { cause });
 }
 
 /** Throws unless the link allows this size and type. Returns the options that the link decides. */

@@ -1,7 +1,7 @@
 // The keys and the size limit of cache entries, which clients and servers share. The entry `ci/npm-1` is the cache key
 // `npm-1` in the namespace `dir/ci`, where `dir` takes the place of a gateway.
 
-import { CairnError } from '../errors.js';
+import { CairnError, quotaRefusal } from '../errors.js';
 import { formatBytes } from '../text/quantities.js';
 
 const namespacePrefix = 'dir/';
@@ -46,9 +46,7 @@ export function entryTooLarge({
   quotaNamespace,
 }: Pick<EntryLimit, 'bytesMax' | 'quotaNamespace'>): CairnError {
   const bound = quotaNamespace === '' ? 'the cache' : `the quota of ${JSON.stringify(quotaNamespace)}`;
-  return new CairnError(
-    'no_space',
-    `the entry does not fit: ${bound} can hold one of at most ${formatBytes(bytesMax)}`,
-    quotaNamespace === '' ? { limit: 'cache_size' } : { subject: { kind: 'namespace', id: quotaNamespace } },
-  );
+  const message = `the entry does not fit: ${bound} can hold one of at most ${formatBytes(bytesMax)}`;
+  if (quotaNamespace !== '') return quotaRefusal(quotaNamespace, message);
+  return new CairnError('no_space', message, { limit: 'cache_size' });
 }

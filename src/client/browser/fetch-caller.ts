@@ -149,8 +149,10 @@ async function* piecesOf(
   for (let next = await awaited(reader.read()); !next.done; next = await awaited(reader.read())) yield next.value;
 }
 
-function unreachable({ host }: Address, bytesSent: number): string {
+function unreachable({ host, origin }: Address, bytesSent: number): string {
   // nginx's default limit. Its refusal has no CORS headers, so a page cannot see the status.
   const hint = bytesSent > mib ? ` Does a proxy refuse bodies of ${bytesSent} bytes?` : '';
-  return `cannot reach ${host}: is the server running, and does its --cors-origin include this page's origin?${hint}`;
+  const isOwnPage = (globalThis as { origin?: string }).origin === origin;
+  const cors = isOwnPage ? '' : ", and does its --cors-origin include this page's origin";
+  return `cannot reach ${host}: is the server running${cors}?${hint}`;
 }

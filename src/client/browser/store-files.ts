@@ -50,8 +50,9 @@ interface StoreFilesClients {
 
 /**
  * Stores files under their names. An existing name gets a new version, unless the content is unchanged. Per-file errors
- * go to `onFile`. Without it, the call stores the other files, and then rejects with the first of them. Errors that affect
- * all files (`unavailable`, `unauthenticated`, `no_space`, …) always reject.
+ * go to `onFile`. Without it, the call stores the other files, and then rejects with the first of them. After a quota
+ * has refused a file, it does so even with `onFile`. Errors that affect all files (`unavailable`, `unauthenticated`, a full
+ * disk, …) reject immediately.
  */
 export async function storeFiles<File extends FileToStore>(
   clients: StoreFilesClients,
@@ -60,10 +61,11 @@ export async function storeFiles<File extends FileToStore>(
 ): Promise<void> {
   refuseRestrictions('overwrite', options);
   let firstError: CairnError | undefined;
-  const remember = ({ name }: File, error: CairnError | undefined) => {
-    firstError ??= error && withMessage(error, `${JSON.stringify(name)} was not stored: ${error.message}`);
+  const onFile = (file: File, error: CairnError | undefined) => {
+    options.onFile?.(file, error);
+    if (error === undefined || (options.onFile && error.reason !== 'over_quota')) return;
+    firstError ??= withMessage(error, `${JSON.stringify(file.name)} was not stored: ${error.message}`);
   };
-  const onFile = options.onFile ?? remember;
   let incomplete = await storeRound(clients, all, { ...options, onFile });
   for (let round = 2; incomplete.size > 0 && round <= clientLimits.syncRoundsCountMax; round++) {
     incomplete = await storeRound(clients, incomplete.keys(), { ...options, onFile, onBytes: undefined });
@@ -105,7 +107,12 @@ async function storeRound<File extends FileToStore>(
   async function* items(): AsyncGenerator<UploadItem<File>> {
     for await (const file of all) {
       const upload: FileUpload<File> = { file, left: 1, root: undefined, error: undefined };
-      await refuseOverQuota(files, file, signal);
+      const refusal = await findRefusal(files, file, signal);
+      if (refusal !== undefined) {
+        if (isFatal(refusal)) throw refusal;
+        onFile?.(file, refusal);
+        continue;
+      }
       try {
         for await (const item of itemsOf(upload)) {
           upload.left += 1;
@@ -137,19 +144,21 @@ async function storeRound<File extends FileToStore>(
 }
 
 /** Chunks have no name, so the server would refuse the file only after all of them. A small file is not worth the request. */
-async function refuseOverQuota(
+async function findRefusal(
   files: FileClient,
   { name, content }: FileToStore,
   signal: AbortSignal | undefined,
-): Promise<void> {
-  if (!(content?.size > protocolLimits.smallFileBytesMax)) return;
+): Promise<CairnError | undefined> {
+  if (!(content?.size > protocolLimits.smallFileBytesMax)) return undefined;
   try {
     await files.checkQuota(name, content.size, { signal });
+    return undefined;
   } catch (error) {
     // The later steps report all other errors.
-    if (errorCode(error) !== 'no_space') return;
+    if (errorCode(error) !== 'no_space') return undefined;
     // An unchanged file needs no space.
-    if ((await files.find(name).catch(() => undefined))?.file_size !== content.size) throw error;
+    const stored = await files.find(name).catch(() => undefined);
+    return stored?.file_size === content.size ? undefined : toCairnError(error);
   }
 }
 
@@ -193,5 +202,5 @@ function digestOf(bytes: Uint8Array): Digest {
 /** True if the error would affect every other file too. */
 function isFatal(error: CairnError): boolean {
   const ends = ['canceled', 'unauthenticated', 'permission_denied', 'no_space', 'no_node', 'overloaded', 'storage'];
-  return isBrokenConnection(error) || ends.includes(error.code);
+  return isBrokenConnection(error) || (ends.includes(error.code) && error.reason !== 'over_quota');
 }

@@ -6,7 +6,7 @@
 import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import { type Clock, sleep } from '../../base/clock.js';
-import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { type CairnError, type ErrorCode, errorCode, quotaRefusal } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import type { KeepRule } from '../../base/names/keep-rule.js';
 import {
@@ -303,9 +303,8 @@ function overQuota({ quota, tally: { uploadBytes }, usedBytes, bytes }: Demand):
   const state = `uses ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}${uploads}`;
   const advice =
     'delete or prune something in it, abort its unfinished uploads (`cairn file uploads`), or ask an admin to raise the quota';
-  return new CairnError(
-    'no_space',
+  return quotaRefusal(
+    namespace,
     `the namespace ${JSON.stringify(namespace)} ${state}, and cannot take ${formatBytes(bytes)} more: ${advice}`,
-    { subject: { kind: 'namespace', id: namespace } },
   );
 }

@@ -4,7 +4,7 @@
 // arrive. Bytes that are already in memory pass, up to the operator's limit for one blob: their commit takes the space.
 // A blob that is written as chunks needs the space of its new chunks only.
 
-import { CairnError } from '../../base/errors.js';
+import { CairnError, quotaRefusal } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { NamespaceQuota } from '../../base/names/namespace.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
@@ -125,8 +125,7 @@ export function sizeRefusal(
 ): CairnError | undefined {
   if (quota !== undefined && bytes > quota.quotaBytes) {
     const limit = `the quota of ${formatBytes(quota.quotaBytes)} of the namespace ${JSON.stringify(quota.namespace)}`;
-    const subject = { kind: 'namespace', id: quota.namespace } as const;
-    return new CairnError('no_space', `the blob exceeds ${limit}: ask an admin to raise the quota`, { subject });
+    return quotaRefusal(quota.namespace, `the blob exceeds ${limit}: ask an admin to raise the quota`);
   }
   if (capacityBytes === undefined || bytes <= capacityBytes) return undefined;
   const message = `the blob exceeds the size of this cache, which accepts at most ${capacityBytes} bytes`;

@@ -25,6 +25,6 @@ export interface UploadReport {
   readonly presentBytes: number;
   readonly stored: readonly number[];
   readonly failed: readonly { readonly index: number; readonly error: ErrorData }[];
-  /** Set only in the final report. `error` is set if the upload stopped before every file was attempted. */
+  /** Set only in the final report. `error` is set if the upload stopped early, or a quota has refused a file. */
   readonly end?: { readonly error: ErrorData | undefined };
 }

@@ -20,7 +20,7 @@ export interface UploadProgress {
   readonly failures: readonly { readonly name: string; readonly message: string }[];
   readonly failedCount: number;
   readonly bytesPerSecond: number | undefined;
-  /** Set in the `broken` state. */
+  /** Set in the `broken` state, and in `over` if a quota has refused a file. */
   readonly error: CairnError | undefined;
 }
 
@@ -103,7 +103,7 @@ export class Upload {
     const { error } = end;
     if (error?.code === 'unauthenticated') endSession();
     this.#end(
-      error === undefined ? 'over' : 'broken',
+      error === undefined || error.reason === 'over_quota' ? 'over' : 'broken',
       error && new CairnError(error.code, error.message, { reason: error.reason }),
     );
   }

@@ -2,7 +2,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Digest, toDigest } from '../../../src/base/digest.js';
 import type { BlobClient } from '../../../src/client/blob-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
@@ -35,6 +35,17 @@ describe('the browser client', () => {
   afterEach(async () => {
     client.close();
     await served.server.close();
+  });
+
+  it.each([true, false])('mentions --cors-origin only to a page of another origin: %s', async (isOther) => {
+    onTestFinished(() => void vi.unstubAllGlobals());
+    vi.stubGlobal('origin', isOther ? 'http://app.example' : served.url);
+    vi.stubGlobal('fetch', () => Promise.reject(new TypeError('Failed to fetch')));
+    const once = connect(served.url, { retryCount: 0 });
+    onTestFinished(() => once.close());
+    await expect(once.usage()).rejects.toSatisfy(
+      ({ code, message }) => code === 'unavailable' && message.includes('--cors-origin') === isOther,
+    );
   });
 
   it.each([

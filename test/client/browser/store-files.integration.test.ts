@@ -3,13 +3,15 @@
 import { randomFillSync } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
-import type { CairnError } from '../../../src/base/errors.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { FileClient } from '../../../src/client/browser/browser-file-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
 import { type FileToStore, storeFiles } from '../../../src/client/browser/store-files.js';
 import type { ManagingClient } from '../../../src/client/managing-client.js';
 import { RetentionClient } from '../../../src/client/services/retention-client.js';
+import { startTeams } from '../../support/access/teams.js';
 import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
+import { testDirectory } from '../../support/servers/tiers.js';
 import { seededRandom } from '../../support/simulation/random.js';
 
 let served: Served;
@@ -146,6 +148,35 @@ describe('storeFiles', () => {
       expect((await files.list()).files.map(({ file_name }) => file_name)).toEqual(['good']);
     },
   );
+
+  it.each([500_000, 3_000_000])(
+    'stores the files that fit a quota, and then rejects for one of %i bytes',
+    async (size) => {
+      const teams = await startTeams(await testDirectory());
+      const own = connect(teams.url, { token: teams.root.token });
+      onTestFinished(() => {
+        own.close();
+        return teams.close();
+      });
+      await (await own.access()).setNamespace({ namespace: 'web', quotaBytes: 100_000 });
+      const all = [named('web/a', 'a'), named('web/film', new Uint8Array(size)), named('web/b', 'b')];
+      const ended: Record<string, string | undefined> = {};
+      const storing = storeFiles({ blobs: own, files: await own.files() }, all, {
+        onFile: ({ name }, error) => Object.assign(ended, { [name]: error?.reason ?? 'stored' }),
+      });
+      await expect(storing).rejects.toMatchObject({ code: 'no_space', reason: 'over_quota' });
+      expect(ended).toEqual({ 'web/a': 'stored', 'web/film': 'over_quota', 'web/b': 'stored' });
+      expect(await teams.root.get('/files/web/b')).toBe('b');
+    },
+  );
+
+  it('stops at once if the disk is full', async () => {
+    vi.spyOn(files, 'checkQuota').mockRejectedValue(new CairnError('no_space', 'the disk is full'));
+    await expect(send(named('film', new Uint8Array(3_000_000)), named('b', 'b'))).rejects.toMatchObject({
+      code: 'no_space',
+    });
+    expect((await files.list()).files).toEqual([]);
+  });
 
   it.each([1, 8])(
     'leaves connections free during eight calls of %i clients, and cancels them separately',

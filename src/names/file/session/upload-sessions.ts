@@ -7,7 +7,7 @@
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { agreedTime } from '../../../base/clock.js';
 import { emptyDigest } from '../../../base/digest.js';
-import { CairnError, errorCode, rethrowWithoutDigests } from '../../../base/errors.js';
+import { CairnError, errorCode, quotaRefusal, rethrowWithoutDigests } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
 import { decodeWriter, encodeWriter, isSameWriter, type Writer } from '../../../base/names/writer.js';
@@ -220,7 +220,7 @@ export class UploadSessions {
     } catch (cause) {
       if (rights === undefined || !isOverQuota(cause)) throw cause;
       const uploadIds = await this.#abortableIn(cause.subject.id, rights, writer);
-      throw new CairnError(cause.code, cause.message, { cause, subject: { ...cause.subject, uploadIds } });
+      throw quotaRefusal(cause.subject.id, cause.message, { cause, subject: { ...cause.subject, uploadIds } });
     }
   }
 
