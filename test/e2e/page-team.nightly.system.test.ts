@@ -50,6 +50,9 @@ describeWith('the web UI of a team member in Chromium', 'chromium', browserPath,
   });
 
   const button = (name: string) => page.getByRole('button', { name, exact: true });
+  const link = (name: string) => page.getByRole('main').getByRole('link', { name, exact: true });
+  const heading = (name: string) => page.getByRole('heading', { name, exact: true, level: 1 }).waitFor();
+  const place = () => page.evaluate('[scrollY, document.activeElement.title || document.activeElement.tagName]');
 
   async function visit(route: string): Promise<void> {
     await page.goto('about:blank');
@@ -89,5 +92,55 @@ describeWith('the web UI of a team member in Chromium', 'chromium', browserPath,
     await page.getByRole('link', { name: 'web', exact: true }).click();
     expect(await page.getByRole('alert').innerText()).toMatch(/is the server running\?\s+Try again$/);
     await page.context().close();
+  });
+
+  /** Scrolls until the entry is rendered, opens it, and returns the position at which it was opened. */
+  async function open(name: string, count: number): Promise<number> {
+    await page.getByText(`${count.toLocaleString('en')} files`).waitFor();
+    await page.getByText('Loading…').waitFor({ state: 'detached' });
+    await page.evaluate(`scrollTo(0, document.body.scrollHeight * ${Number.parseInt(name, 10) / count} - 300)`);
+    await link(name).scrollIntoViewIfNeeded();
+    await link(name).focus();
+    const position = await page.evaluate<number>('scrollY');
+    expect(position).toBeGreaterThan(0);
+    await page.keyboard.press('Enter');
+    await heading(name);
+    return position;
+  }
+
+  it.each([
+    { route: 'files/web%2Fshort%2F', layout: 'List', count: 25, name: '23.txt' },
+    { route: 'files/web%2Flong%2F', layout: 'List', count: 1500, name: '1172.txt' },
+    { route: 'files/web%2Flong%2F', layout: 'Thumbnails', count: 1500, name: '1172.txt' },
+    { route: 'tree/web%2Fsite/1/short', layout: 'List', count: 25, name: '23.txt' },
+    { route: 'tree/web%2Fsite/1/long', layout: 'Thumbnails', count: 1500, name: '1490.txt' },
+    { route: 'tree/web%2Fsite/1/long', layout: 'List', count: 1500, name: '1172.txt' },
+  ])('goes Back to the opened entry: $route as $layout', async ({ route, layout, count, name }) => {
+    await visit(route);
+    await button(layout).click();
+    const position = await open(name, count);
+    await page.goBack();
+    await expect.poll(place).toEqual([position, name]);
+    await page.goForward();
+    await heading(name);
+    await page.goBack();
+    await expect.poll(place).toEqual([position, name]);
+  });
+
+  it('goes Back to a search, and to an entry that has moved', async () => {
+    await visit('files/web%2Flong%2F');
+    await page.getByRole('searchbox').fill('txt');
+    await page.getByLabel('Include subfolders').waitFor();
+    await open('1172.txt', 1500);
+    await page.evaluate(`localStorage.setItem('cairn.order', '{"by":"name","isDescending":true}')`);
+    await page.goBack();
+    await expect.poll(place).toEqual([expect.any(Number), '1172.txt']);
+    expect((await link('1172.txt').boundingBox())!.y).toSatisfy((y: number) => y > 0 && y < 800);
+    expect(await page.getByRole('searchbox').inputValue()).toBe('txt');
+    // The place is restored only once.
+    await button('Thumbnails').click();
+    await page.locator('.grid').waitFor();
+    expect(await place()).toEqual([expect.any(Number), 'BUTTON']);
+    await button('List').click();
   });
 });

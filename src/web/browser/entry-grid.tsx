@@ -1,6 +1,6 @@
 // A folder's entries as a grid of thumbnails.
 
-import { useVirtualRows } from '../components/virtual-rows.js';
+import { type ListPlace, useVirtualRows } from '../components/virtual-rows.js';
 import { EntryName, labelOf } from './entry-name.js';
 import type { Entry, Folder } from './folder.js';
 import { SelectEntry, type Selection } from './selection.js';
@@ -10,11 +10,13 @@ export interface EntryGridProps {
   readonly folder: Folder;
   readonly entries: readonly Entry[];
   readonly selection: Selection;
+  readonly returnTo: ListPlace | undefined;
 }
 
-export function EntryGrid({ folder, entries, selection }: EntryGridProps) {
+export function EntryGrid({ folder, entries, selection, returnTo }: EntryGridProps) {
   const { container, start, end, pixelsBefore, pixelsAfter, onKeyDown } = useVirtualRows<HTMLUListElement>(
     entries.length,
+    returnTo,
   );
   const style = { paddingTop: `${pixelsBefore}px`, paddingBottom: `${pixelsAfter}px` };
   return (

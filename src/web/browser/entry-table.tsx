@@ -3,6 +3,7 @@
 import { useMemo } from 'preact/hooks';
 import { type Column, Table } from '../components/listing.js';
 import { Time } from '../components/time.js';
+import type { ListPlace } from '../components/virtual-rows.js';
 import { useTexts } from '../state/preferences.js';
 import { useFormat } from '../state/use-format.js';
 import { EntryIcon } from './entry-icon.js';
@@ -15,11 +16,12 @@ export interface EntryTableProps {
   readonly folder: Folder;
   readonly entries: readonly Entry[];
   readonly selection: Selection;
+  readonly returnTo: ListPlace | undefined;
   readonly order: Order;
   readonly onOrder: (order: Order) => void;
 }
 
-export function EntryTable({ folder, entries, selection, order, onOrder }: EntryTableProps) {
+export function EntryTable({ folder, entries, selection, returnTo, order, onOrder }: EntryTableProps) {
   const texts = useTexts();
   const format = useFormat();
   const hasVersions = useMemo(() => entries.some(({ version }) => version !== undefined), [entries]);
@@ -52,5 +54,5 @@ export function EntryTable({ folder, entries, selection, order, onOrder }: Entry
       {hasTimes && <td class="minor">{entry.modifiedAt !== undefined && <Time at={entry.modifiedAt} />}</td>}
     </>
   );
-  return <Table items={entries} label={folder.name} columns={columns} keyOf={({ id }) => id} row={row} />;
+  return <Table items={entries} label={folder.name} columns={columns} keyOf={({ id }) => id} {...{ row, returnTo }} />;
 }

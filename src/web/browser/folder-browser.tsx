@@ -10,6 +10,7 @@ import { useTexts } from '../state/preferences.js';
 import { useRemembered } from '../state/remembered.js';
 import { useSession } from '../state/session.js';
 import { useFormat } from '../state/use-format.js';
+import { useSavedScroll } from '../state/use-saved-scroll.js';
 import { downloadEntries, downloadFolder } from './download.js';
 import { EntryGrid } from './entry-grid.js';
 import { EntryTable } from './entry-table.js';
@@ -37,11 +38,13 @@ interface Search {
 export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBrowserProps) {
   const texts = useTexts();
   const session = useSession();
+  const [unrestored, setUnrestored] = useState(useSavedScroll());
   // The search is kept in the history entry, so that Back returns to its results.
-  const [{ query, isRecursive }, setSearch] = useState<Search>(history.state ?? { query: '', isRecursive: false });
+  const [{ query, isRecursive }, setSearch] = useState<Search>({ query: '', isRecursive: false, ...history.state });
   const search = (next: Search) => {
     if (next.query === query && next.isRecursive === isRecursive) return;
     history.replaceState(next, '');
+    setUnrestored(undefined);
     setSearch(next);
   };
   const [order, setOrder] = useRemembered<Order>('order', { by: 'name', isDescending: false });
@@ -61,6 +64,15 @@ export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBr
   if (entries.length === 0 && query === '')
     return failure ?? (isLoading ? <p class="quiet waiting">{texts.loading}</p> : <div class="empty">{empty}</div>);
 
+  // Entries change their places until all have been loaded and sorted.
+  const returnTo =
+    unrestored === undefined || isLoading
+      ? undefined
+      : {
+          scrollY: unrestored.scrollY,
+          index: entries.findIndex((entry) => folder.hrefOf(entry) === unrestored.opened),
+          onRestored: () => setUnrestored(undefined),
+        };
   const selected = selection.entries;
   const file = selected.length === 1 && selected[0]!.kind === 'file' ? selected[0] : undefined;
   const isWhole = selected.length === 0 || (selection.isAll && selected.length > 1 && query === '');
@@ -115,9 +127,9 @@ export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBr
       {entries.length === 0 ? (
         !isLoading && !error && <p class="empty">{texts.browser.nothingFound}</p>
       ) : isGrid ? (
-        <EntryGrid {...{ folder, entries, selection }} />
+        <EntryGrid {...{ folder, entries, selection, returnTo }} />
       ) : (
-        <EntryTable {...{ folder, entries, selection, order }} onOrder={setOrder} />
+        <EntryTable {...{ folder, entries, selection, returnTo, order }} onOrder={setOrder} />
       )}
     </div>
   );

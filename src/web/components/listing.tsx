@@ -5,7 +5,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import type { List } from '../state/list.js';
 import { useTexts } from '../state/preferences.js';
 import { Failure } from './failure.js';
-import { useVirtualRows } from './virtual-rows.js';
+import { type ListPlace, useVirtualRows } from './virtual-rows.js';
 
 export interface TableProps<T> {
   readonly items: readonly T[];
@@ -14,6 +14,7 @@ export interface TableProps<T> {
   readonly columns: readonly Column[];
   readonly keyOf: (item: T) => string;
   readonly row: (item: T) => ComponentChildren;
+  readonly returnTo?: ListPlace | undefined;
 }
 
 export interface ListingProps<T> extends Omit<TableProps<T>, 'items'> {
@@ -45,9 +46,9 @@ export function Listing<T>({ list, empty, ...table }: ListingProps<T>) {
   );
 }
 
-export function Table<T>({ items, label, columns, keyOf, row }: TableProps<T>) {
+export function Table<T>({ items, label, columns, keyOf, row, returnTo }: TableProps<T>) {
   const { container, isVirtual, start, end, pixelsBefore, pixelsAfter, onKeyDown } =
-    useVirtualRows<HTMLTableSectionElement>(items.length);
+    useVirtualRows<HTMLTableSectionElement>(items.length, returnTo);
   return (
     <table
       class={isVirtual ? 'listing virtual' : 'listing'}

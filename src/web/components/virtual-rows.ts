@@ -21,6 +21,20 @@ export interface VirtualRows<E> {
   onKeyDown(event: KeyboardEvent): void;
 }
 
+/** The place at which the user left a list. */
+export interface ListPlace {
+  readonly scrollY: number;
+  /** The item that gets the focus, or -1. If it has moved out of view, the window follows it. */
+  readonly index: number;
+  onRestored(): void;
+}
+
+interface Focusing {
+  readonly index: number;
+  readonly selector: string;
+  readonly keepsScroll?: true;
+}
+
 interface Geometry {
   readonly columns: number;
   readonly rowPixels: number;
@@ -28,10 +42,10 @@ interface Geometry {
   readonly pageRows: number;
 }
 
-export function useVirtualRows<E extends HTMLElement>(count: number): VirtualRows<E> {
+export function useVirtualRows<E extends HTMLElement>(count: number, returnTo?: ListPlace): VirtualRows<E> {
   const container = useRef<E>(null);
   const [geometry, setGeometry] = useState<Geometry>({ columns: 1, rowPixels: 40, firstRow: 0, pageRows: 20 });
-  const focusing = useRef<{ readonly index: number; readonly selector: string }>(undefined);
+  const focusing = useRef<Focusing>(undefined);
   const measure = () => {
     const next = container.current && geometryOf(container.current);
     if (next) setGeometry((last) => (JSON.stringify(last) === JSON.stringify(next) ? last : next));
@@ -42,19 +56,39 @@ export function useVirtualRows<E extends HTMLElement>(count: number): VirtualRow
     measure();
     return () => controller.abort();
   }, [count]);
+  const itemAt = (index: number) => container.current?.querySelector(`[data-index="${index}"]`);
   /** False while the item that is to get the focus is not rendered. */
   const focus = (): boolean => {
     const wanted = focusing.current;
-    const item = wanted && container.current?.querySelector(`[data-index="${wanted.index}"]`);
+    const item = wanted && itemAt(wanted.index);
     if (!item) return false;
     focusing.current = undefined;
     item.querySelector<HTMLElement>(wanted.selector)?.focus({ preventScroll: true });
-    item.scrollIntoView({ block: 'nearest' });
+    if (!wanted.keepsScroll) item.scrollIntoView({ block: 'nearest' });
     return true;
   };
-  useLayoutEffect(() => void focus());
 
   const { columns, rowPixels, pageRows } = geometry;
+  /** Relative to the viewport. */
+  const topOf = (index: number) =>
+    itemAt(index)?.getBoundingClientRect().top ??
+    container.current!.getBoundingClientRect().top + Math.floor(index / columns) * rowPixels;
+  const restore = ({ scrollY, index, onRestored }: ListPlace) => {
+    // The page has its final height only after a render with the measured geometry.
+    const actual = geometryOf(container.current!);
+    if (actual?.columns !== columns || actual.rowPixels !== rowPixels) return measure();
+    onRestored();
+    scrollTo(0, scrollY);
+    if (index < 0) return;
+    focusing.current = { index, selector: 'a', keepsScroll: true };
+    const top = topOf(index);
+    if (top + rowPixels <= 0 || top >= innerHeight) scrollBy(0, top - innerHeight / 2);
+  };
+  useLayoutEffect(() => {
+    if (returnTo) restore(returnTo);
+    focus();
+  });
+
   const onKeyDown = (event: KeyboardEvent) => {
     const target = event.target as HTMLElement;
     const from = target.closest<HTMLElement>('[data-index]')?.dataset.index;
@@ -63,9 +97,7 @@ export function useVirtualRows<E extends HTMLElement>(count: number): VirtualRow
     event.preventDefault();
     const index = Math.min(Math.max(Number(from) + step, 0), count - 1);
     focusing.current = { index, selector: target.matches('input') ? 'input' : 'a, button' };
-    if (focus()) return;
-    const top = container.current!.getBoundingClientRect().top + Math.floor(index / columns) * rowPixels;
-    scrollBy(0, top - innerHeight / 2);
+    if (!focus()) scrollBy(0, topOf(index) - innerHeight / 2);
   };
   const isVirtual = count > wholeCountMax;
   const rows = Math.ceil(count / columns);

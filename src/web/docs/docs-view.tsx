@@ -7,7 +7,7 @@ import { useLoaded } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
 import { hrefTo, type Route } from '../state/route.js';
 import { fetchFromServer } from '../state/session.js';
-import { useSavedScroll } from './use-saved-scroll.js';
+import { useSavedScroll } from '../state/use-saved-scroll.js';
 
 const index = 'README.md';
 
@@ -24,7 +24,7 @@ export function DocsView({ place }: { readonly place: Route }) {
     async (signal) => (await fetchFromServer({ token: undefined }, `docs/${path}`, { signal })).text(),
     [path],
   );
-  const savedScroll = useSavedScroll();
+  const savedScroll = useSavedScroll()?.scrollY;
   if (error) return <Failure error={error} onRetry={reload} />;
   if (value === undefined) return <p class="quiet waiting">{texts.loading}</p>;
   const [heading = '', title = path] = /^# (.*)\n/m.exec(value) ?? [];
