@@ -143,4 +143,24 @@ describeWith('the web UI of a team member in Chromium', 'chromium', browserPath,
     expect(await place()).toEqual([expect.any(Number), 'BUTTON']);
     await button('List').click();
   });
+
+  it.each(['opened', 'selected'])("shares a tree's file under its name: %s", async (how) => {
+    await visit('tree/web%2Fsite/1/docs');
+    await (how === 'opened' ? link('年报 1.html') : page.getByLabel('Select 年报 1.html')).click();
+    await heading(how === 'opened' ? '年报 1.html' : 'docs');
+    await button('Share').click();
+    const shown = () => page.getByRole('dialog').getByLabel('Link', { exact: true }).inputValue();
+    const url = await shown();
+    expect(decodeURIComponent(url.slice(url.lastIndexOf('/')))).toBe('/年报 1.html');
+
+    const { page: stranger } = await openPage(browser, 'about:blank');
+    await stranger.setContent(`<a href="${url}">link</a>`);
+    const [saved] = await Promise.all([stranger.waitForEvent('download'), stranger.getByRole('link').click()]);
+    expect(saved.suggestedFilename()).toBe('年报 1.html');
+    await page.getByLabel('Show in the browser').check();
+    await expect.poll(shown).not.toBe(url);
+    await stranger.goto(await shown());
+    expect(await stranger.locator('body').innerText()).toBe('Report');
+    await stranger.context().close();
+  });
 });

@@ -1,7 +1,9 @@
 // Signed links. A link is a token that names one target and its maker's credentials. Nothing is stored: each request
 // checks the signature, and then that the maker's credentials still allow the request.
 
+import { hash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
+import type { BlobHash } from '../../base/digest.js';
 import { CairnError, type ErrorSubject, errorCode } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { covers } from '../../base/names/namespace.js';
@@ -36,7 +38,26 @@ export type LinkTarget =
       readonly downloadAs?: string | undefined;
     }
   | { readonly kind: 'upload'; readonly hash: string; readonly size: number }
+  | TreeFileTarget
   | FileUploadTarget;
+
+/** A file of a named tree. Its kind is `blob`, so that a node of an earlier release also serves only this file. */
+interface TreeFileTarget {
+  readonly kind: 'blob';
+  readonly hash: string;
+  readonly urlName: string;
+  readonly fileName: string;
+  readonly inline: true | undefined;
+  /** The tree's name and version, and its `treeStampOf`. */
+  readonly name: string;
+  readonly version: number;
+  readonly treeStamp: string;
+}
+
+/** Identifies a tree. A link's holder can read its target, and the root's digest would give access to the other files. */
+export function treeStampOf(root: BlobHash): string {
+  return hash('sha256', root, 'base64url');
+}
 
 export interface FileUploadTarget {
   readonly kind: 'uploadFile';
@@ -143,8 +164,7 @@ export class Links {
       const signer = { ...credentials, name, roles: [], operations: new Set([]), expiresAt: 1000 * expiresAt! };
       const maker = accounts.exist() ? await accounts.authenticator.reauthenticate(signer) : unrestrictedPrincipal;
       authorize(maker, permissionOfLink(target));
-      if (target.kind === 'tree' && target.name !== undefined) authorizeName(maker, 'read', target.name);
-      if (target.kind === 'uploadFile') authorizeName(maker, 'write', target.name);
+      if ('name' in target) authorizeName(maker, target.kind === 'uploadFile' ? 'write' : 'read', target.name);
       const validUntil = Math.min(signer.expiresAt, maker.expiresAt ?? signer.expiresAt);
       return { target, isStable, maker: { ...maker, credential }, validUntil };
     } catch (cause) {

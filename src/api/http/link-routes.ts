@@ -17,7 +17,7 @@ import type { NamedFiles } from '../../names/file/named-files.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { allows } from '../auth/grants.js';
-import { endedLink, type Links, type LinkTarget, permissionOfLink } from '../auth/links.js';
+import { endedLink, type Links, type LinkTarget, permissionOfLink, treeStampOf } from '../auth/links.js';
 import { authorizeName } from '../auth/principal.js';
 import { contentTypeOf } from './content-type.js';
 import { isEncoded } from './decoded-body.js';
@@ -26,7 +26,7 @@ import { isSideFile } from './is-side-file.js';
 import { linkErrorPage } from './link-error-page.js';
 import { type ContentRequest, isWholeGet, type OpenContent } from './open-content.js';
 import { passivePage } from './passive-page.js';
-import { openBlobRange, serveBlob } from './read-blob.js';
+import { type BlobView, openBlobRange, serveBlob } from './read-blob.js';
 import { declaredBytes } from './request-body.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
 import type { Route, RouteHandler, RouteMethod } from './router.js';
@@ -50,7 +50,6 @@ export function withoutLink(path: string): string {
 
 /** A cached response would outlive the link's revocation, which only the maker of a stable link accepts. */
 const linkHeaders = { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' };
-const blobView = { contentType: 'application/octet-stream', headers: linkHeaders, size: undefined };
 
 export function linkRoutes(deps: LinkRoutesDeps): Route[] {
   type Serve = (exchange: Exchange, target: LinkTarget, token: string, path: string) => Promise<HttpResponse>;
@@ -93,7 +92,7 @@ async function admit(
 ): Promise<{ readonly target: LinkTarget; readonly caching: ResponseHeaders }> {
   const { target, maker, isStable, validUntil } = await deps.links.open(token);
   request.admitted(deps.authorizer, maker, permissionOfLink(target));
-  if (target.kind === 'tree') await refuseDeletedTree(deps, request, target);
+  if (target.kind === 'tree' || 'treeStamp' in target) await refuseDeletedTree(deps, request, target);
   if (!isStable) return { target, caching: linkHeaders };
   const seconds = Math.max(0, Math.floor((validUntil - request.clock.now()) / 1000));
   return { target, caching: { ...linkHeaders, 'cache-control': `private, max-age=${seconds}, immutable` } };
@@ -103,11 +102,13 @@ async function admit(
 async function refuseDeletedTree(
   { treeNames }: LinkRoutesDeps,
   { principal }: ContentRequest,
-  { name, version, hash }: LinkTarget & { kind: 'tree' },
+  target: Extract<LinkTarget, { kind: 'tree' } | { treeStamp: string }>,
 ): Promise<void> {
+  const { name, version } = target;
   if (name === undefined) return;
   authorizeName(principal, 'read', name);
-  if (hashHex((await treeNames.find(`${name}@${version}`)).tree) === hash) return;
+  const { tree } = await treeNames.find(`${name}@${version}`);
+  if (target.kind === 'tree' ? hashHex(tree) === target.hash : treeStampOf(tree) === target.treeStamp) return;
   throw new CairnError('not_found', "the link's tree was deleted");
 }
 
@@ -126,7 +127,7 @@ async function read(
   }
   switch (target.kind) {
     case 'blob':
-      return serveBlob(deps, exchange, parseHash(target.hash), blobView);
+      return serveBlob(deps, exchange, parseHash(target.hash), blobViewOf(target, linkHeaders));
     case 'file': {
       const file = await openFile(deps, exchange, target);
       const { contentType, headers } = viewOf(target, file.info);
@@ -155,7 +156,7 @@ async function openRange(
   switch (target.kind) {
     case 'blob':
       if (isWholeGet(request)) return undefined;
-      return openBlobRange(deps.store, request, parseHash(target.hash), { ...blobView, headers: caching });
+      return openBlobRange(deps.store, request, parseHash(target.hash), blobViewOf(target, caching));
     case 'file': {
       const source = await openFile(deps, request, target);
       const { contentType, headers } = viewOf(target, source.info);
@@ -183,6 +184,13 @@ async function openFile(
   const file = await files.open(target.fileId, target);
   if (!allows(principal, 'read', file.info.name)) throw new CairnError('permission_denied', endedLink);
   return file;
+}
+
+function blobViewOf(target: LinkTarget & { kind: 'blob' }, caching: ResponseHeaders): BlobView {
+  if (!('fileName' in target)) return { contentType: 'application/octet-stream', headers: caching, size: undefined };
+  const file = { name: target.fileName, contentType: undefined };
+  const { contentType, headers } = storedView(file, dispositionOf(file, target.inline ? 'inline' : 'attachment'));
+  return { contentType, headers: { ...headers, ...caching }, size: undefined };
 }
 
 function viewOf({ inline, downloadAs }: LinkTarget & { kind: 'file' }, info: FileInfo): FileView {

@@ -17,7 +17,10 @@ export interface FileView {
 const ignoredTypes = /^(application\/(octet-stream|x-www-form-urlencoded)$|multipart\/)/;
 
 /** `disposition` is the value of `Content-Disposition`. Without a usable stored type, the extension decides. */
-export function storedView({ name, contentType: stored = '' }: FileInfo, disposition: string): FileView {
+export function storedView(
+  { name, contentType: stored = '' }: Pick<FileInfo, 'name' | 'contentType'>,
+  disposition: string,
+): FileView {
   const type = mediaTypeOf(stored);
   const contentType = type === undefined || ignoredTypes.test(type) ? contentTypeOf(name) : withCharset(stored);
   // Browsers show no PDF in a sandbox. Their viewers keep a document from the origin that served it.

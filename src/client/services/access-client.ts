@@ -51,6 +51,15 @@ interface FileLink extends StableLink {
   readonly downloadAs?: string | undefined;
 }
 
+interface TreeFileLink extends StableLink {
+  /** The path of the one file that the link reads. */
+  readonly treeFile: string;
+  /** Such as `docs` or `docs@3`. */
+  readonly treeName: string;
+  /** Serves the file for display. Scripts do not run. */
+  readonly inline?: boolean | undefined;
+}
+
 interface FileUploadLink {
   /** The name of the one file that the link stores. */
   readonly uploadFile: string;
@@ -68,6 +77,7 @@ export type LinkTarget =
   | FileLink
   /** A tree's digest, or a name such as `docs` or `docs@3`. */
   | ({ readonly tree: HashInput } & StableLink)
+  | TreeFileLink
   | { readonly upload: DigestInput }
   | FileUploadLink;
 
@@ -153,8 +163,9 @@ export class AccessClient {
     if (seconds === undefined && Object(target).seconds)
       throw wrongArgument('seconds', 'is the second argument of createLink');
     // A digest already identifies one version, as in the results of `sync` and `find`.
-    const version =
-      request.target.case === 'treeName' ? /@(\d+)$/.exec(request.target.value)?.[1] : Object(target).version;
+    const { case: sent, value } = request.target;
+    const treeName = sent === 'treeName' ? value : sent === 'treeFile' ? value.treeName : undefined;
+    const version = treeName === undefined ? Object(target).version : /@(\d+)$/.exec(treeName)?.[1];
     const kind =
       'tree' in target ? 'link' : 'upload' in target || 'uploadFile' in target ? 'uploadLink' : 'contentLink';
     for (const given of [target, others]) refuseRestrictions(kind, given, { seconds, version });
@@ -162,7 +173,8 @@ export class AccessClient {
       this.#service.createLink(request, signal && { signal }),
     ).catch((error: Error) => {
       // An older server does not see the target.
-      throw error.message.includes('a link needs a blob') ? tooOld('make links that upload files') : error;
+      if (!error.message.includes('a link needs a blob')) throw error;
+      throw tooOld(sent === 'treeFile' ? "link a tree's file" : 'make links that upload files');
     });
     if ((inline || downloadAs || stableSeconds) && !hasAppliedOptions)
       throw tooOld('make inline, named or stable links');
@@ -187,7 +199,8 @@ function tooOld(action: string): CairnError {
 
 /** Such a link would silently differ from the one that the caller means. */
 function refuseMisplaced(target: LinkTarget, options: object): void {
-  for (const [name, kind] of Object.entries({ inline: 'file', downloadAs: 'file', bytesMax: 'uploadFile' })) {
+  const inline = 'treeFile' in target ? 'treeFile' : 'file';
+  for (const [name, kind] of Object.entries({ inline, downloadAs: 'file', bytesMax: 'uploadFile' })) {
     if (Object(target)[name] && !(kind in target)) throw wrongArgument(name, `needs the target { ${kind} }`);
   }
   const names = [
@@ -202,8 +215,12 @@ function refuseMisplaced(target: LinkTarget, options: object): void {
 }
 
 function targetMessage(target: LinkTarget) {
-  if (!['blob', 'file', 'tree', 'upload', 'uploadFile'].some((kind) => kind in Object(target)))
-    throw wrongType('target', 'one of { blob }, { file }, { tree }, { upload } and { uploadFile }', target);
+  if (!['blob', 'file', 'tree', 'treeFile', 'upload', 'uploadFile'].some((kind) => kind in Object(target)))
+    throw wrongType(
+      'target',
+      'one of { blob }, { file }, { tree }, { treeFile }, { upload } and { uploadFile }',
+      target,
+    );
   if ('uploadFile' in target) {
     checkOptionNames(target, { uploadFile: true, bytesMax: true, contentType: true, overwrite: true });
     const { uploadFile, bytesMax, contentType = '', overwrite = false } = target;
@@ -212,6 +229,10 @@ function targetMessage(target: LinkTarget) {
     if (typeof overwrite !== 'boolean') throw wrongType('overwrite', 'a boolean', overwrite);
     const name = stringArgument(uploadFile, 'uploadFile');
     return { case: 'uploadFile', value: { name, bytesMax: BigInt(bytesMax), contentType, overwrite } } as const;
+  }
+  if ('treeFile' in target) {
+    const [treeName, path] = [stringArgument(target.treeName, 'treeName'), stringArgument(target.treeFile, 'treeFile')];
+    return { case: 'treeFile', value: { treeName, path, inline: target.inline ?? false } } as const;
   }
   if ('blob' in target) return { case: 'blob', value: hashArgument(target.blob, 'blob') } as const;
   if ('file' in target) {

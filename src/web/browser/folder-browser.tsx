@@ -117,7 +117,7 @@ export function FolderBrowser({ folder, revision = 0, empty, actions }: FolderBr
             <button type="button" onClick={() => attempt(download)}>
               {selected.length === 0 ? texts.browser.downloadFolder : texts.download}
             </button>
-            {file && <ShareLink target={() => folder.linkTargetOf(file)} />}
+            {file && <ShareLink target={folder.linkTargetOf(file)} />}
             {actions?.(selected)}
           </div>
         )}

@@ -29,7 +29,7 @@ export interface Folder {
   descendants(): AsyncIterable<Entry>;
   hrefOf(entry: Entry): string;
   open(file: Entry): Promise<Content>;
-  linkTargetOf(file: Entry): Promise<LinkTarget>;
+  linkTargetOf(file: Entry): LinkTarget;
   /** The URL of the folder's tar archive, relative to the web UI. It has a query. */
   readonly archivePath: string;
 }

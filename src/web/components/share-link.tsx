@@ -12,7 +12,7 @@ import { Time } from './time.js';
 
 const hours = [1, 4, 12];
 
-export function ShareLink({ target }: { readonly target: LinkTarget | (() => Promise<LinkTarget>) }) {
+export function ShareLink({ target }: { readonly target: LinkTarget }) {
   const texts = useTexts();
   const { blobs, account } = useSession();
   const dialog = useRef<HTMLDialogElement>(null);
@@ -20,7 +20,7 @@ export function ShareLink({ target }: { readonly target: LinkTarget | (() => Pro
   const [link, setLink] = useState<Link>();
   const [error, setError] = useState<CairnError>();
   const [chosen, setChosen] = useState(hours[0]!);
-  const [isFile, setFile] = useState(false);
+  const isFile = 'file' in target || 'treeFile' in target;
   const [isInline, setInline] = useState(false);
   const lastRequest = useRef(0);
   const make = async (lifetime: number, inline = isInline) => {
@@ -30,9 +30,7 @@ export function ShareLink({ target }: { readonly target: LinkTarget | (() => Pro
     setLink(undefined);
     setError(undefined);
     try {
-      const found = typeof target === 'function' ? await target() : target;
-      setFile('file' in found);
-      const wanted = 'file' in found ? { ...found, inline } : found;
+      const wanted = isFile ? { ...target, inline } : target;
       const made = await (await blobs.access()).createLink(wanted, 3600 * lifetime);
       if (request === lastRequest.current) setLink(made);
     } catch (failure) {

@@ -46,7 +46,7 @@ export function fileFolder(session: Session, prefix: string, onListed?: (isUnrea
     },
     hrefOf: ({ kind, id }) => hrefTo(kind === 'folder' ? 'files' : 'file', id),
     open: async ({ id, version }) => versionContent(session, await files.info(id, { version })),
-    linkTargetOf: async ({ id, version }) => ({ file: id, version }),
+    linkTargetOf: ({ id, version }) => ({ file: id, version }),
     archivePath: `api/v1/folders/archive?prefix=${encodeURIComponent(prefix)}`,
   };
 }

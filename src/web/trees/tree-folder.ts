@@ -3,6 +3,7 @@
 import { hashHex } from '../../base/digest.js';
 import type { StoredTree } from '../../client/blobs/stored-tree.js';
 import { CairnError } from '../../client/browser.js';
+import type { LinkTarget } from '../../client/services/access-client.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import type { FileItem, TreeItem } from '../../format/tree/tree-item.js';
 import type { Entry, Folder } from '../browser/folder.js';
@@ -24,6 +25,10 @@ export function hrefInTree({ name, version }: NamedTree, path: string): string {
   return hrefTo('tree', name, `${version}`, ...path.split('/'));
 }
 
+export function linkTargetInTree({ name, version }: NamedTree, path: string): LinkTarget {
+  return { treeName: `${name}@${version}`, treeFile: path };
+}
+
 /** An entry's id is its path in the tree. */
 export function treeFolder(session: Session, version: TreeVersion, path: string): Folder {
   const { named, tree } = version;
@@ -42,7 +47,7 @@ export function treeFolder(session: Session, version: TreeVersion, path: string)
     descendants: () => entriesOf(tree.items({ path })),
     hrefOf: ({ id }) => hrefInTree(named, id),
     open: async ({ id }) => treeContent(session, version, id, await fileAt(tree, id)),
-    linkTargetOf: async ({ id }) => ({ blob: (await fileAt(tree, id)).digest.hash }),
+    linkTargetOf: ({ id }) => linkTargetInTree(named, id),
     archivePath: `trees/${hashHex(tree.hash)}.tar?path=${encodeURIComponent(path)}`,
   };
 }

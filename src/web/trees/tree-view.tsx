@@ -19,7 +19,7 @@ import { goTo, hrefTo } from '../state/route.js';
 import { useSession } from '../state/session.js';
 import { DeleteTree } from './delete-tree.js';
 import { FileFacts, TreeFacts } from './tree-facts.js';
-import { hrefInTree, openVersion, treeContent, treeFolder } from './tree-folder.js';
+import { hrefInTree, linkTargetInTree, openVersion, treeContent, treeFolder } from './tree-folder.js';
 import { TreeVersions } from './tree-versions.js';
 
 export interface TreeViewProps {
@@ -78,7 +78,7 @@ export function TreeView({ name, version, path }: TreeViewProps) {
         {file && (
           <>
             <Neighbours id={path} href={hrefInTree(named, path)} />
-            <ShareLink target={{ blob: file.item.digest.hash }} />
+            <ShareLink target={linkTargetInTree(named, path)} />
             <button type="button" class="primary" onClick={() => attempt(() => saveContent(session, file.content))}>
               {texts.download}
             </button>

@@ -10,6 +10,7 @@ import { LevelKv } from '../../../src/meta/level-kv.js';
 import { testAccounts } from '../../support/access/accounts.js';
 import { content, contentPath, treeNode } from '../../support/access/named-operations.js';
 import { everything, startTeams } from '../../support/access/teams.js';
+import { uploadTree } from '../../support/content/upload-tree.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
 import { formHeaders, formOf } from '../../support/protocols/multipart.js';
 import { suiteDirectory } from '../../support/runner/suite-directory.js';
@@ -145,6 +146,70 @@ it('ends with its named tree, although another name keeps the blobs', async () =
   await trees.setNamedTree({ name: 'web/copy', tree: digestBlob(treeNode).hash });
   await trees.deleteNamedTree({ name: 'web/site' });
   expect(await reads()).toEqual([content, content, 404]);
+});
+
+const site = { 'docs/a b.html': 'page', 'docs/secret.txt': 'secret', latest: { link: 'docs' } };
+const sitePage = { treeName: 'web/pages', treeFile: 'docs/a b.html' };
+
+async function storeSite({ ann }: typeof shared, tree: Parameters<typeof uploadTree>[1] = site) {
+  const root = await uploadTree(ann.client, tree);
+  await (await ann.client.namedTrees()).set('web/pages', root);
+  return root;
+}
+
+it("reads a tree's file under its name and type, and nothing else of the tree", async () => {
+  const { guest, link } = shared;
+  const root = await storeSite(shared);
+  const [path, inline] = [await link(sitePage), await link({ ...sitePage, inline: true })];
+  expect(await guest.get(await link({ ...sitePage, treeFile: 'latest/a b.html' }))).toBe('page');
+  await storeSite(shared, { 'docs/a b.html': 'a later version' });
+  expect(path).toMatch(/\/a%20b\.html$/);
+  for (const [each, disposition] of Object.entries({ [path]: 'attachment', [inline]: 'inline' })) {
+    for (const headers of [{}, { range: 'bytes=0-3' }]) {
+      expect(await guest.http(`GET ${each}`, undefined, headers)).toMatchObject({
+        text: 'page',
+        headers: {
+          'content-type': 'text/html; charset=utf-8',
+          'content-disposition': `${disposition}; filename="a b.html"`,
+          'content-security-policy': expect.stringMatching(/^sandbox /),
+          'cache-control': 'private, no-cache',
+        },
+      });
+    }
+  }
+  const token = path.split('/')[2]!;
+  for (const rest of ['', '/', '/secret.txt', '/docs/secret.txt', '/docs/'])
+    expect(await guest.get(`/links/${token}${rest}`), rest).toBe('page');
+  expect(await guest.get(`/links/${token}.tar`)).toBe(404);
+  expect(await guest.status(`PUT ${path}`, 'page')).toBe(403);
+  // With the root's digest, a reader of any namespace could read the whole tree.
+  expect(`${Buffer.from(token.split('.')[1]!, 'base64url')}`).not.toContain(root);
+  await expect(link({ ...sitePage, treeFile: 'docs' })).rejects.toMatchObject({ code: 'not_found' });
+  await expect(link({ ...sitePage, treeFile: 'absent' })).rejects.toMatchObject({ code: 'not_found' });
+});
+
+it("links a tree's file only for a reader of the tree, and while that right and the version last", async () => {
+  const own = await start();
+  await storeSite(own);
+  const linkWith = async (grants: Record<string, string[]>) =>
+    (await (await own.scoped(grants)).client.access()).createLink(sitePage);
+  for (const grants of [{ mobile: everything }, { web: ['write'], mobile: ['read'] }, { 'web/pages/docs': ['read'] }])
+    await expect(linkWith(grants)).rejects.toMatchObject({ code: 'permission_denied' });
+  const ofReader = new URL((await linkWith({ 'web/pages': ['read'] })).url).pathname;
+  const ofAnn = await own.link(sitePage);
+  const statuses = (path: string) =>
+    Promise.all([{}, { range: 'bytes=0-1' }].map((headers) => own.guest.status(`GET ${path}`, undefined, headers)));
+  expect(await statuses(ofAnn)).toEqual([200, 206]);
+  await own.accounts.setGrant('ann', { namespace: 'web', operations: [] });
+  await expect.poll(() => statuses(ofAnn)).toEqual([403, 403]);
+  expect(await statuses(ofReader)).toEqual([200, 206]);
+
+  const trees = await own.root.client.namedTrees();
+  await trees.set('other', (await trees.find('web/pages')).tree);
+  await trees.delete('web/pages');
+  await expect.poll(() => statuses(ofReader)).toEqual([404, 404]);
+  await trees.set('web/pages', await uploadTree(own.root.client, { a: 'another tree' }));
+  expect(await statuses(ofReader)).toEqual([404, 404]);
 });
 
 it('uploads exactly one blob', async () => {

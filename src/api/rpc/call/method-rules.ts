@@ -325,7 +325,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     createLink: {
       need: 'account',
       change: 'link',
-      audit: ['link', ['blob', 'file', 'tree', 'tree_name', 'upload', 'upload_file'], ['expires_at_ms']],
+      audit: ['link', ['blob', 'file', 'tree', 'tree_name', 'tree_file', 'upload', 'upload_file'], ['expires_at_ms']],
     },
   }),
   ...service(Capabilities, {

@@ -7,6 +7,7 @@ import { protocolLimits } from '../../../base/limits/protocol.js';
 import { withAllClauses } from '../../../base/names/keep-rule.js';
 import { covers, isWithin, type NamespaceSettings, quotasOf } from '../../../base/names/namespace.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
+import { resolvePath } from '../../../format/tree/resolve-path.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { AccessService, CreateLinkRequest } from '../../../gen/cairn/v1/access_service_pb.js';
 import { checkContentType, checkFileName, mediaTypeOf } from '../../../names/file/file-name.js';
@@ -21,7 +22,7 @@ import type { Authorizer } from '../../auth/authorizer.js';
 import { authorizeFile } from '../../auth/file-access.js';
 import { namespacesOf, ownRights } from '../../auth/grants.js';
 import { checkDownloadName, linkNameOf } from '../../auth/link-name.js';
-import { type Links, type LinkTarget, permissionOfLink } from '../../auth/links.js';
+import { type Links, type LinkTarget, permissionOfLink, treeStampOf } from '../../auth/links.js';
 import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { principalOf } from '../call/call-state.js';
@@ -182,10 +183,23 @@ async function findTarget(
       await TreeReader.open(callNodes(store, signal), toHash(value));
       return { target: { kind, hash: hashHex(toHash(value)) }, suffix: '/' };
     case 'treeName': {
-      const { name } = parseTreeReference(value);
-      authorizeName(maker, 'read', name);
-      const { tree, version } = await treeNames.find(value);
+      const { name, tree, version } = await findTree(treeNames, maker, value);
       return { target: { kind: 'tree', hash: hashHex(tree), name, version }, name, suffix: '/' };
+    }
+    case 'treeFile': {
+      const { name, tree, version } = await findTree(treeNames, maker, value.treeName);
+      const names = value.path.split('/');
+      const file = await resolvePath(await TreeReader.open(callNodes(store, signal), tree, name), names);
+      if (file?.kind !== 'file')
+        throw new CairnError('not_found', `the tree has no file ${JSON.stringify(value.path)}`);
+      const [hash, fileName] = [hashHex(file.digest.hash), names.at(-1)!];
+      const urlName = linkNameOf({ fileId: hash, name: fileName });
+      const inline = value.inline || undefined;
+      return {
+        target: { kind: 'blob', hash, urlName, fileName, inline, name, version, treeStamp: treeStampOf(tree) },
+        name,
+        suffix: `/${encodeURIComponent(urlName)}`,
+      };
     }
     case 'upload':
       if (value.sizeBytes > protocolLimits.blobBytesMax) {
@@ -211,6 +225,13 @@ async function findTarget(
     case undefined:
       throw new CairnError('invalid_argument', 'a link needs a blob, a file, a tree or an upload');
   }
+}
+
+async function findTree(treeNames: AccessServiceDeps['treeNames'], maker: Principal, reference: string) {
+  const { name } = parseTreeReference(reference);
+  authorizeName(maker, 'read', name);
+  const { tree, version } = await treeNames.find(reference);
+  return { name, tree, version };
 }
 
 async function findFile(files: AccessServiceDeps['files'], maker: Principal, nameOrId: string): Promise<string> {
