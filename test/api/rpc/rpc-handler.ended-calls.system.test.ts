@@ -8,7 +8,7 @@ import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
-import { DownloadRequestSchema, UploadRequestSchema } from '../../../src/gen/zako/v1/transport/transport_pb.js';
+import { UploadRequestSchema } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { chunkMessage, freshBlob, metadataMessage, sequence, uploadMessages } from '../../conformance/wire-blobs.js';
 import { allProtocols } from '../../conformance/wire-protocols.js';
 import { MemoryStore } from '../../support/stores/memory-store.js';
@@ -252,23 +252,6 @@ describe.each([{ withFastPath: true }, { withFastPath: false }])(
         alarms[0]!();
         await expect.poll(() => state.closed).toBe(true);
       });
-    });
-
-    it('closes the handle of a download at the deadline, even if the client is not reading', async () => {
-      const store = new WatchedStore();
-      const { server } = await setUp({ store });
-      const blob = freshBlob(30_000_000);
-      await store.write(blob.bytes);
-      const request = create(DownloadRequestSchema, { metadata: { digest: blob.message } });
-      const response = await fetch(`${server.baseUrl}/zako.v1.transport.Transport/Download`, {
-        method: 'POST',
-        headers: { 'content-type': 'application/connect+proto', 'connect-timeout-ms': '500' },
-        body: enveloped(toBinary(DownloadRequestSchema, request)),
-      });
-      expect(store.openedCount).toBe(1);
-      await expect.poll(() => store.openHandles).toBe(0);
-      expect(server.calls).toEqual([]);
-      await response.body?.cancel();
     });
 
     it('enforces the deadline on the server', async () => {

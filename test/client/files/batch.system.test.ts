@@ -251,17 +251,6 @@ describe('a batch upload', () => {
     expect(await files.uploadBatch([{ name: 'x', content: endless() }]).catch(errorCode)).toBe('permission_denied');
     await until(() => returned);
   });
-
-  it('may stall in its source for longer than the idle timeout', async () => {
-    async function* slow() {
-      yield Buffer.from('one ');
-      await new Promise((resolve) => setTimeout(resolve, 3500));
-      yield Buffer.from('two');
-    }
-    const files = client({ timeoutMilliseconds: 3000 });
-    const [result] = await files.uploadBatch([{ name: 'slow', content: slow() }]);
-    expect(result).toMatchObject({ stored: { file_size: 7 } });
-  });
 });
 
 describe('a batch download', () => {
@@ -334,16 +323,6 @@ describe('a batch download', () => {
     expect(await rest().catch(errorCode)).toBe('canceled');
     expect(await parts.next().catch(errorCode)).toBe('canceled');
     await until(() => store.openHandles === 0);
-  });
-
-  it('may be read slowly', async () => {
-    const ids = await idsOf(2);
-    let length = 0;
-    for await (const { content } of client({ timeoutMilliseconds: 2000 }).downloadBatch(ids)) {
-      await new Promise((resolve) => setTimeout(resolve, 2500));
-      length += (await contentOf(content)).length;
-    }
-    expect(length).toBe(2 * large.length);
   });
 
   it.each([

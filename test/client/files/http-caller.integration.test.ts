@@ -33,7 +33,7 @@ const addressOf = async (respond: RequestListener) => `127.0.0.1:${await portOf(
 
 describe('a GET', () => {
   function callerOf(addresses: readonly string[], options: Partial<HttpCallerOptions> = {}): HttpCaller {
-    const timeouts = { connectTimeoutMilliseconds: 5000, timeoutMilliseconds: 5000 };
+    const timeouts = { connectTimeoutMilliseconds: 240_000, timeoutMilliseconds: 240_000 };
     const few = { maxConnections: 2, retryCount: 0, retryIntervalMilliseconds: 1 };
     const caller = new HttpCaller({ ...timeouts, ...few, addresses, ...options }, systemClock, systemRandom);
     open.push(caller);

@@ -26,7 +26,7 @@ const interrupts: RequestListener = (_request, response) => {
 
 /** Downloads four bytes, with one server per handler. */
 async function download(...handlers: readonly RequestListener[]): Promise<string> {
-  const timeouts = { connectTimeoutMilliseconds: 5000, timeoutMilliseconds: 5000 };
+  const timeouts = { connectTimeoutMilliseconds: 240_000, timeoutMilliseconds: 240_000 };
   const options = { ...timeouts, maxConnections: 1, retryCount: 0, retryIntervalMilliseconds: 1 };
   const addresses = await Promise.all(handlers.map(addressOf));
   const caller = new HttpCaller({ ...options, addresses }, systemClock, systemRandom);

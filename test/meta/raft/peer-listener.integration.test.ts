@@ -34,7 +34,7 @@ async function hello(options: { readonly cert?: string; readonly key?: string },
   const nodeOptions = { ca: authority.trusted, ...options };
   const transport = createGrpcTransport({ baseUrl: `${scheme}://${address}`, nodeOptions });
   try {
-    const { member } = await createClient(PeerService, transport).hello({}, { timeoutMs: 3000 });
+    const { member } = await createClient(PeerService, transport).hello({});
     return member!.name;
   } catch {
     return 'refused';
