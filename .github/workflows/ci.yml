@@ -27,7 +27,7 @@ jobs:
     timeout-minutes: 180
     # `.ci/run` needs Debian, and root with the right to create namespaces and mount small disks.
     container:
-      image: node:20-bookworm
+      image: node:24-bookworm
       options: --privileged --init
     env:
       RUN: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
