@@ -16,6 +16,8 @@ interface Setting {
   readonly value: unknown;
   /** Counted from 1. */
   readonly line: number;
+  /** Its lines in the file. */
+  readonly text: string;
 }
 
 /**
@@ -25,7 +27,7 @@ interface Setting {
 export function applyConfigFile(command: Command, path: string): void {
   const options = command.options.filter(({ long }) => long !== '--config');
   const wrong: string[] = [];
-  for (const { name, value, line } of settingsOf(readToml(path))) {
+  for (const { name, value, line, text } of settingsOf(readToml(path))) {
     const option = options.find(({ long }) => long === `--${name}`);
     try {
       if (option === undefined) throw unknownName(options, name);
@@ -37,7 +39,7 @@ export function applyConfigFile(command: Command, path: string): void {
       }
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      wrong.push(`${path}:${line}: ${error.message}`);
+      wrong.push(`${path}:${line}: ${error.message}${invisibleCharacterNote(text, line)}`);
     }
   }
   if (wrong.length > 0) throw new CairnError('invalid_argument', wrong.join('\n'));
@@ -47,7 +49,8 @@ export function applyConfigFile(command: Command, path: string): void {
 export function readToml(path: string): string {
   let text: string;
   try {
-    text = decodeText(readFileSync(path));
+    // TOML allows CR only before LF, so this changes no valid file.
+    text = decodeText(readFileSync(path)).replace(/\r(?!\n)/g, '\n');
   } catch (cause) {
     throw new CairnError('invalid_argument', `${path} cannot be read: ${(cause as Error).message}`, { cause });
   }
@@ -63,9 +66,27 @@ export function readToml(path: string): string {
     if (!(cause instanceof TomlError)) throw cause;
     const [reason] = cause.message.split('\n');
     const advice = /\.ya?ml$/i.test(path) ? '; Cairn reads TOML, not YAML' : '';
-    throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason}${advice}`, { cause });
+    const note = invisibleCharacterNote(text.split(/\r?\n/)[cause.line - 1] ?? '', cause.line);
+    throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason}${note}${advice}`, { cause });
   }
   return text;
+}
+
+/**
+ * A clause for an error message that locates the first character of `text` that looks like a space or like nothing.
+ * Empty if there is none. `text` starts at `firstLine` of its file.
+ */
+export function invisibleCharacterNote(text: string, firstLine = 1): string {
+  for (const [index, line] of text.split(/\r?\n/).entries()) {
+    // A comment may have any of them but a control character.
+    const invisible = /^[ \t]*#/.test(line) ? /(?!\t)\p{Cc}/u : /(?![ \t])[\p{Z}\p{Cc}\p{Cf}]/u;
+    const found = invisible.exec(line);
+    if (found === null) continue;
+    const code = found[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
+    const name = code === '00A0' ? 'a no-break space' : 'an invisible character';
+    return `; line ${firstLine + index} has ${name} (U+${code}) in column ${found.index + 1}: delete it, or type a plain space`;
+  }
+  return '';
 }
 
 /** The TOML parser reports no line numbers for keys. The file has no tables, so each setting is parsed separately. */
@@ -78,7 +99,7 @@ function settingsOf(text: string): Setting[] {
     const table = parsed(begun);
     // The value continues on the next line.
     if (table === undefined) continue;
-    for (const [name, value] of Object.entries(table)) settings.push({ name, value, line });
+    for (const [name, value] of Object.entries(table)) settings.push({ name, value, line, text: begun });
     begun = '';
     line = index + 2;
   }

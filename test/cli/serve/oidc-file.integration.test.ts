@@ -107,3 +107,14 @@ it.each([
 ])('accepts a rule of the public issuer %i with %s', async (index, claims) => {
   expect(await read(withClaims(examples[index]!, claims))).toHaveLength(1);
 });
+
+it('reads a file with CR line ends', async () => {
+  expect(await read(github.replaceAll('\n', '\r'))).toEqual(await read(github));
+});
+
+it.each([
+  ['audience = ', 'audience\u00a0= ', 'a no-break space (U+00A0)'],
+  ['"read"', '"read\u200b"', 'an invisible character (U+200B)'],
+])('names an invisible character at %s', async (from, to, want) => {
+  await expect(read(github.replace(from, to))).rejects.toThrow(want);
+});
