@@ -62,6 +62,7 @@ export async function uploadForm(
     headers: { 'content-type': form.contentType, ...copiesHeader(copiesMin) },
     body: form.body,
     isIdempotent: false,
+    isSlow: true,
     signal,
   });
   if (results.length !== names.length) throw itemCountMismatch();

@@ -35,6 +35,9 @@ import { parseData, textOf, wholeResponse } from './read-body.js';
 import { responseError } from './response-error.js';
 import { SocketTraffic } from './socket-traffic.js';
 
+/** The timeouts that a slow call may outlast. A server can be alive although the call is stuck. */
+export const livenessProbesCountMax = 10;
+
 export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Timeouts, number>> {
   /** `HOST:PORT` or URLs, in order of preference. */
   readonly addresses: readonly string[];
@@ -46,8 +49,10 @@ export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Ti
 interface Call extends HttpCall<StreamedBody> {
   /** Returns the response for any status, instead of throwing for 300 and above. */
   readonly takesAnyStatus?: boolean | undefined;
-  /** A download depends on this call. It uses a second connection pool, because downloads can exhaust the first. */
+  /** A download or a slow call depends on this call. It uses a second connection pool, because those can exhaust the first. */
   readonly servesDownload?: boolean | undefined;
+  /** The server may work on it for long before it responds. It outlasts the timeout while the server passes a liveness probe. */
+  readonly isSlow?: boolean | undefined;
 }
 
 /** A response with a status below 300, status 304, or any status with `takesAnyStatus`. */
@@ -148,6 +153,25 @@ export class HttpCaller implements FileCalls {
     });
   }
 
+  /** Any status will do, except that of a proxy whose server is gone. */
+  async #isAlive(address: Address, signal: AbortSignal | undefined): Promise<boolean> {
+    const probe = {
+      method: 'GET',
+      path: '/livez',
+      isIdempotent: true,
+      takesAnyStatus: true,
+      servesDownload: true,
+      signal,
+    } as const;
+    try {
+      const { status, body } = await this.#send(address, probe, undefined);
+      body.resume();
+      return status < 500;
+    } catch {
+      return false;
+    }
+  }
+
   #attempt(address: Address, call: Call): Promise<HttpResponse> {
     if (this.#tokens === undefined) return this.#send(address, call, this.#authorization);
     return this.#tokens.authorized((authorization) => this.#send(address, call, authorization), {
@@ -188,10 +212,21 @@ export class HttpCaller implements FileCalls {
       allowDirectReads(socket);
       this.#watchTimeouts(request, socket, address);
     });
-    request.on('timeout', () => {
-      if (request.socket?.connecting === false && isLocalStall(request, arrived)) return;
-      request.destroy(new CairnError('timeout', `${hostAndProxyOf(address)} is not responding`));
-    });
+    let probesLeft = call.isSlow ? livenessProbesCountMax : 0;
+    const giveUp = () => request.destroy(new CairnError('timeout', `${hostAndProxyOf(address)} is not responding`));
+    const onTimeout = () => {
+      const socket = request.socket?.connecting === false ? request.socket : undefined;
+      if (socket !== undefined && isLocalStall(request, arrived)) return;
+      if (socket === undefined || arrived !== undefined || probesLeft-- === 0) return void giveUp();
+      void this.#isAlive(address, signal).then((isAlive) => {
+        if (request.destroyed) return;
+        if (!isAlive && arrived === undefined) return void giveUp();
+        // A request passes on only the first timeout of its socket.
+        socket.setTimeout(this.#options.timeoutMilliseconds).once('timeout', onTimeout);
+      });
+    };
+    request.on('timeout', onTimeout);
+    if (call.isSlow) request.once('close', () => request.socket?.off('timeout', onTimeout));
     const responded = new Promise<IncomingMessage>((resolve, reject) => {
       request.once('response', resolve);
       request.once('error', (cause) => reject(sourceFailure ?? connectionFailure(cause, address)));
