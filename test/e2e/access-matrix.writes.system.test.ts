@@ -2,8 +2,10 @@
 // docs/reference/differences.md. An outcome also says what a call has left behind: content, a session, a hold or used quota.
 
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Authenticator } from '../../src/api/auth/authenticator.js';
 import { deferred } from '../../src/base/async/deferred.js';
+import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { rowCost } from '../../src/base/names/namespace.js';
 import { Holds } from '../../src/store/gc/holds.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
@@ -199,6 +201,9 @@ describe.each([0, 3])('with %i workers', (workers) => {
     const known = [
       ...tried,
       ...writers.map(({ kind }) => kind.label),
+      'If-None-Match: *',
+      // test/clients/python/content/test_differences.py checks these.
+      ...["Python's upload", "fsspec's put"],
       ...namedOperations.map(({ rule }) => labelOf(rule)),
     ];
     expect(differences.filter(({ situation, route }) => !known.includes(route) || !isSituation(situation))).toEqual([]);
@@ -260,6 +265,15 @@ describe.each([0, 3])('with %i workers', (workers) => {
       });
     }
 
+    if (writer.conditions.includes('unchanged') && /^(PUT|POST) /.test(writer.label)) {
+      it('creation race with If-None-Match', async () => {
+        const trial = new Trial(writer);
+        const outcomes = await trial.race('none matches');
+        const promised = promisedOutcome('creation race', 'If-None-Match: *');
+        expect(outcomes.sort()).toEqual([promised, 'succeeds']);
+      });
+    }
+
     if (writer.conditions.includes('unchanged')) {
       it('update race', async () => {
         const trial = new Trial(writer);
@@ -274,6 +288,31 @@ describe.each([0, 3])('with %i workers', (workers) => {
       });
     }
   });
+
+  // Workers have their own clocks.
+  if (workers === 0) {
+    // A link is a credential of its own.
+    const withTokens = clientWriters.filter(({ label }) => label !== 'uploadToLink');
+    it.each(withTokens)('expiry after the first request of $label of $size bytes', async (writer) => {
+      const seconds = 3600;
+      const caller = await teams.scoped({ team: everything, source: everything }, seconds);
+      const expiry = Date.now() + 2000 * seconds;
+      const { authenticate } = Authenticator.prototype;
+      const spy = vi.spyOn(Authenticator.prototype, 'authenticate');
+      spy.mockImplementation(async function (this: Authenticator, ...args) {
+        const principal = await authenticate.apply(this, args);
+        if (Number.isFinite(principal.expiresAt)) vi.setSystemTime(expiry);
+        return principal;
+      });
+      onTestFinished(() => {
+        spy.mockRestore();
+        vi.useRealTimers();
+      });
+      const trial = new Trial(writer);
+      const isOneRequest = writer.label === 'files.upload' && writer.size <= protocolLimits.smallFileBytesMax;
+      expect(await trial.write(caller)).toBe(isOneRequest ? promisedOutcome('expiry') : trial.promised('expiry'));
+    });
+  }
 
   /** Stores versions of a file, and returns a function that changes it if the last of them is still the latest. */
   async function prepare(trial: Trial, { change }: FileChange, versionsCount = 2) {

@@ -45,8 +45,8 @@ import {
 } from './named-operations.js';
 import type { RawResponse, TeamCaller } from './teams.js';
 
-/** `new` requires that the name has no content, and `unchanged` that it still has its first. */
-export type Condition = 'new' | 'unchanged';
+/** `new` requires that the name has no content, and `unchanged` that it still has its first. `none matches` is `new` as a header. */
+export type Condition = 'new' | 'unchanged' | 'none matches';
 
 export interface Write {
   readonly caller: TeamCaller;
@@ -216,6 +216,7 @@ async function tagOf(write: Write): Promise<string | undefined> {
 }
 
 async function conditionHeaders(write: Write): Promise<Record<string, string>> {
+  if (write.condition === 'none matches') return { 'if-none-match': '*' };
   const tag = await tagOf(write);
   return tag === undefined ? {} : { 'if-match': `"${tag}"` };
 }
