@@ -10,7 +10,7 @@ const eraseRoundsCountMax = 4;
 export interface CollectAndSaveDeps {
   readonly collector: Pick<Collector, 'collectAll' | 'accept' | 'countGarbage'>;
   readonly self: NodeSavings;
-  readonly backend: Pick<SavingsBackend, 'replicas'>;
+  readonly backend: Pick<SavingsBackend, 'replicas' | 'freesSpaceLater'>;
   hasClaims(): boolean;
 }
 
@@ -27,6 +27,8 @@ export interface CollectedAndSaved extends Collected {
 /** Sums over the nodes that responded, so each replica counts. */
 export interface SpaceReport extends Omit<StepResult, 'obstacle'> {
   readonly savedBytes: number;
+  /** By how much `storedBytes` has fallen. Absent unless the disks have that space back. */
+  readonly freedBytes?: number;
   /** Why work was left undone. */
   readonly obstacles: readonly string[];
   readonly nodeCount: number;
@@ -45,7 +47,7 @@ export async function collectAndSave(
     await collector.accept({ acceptLoss });
   }
   // Restored metadata lacks claims. Every store must write its own again before any chunk counts as garbage.
-  await steps.run('check-claims', trustMetadata);
+  const initial = await steps.run('check-claims', trustMetadata);
   const hadClaims = hasClaims();
   const collected = await collector.collectAll({ ...options, acceptLoss: false }).catch((error: unknown) => {
     if (!acceptLoss || errorCode(error) !== 'failed_precondition') throw error;
@@ -64,6 +66,8 @@ export async function collectAndSave(
   }
   const sum = (of: (result: StepResult, node: NodeSavings) => number) =>
     [...after].reduce((total, [node, result]) => total + of(result, node), 0);
+  const freedBytes = sum(({ storedBytes }, node) => (initial.get(node)?.storedBytes ?? storedBytes) - storedBytes);
+  const isFreed = freedBytes >= 0 && steps.obstacles.size === 0 && !deps.backend.freesSpaceLater;
   const space: SpaceReport = {
     logicalBytes: sum(({ logicalBytes }) => logicalBytes),
     storedBytes: sum(({ storedBytes }) => storedBytes),
@@ -75,6 +79,7 @@ export async function collectAndSave(
     keptPathBytes: sum(({ keptPathBytes }, node) => Math.max(keptPathBytes, shared.get(node)?.keptPathBytes ?? 0)),
     obstacles: [...steps.obstacles],
     nodeCount: after.size,
+    ...(isFreed && { freedBytes }),
   };
   return { ...done, space };
 }

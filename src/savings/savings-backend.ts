@@ -27,6 +27,8 @@ export interface SavingsBackend {
   readonly forgetPath?: ((hash: BlobHash) => Promise<void>) | undefined;
   /** Set if the store ignores `StatOptions.verifies`. */
   readonly trustsCopies?: true;
+  /** Set for a bucket, where deleted blobs take space until their objects are repacked and expire. */
+  readonly freesSpaceLater?: true;
   /** Why the store itself allows no conversions now, if it can have such a reason. */
   readonly obstacle?: (() => string | undefined) | undefined;
   /** For a store that other metadata may own: resolves once this server knows that none does, and fails otherwise. */

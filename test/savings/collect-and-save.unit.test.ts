@@ -1,4 +1,4 @@
-// `cairn gc --erase` succeeds only if nothing of a deleted blob is left.
+// `cairn gc --erase` succeeds only if nothing of a deleted blob is left, and `cairn gc` reports only space that it has freed.
 
 import { expect, it } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
@@ -91,4 +91,43 @@ it.each([
 ])('fails if $name', async ({ adapted, want }) => {
   const server = await runServer({ adaptBackend: (backend) => ({ ...backend, ...adapted }) });
   expect(await erase(server)).toMatchObject(refusal(want));
+});
+
+/** A node whose blobs take 1,000 bytes before the collection. */
+const endingWith = (storedBytes: number) =>
+  withNode({
+    runStep: async (step) => ({
+      logicalBytes: 0,
+      storedBytes: step === 'check-claims' ? 1000 : storedBytes,
+      keptPathBytes: 0,
+      obstacle: undefined,
+    }),
+  });
+
+it.each([
+  { name: 'one server', adapted: {}, want: 5000 },
+  { name: 'a cluster', adapted: endingWith(300), want: 5700 },
+  { name: 'a cluster that has grown', adapted: endingWith(9000), want: undefined },
+  { name: 'a cluster without a node', adapted: withNode({ isOnline: false }), want: undefined },
+  { name: 'a bucket', adapted: { freesSpaceLater: true } as const, want: undefined },
+])('reports the freed space of $name as $want', async ({ adapted, want }) => {
+  const { store, savings, collector, backend } = await runServer();
+  await store.write(seededRandom(1).bytes(5000), { collectable: true });
+  const deps = { collector, backend: { ...backend, ...adapted }, self: savings, hasClaims: () => false };
+  expect((await collectAndSave(deps, { saveSpace: true })).space?.freedBytes).toBe(want);
+});
+
+it('counts no shared chunk as freed while another blob has it', async () => {
+  const { store, local, share, savings, collector, backend } = await runServer();
+  const [kept, deleted] = [blobOfParts(0, 1, 2, 3, 4, 5, 6, 7, 8), blobOfParts(0, 1, 2, 3, 4, 5, 6, 7, 9)];
+  for (const blob of [kept, deleted]) await share(blob);
+  const deps = { collector, backend, self: savings, hasClaims: () => true };
+  const gc = () => collectAndSave(deps, { saveSpace: true });
+  await gc();
+  await store.delete([deleted.digest.hash]);
+  const before = local.encodings.space.storedBytes;
+  const { space } = await gc();
+  expect(space?.freedBytes).toBe(before - local.encodings.space.storedBytes);
+  expect(space?.freedBytes).toBeGreaterThan(0);
+  expect(space?.freedBytes).toBeLessThan(deleted.digest.size / 2);
 });

@@ -19,6 +19,7 @@ export function addGcCommand(program: Command): void {
     details: [
       'Deletes the collectable blobs that nothing references any more, such as the chunks of deleted files and the blobs of removed named trees. Standalone blobs stay.',
       'Then compresses all blobs and stores large ones as shared chunks, however recently they were used, and frees the dead space of the log. The server also does all this in the background, more slowly, and except in a cache only for cold blobs.',
+      'The deleted size is that before compression and chunk sharing. A terminal also shows how much less space the blobs take afterwards, unless they are in a bucket or work was left undone. That figure omits the dead space of earlier deletes.',
     ],
     examples: ['cairn gc'],
   })
@@ -50,18 +51,28 @@ async function gc({ client, signal, json, output }: CommandContext, flags: GcFla
   const options = { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, erase, saveSpace: true, signal };
   let collected: CollectedBlobs = { blobs: 0, bytes: 0 };
   for await (const step of (await client.retention()).collect(options)) collected = step;
-  if (json) return output.line(JSON.stringify(collected));
+  // Scripts rely on the fields and on the lines, so only a terminal gets the freed space.
+  if (json) return output.line(JSON.stringify(collected, (key, value) => (key === 'freedBytes' ? undefined : value)));
   const { blobs, bytes, space, erased } = collected;
   if (evictUnclassified) output.line('a cache may now evict the blobs of Cairn 0.2.0, once their leases have expired');
   output.line(`deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`);
+  if (output.isTerminal && space?.freedBytes !== undefined && (blobs > 0 || space.freedBytes > 0)) {
+    const { freedBytes, storedBytes } = space;
+    const change = `took ${formatBytes(storedBytes + freedBytes)}, and now take ${formatBytes(storedBytes)}`;
+    output.line(`freed ${formatBytes(freedBytes)}: the ${storedNoun(space)} ${change}`);
+  }
   if (erased) output.line('erased the content of all deleted blobs from the data directories');
   for (const line of space === undefined ? [] : describeSpace(space)) output.line(line);
 }
 
-function* describeSpace({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles, nodeCount }: SavedSpace) {
+function storedNoun({ nodeCount }: SavedSpace): string {
+  return nodeCount > 1 ? `replicas on ${nodeCount} nodes` : 'blobs';
+}
+
+function* describeSpace(space: SavedSpace) {
+  const { savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles } = space;
   if (savedBytes > 0 || storedBytes < logicalBytes) {
-    const what = nodeCount > 1 ? `replicas on ${nodeCount} nodes` : 'blobs';
-    const totals = `${formatBytes(logicalBytes)} of ${what} take ${formatBytes(storedBytes)}`;
+    const totals = `${formatBytes(logicalBytes)} of ${storedNoun(space)} take ${formatBytes(storedBytes)}`;
     yield `saved ${formatBytes(savedBytes)} by compression and shared chunks; ${totals}`;
   }
   if (keptPathBytes > 0) {

@@ -51,6 +51,8 @@ export interface CollectedBlobs {
 export interface SavedSpace {
   /** What the call has saved by compression and chunk sharing. */
   readonly savedBytes: number;
+  /** By how much `storedBytes` has fallen during the call. Absent with obstacles, if it has grown, for a bucket, and from older servers. */
+  readonly freedBytes?: number;
   /** The size of all blobs, and the space that they now take. */
   readonly logicalBytes: number;
   readonly storedBytes: number;
@@ -258,6 +260,7 @@ export class RetentionClient {
         keptPathBytes: Number(space.keptPathBytes),
         obstacles: space.obstacles,
         nodeCount: space.nodeCount,
+        ...(space.freedBytes !== undefined && { freedBytes: Number(space.freedBytes) }),
       };
       yield {
         blobs: Number(blobCount),

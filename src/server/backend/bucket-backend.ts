@@ -88,6 +88,7 @@ export function bucketSavings(store: BucketStore): SavingsBackend {
     obstacle: () => encodings.obstacle,
     untilVerified: () => store.untilCurrent(),
     trustsCopies: true,
+    freesSpaceLater: true,
     compressionBatch: {
       countMax: bucketCompressionsCountMax,
       blobBytesMax: bucketLimits.bucketCompressedInMemoryBytesMax,

@@ -153,7 +153,8 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
   };
 }
 
-function spaceMessage({ savedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles, nodeCount }: SpaceReport) {
+function spaceMessage(report: SpaceReport) {
+  const { savedBytes, freedBytes, logicalBytes, storedBytes, keptPathBytes, obstacles, nodeCount } = report;
   return {
     savedBytes: BigInt(savedBytes),
     logicalBytes: BigInt(logicalBytes),
@@ -161,6 +162,7 @@ function spaceMessage({ savedBytes, logicalBytes, storedBytes, keptPathBytes, ob
     keptPathBytes: BigInt(keptPathBytes),
     obstacles: [...obstacles],
     nodeCount,
+    ...(freedBytes !== undefined && { freedBytes: BigInt(freedBytes) }),
   };
 }
 
