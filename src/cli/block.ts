@@ -171,7 +171,7 @@ async function show({ output, json }: CommandContext, versions: AsyncIterable<Bl
   for await (const { storedAt, ...version } of versions) {
     const time = formatTime(storedAt);
     if (json) output.line(JSON.stringify({ ...version, storedAt: time }));
-    else output.line([version.version, time, version.end, version.bytes].join('\t'));
+    else output.row({ VERSION: version.version, TIME: time, BLOCKS: version.end, BYTES: version.bytes });
     await output.ready();
   }
 }
@@ -181,7 +181,7 @@ async function list(blocks: BlockClient, { output, json, signal }: CommandContex
     const time = formatTime(storedAt);
     // A JSON number cannot hold every ino.
     if (json) output.line(JSON.stringify({ ino: `${ino}`, ...version, storedAt: time }));
-    else output.line([ino, version.version, time, version.end, version.bytes].join('\t'));
+    else output.row({ INO: ino, VERSION: version.version, TIME: time, BLOCKS: version.end, BYTES: version.bytes });
     await output.ready();
   }
 }

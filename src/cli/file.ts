@@ -20,6 +20,7 @@ import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { parseRange, rangeHelp } from './command/range-argument.js';
 import { addReplicasOption, minReplicasOf } from './command/replicas-option.js';
+import { showFields } from './command/show-fields.js';
 import { expiringOf, warnExpiring } from './command/warn-expiring.js';
 import { withFileClient } from './command/with-service.js';
 import { type WriterFlags, writerColumn, writerOption } from './command/writer-option.js';
@@ -35,6 +36,7 @@ import { getRecursively, putRecursively, type RecursiveFlags } from './folder/re
 import { type RemoveFlags, removeFolders } from './folder/remove-folders.js';
 import { nameFiles } from './terminal/file-names.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
+import type { Row } from './terminal/output.js';
 import { uploadProgress } from './terminal/progress.js';
 
 interface FileFlags extends RecursiveFlags, RemoveFlags {
@@ -178,7 +180,7 @@ export function addFileCommand(program: Command): void {
       run(command, async (client, context) => {
         for await (const files of readablePages(client, context, prefix)) {
           for (const entry of files) {
-            show(context, entry, `${entry.file_id}\t${entry.file_size}\t${formatPath(entry.file_name)}`);
+            show(context, entry, { ID: entry.file_id, SIZE: entry.file_size, NAME: formatPath(entry.file_name) });
           }
           await context.output.ready();
         }
@@ -193,8 +195,7 @@ export function addFileCommand(program: Command): void {
     .action((id: string, _: object, command: Command) =>
       run(command, async (client, context) => {
         const info = await client.info(await idOf(client, id));
-        const lines = Object.entries(info).map(([name, value]) => `${name}\t${formatPath(String(value))}`);
-        show(context, info, lines.join('\n'));
+        showFields(context, info);
       }),
     );
   add('versions', {
@@ -210,8 +211,8 @@ export function addFileCommand(program: Command): void {
         for (let page = 1; ; page++) {
           const found = await client.versions(fileId, { page, pageSize: fileLimits.filesPageCountMax });
           for (const each of found.versions) {
-            const columns = [each.version, each.file_size, each.modified_at, ...writerColumn(flags, each.writer)];
-            show(context, each, columns.join('\t'));
+            const row = { VERSION: each.version, SIZE: each.file_size, TIME: each.modified_at };
+            show(context, each, { ...row, ...writerColumn(flags, each.writer) });
           }
           await context.output.ready();
           if (page * found.page_size >= found.total) return;
@@ -249,11 +250,8 @@ export function addFileCommand(program: Command): void {
         const rule = keepRuleOf(flags);
         for await (const id of recursive ? idsBelow(client, ids) : ids) {
           for await (const each of client.prune(await idOf(client, id), rule, flags)) {
-            show(
-              context,
-              each,
-              `${formatPath(each.file_name)}\t${each.version}\t${each.file_size}\t${each.modified_at}`,
-            );
+            const NAME = formatPath(each.file_name);
+            show(context, each, { NAME, VERSION: each.version, SIZE: each.file_size, TIME: each.modified_at });
             await context.output.ready();
           }
         }
@@ -465,6 +463,8 @@ async function idOf(client: FileClient, file: string): Promise<string> {
   return found.file_id;
 }
 
-function show({ output, json }: CommandContext, value: object | FileEntry, text: string): void {
-  output.line(json ? JSON.stringify(value) : text);
+function show({ output, json }: CommandContext, value: object | FileEntry, shown: string | Row): void {
+  if (json) output.line(JSON.stringify(value));
+  else if (typeof shown === 'string') output.line(shown);
+  else output.row(shown);
 }

@@ -7,10 +7,11 @@ import { formatTime } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { accessLimits } from '../base/limits/access.js';
 import { commandName } from '../base/node/command-name.js';
+import { shellWord } from '../base/text/shell-word.js';
 import { connect } from '../client/connect.js';
 import type { AccountClient } from '../client/services/account-client.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
-import { anonymousConnection, type Connection, type ConnectionFlags } from './command/connection.js';
+import { anonymousConnection, type Connection, type ConnectionFlags, serverUrls } from './command/connection.js';
 import { type SavedLogin, savedLogin, saveLogin } from './command/saved-logins.js';
 import { readAccountName, readLoginPassword } from './terminal/secret-input.js';
 
@@ -59,6 +60,10 @@ async function login(context: CommandContext, { token, user }: ConnectionFlags):
       ? JSON.stringify({ server: url, user: name, expires_at: until })
       : `logged in to ${url} as ${name}${until === undefined ? '' : ` until ${until}`}`,
   );
+  if (!json && !serverUrls().includes(url)) {
+    const setting = `export CAIRN_SERVER=${shellWord(connection.urls.join(','))}`;
+    context.log(`other commands use ${serverUrls()[0]} unless you pass --server, or run: ${setting}`);
+  }
   if (process.env.CAIRN_TOKEN !== undefined) context.log('$CAIRN_TOKEN is set, and takes precedence over this login');
   if (old !== undefined) await endLogin(context, old);
 }

@@ -7,6 +7,7 @@ import type { FileItem, TreeItem } from '../format/tree/tree-item.js';
 import type { CommandContext } from './command/command-context.js';
 import { readTree } from './command/read-tree.js';
 import { digestJson, formatPath } from './terminal/format.js';
+import { joinWithSpaces, type Row } from './terminal/output.js';
 
 export interface LsTreeFlags {
   readonly times?: boolean;
@@ -24,7 +25,8 @@ export async function lsTree(
   let found = false;
   for await (const item of reader.items({ path: below })) {
     found = true;
-    output.line(json ? JSON.stringify(itemJson(item)) : formatItem(item, flags));
+    if (json) output.line(JSON.stringify(itemJson(item)));
+    else output.row(rowOf(item, flags), joinWithSpaces);
     await output.ready();
   }
   if (!found && below !== undefined && below !== '') throw notInTree(below);
@@ -34,16 +36,17 @@ export function notInTree(path: string): CairnError {
   return new CairnError('not_found', `there is no ${formatPath(path)} in the tree`);
 }
 
-/**
- * Formats "mode size digest [time] path", with a dash for absent fields: `-rw- 1234 blake3:<hex> path`, `l--- - - path
- * -> target`.
- */
-function formatItem(item: TreeItem, { times }: LsTreeFlags): string {
-  const path = `${times ? `${(item.kind === 'file' && isoTime(item)) || '-'} ` : ''}${formatPath(item.path)}`;
-  if (item.kind === 'directory') return `d--- - - ${path}`;
-  if (item.kind === 'symlink') return `l--- - - ${path} -> ${formatPath(item.target)}`;
-  const mode = `-r${item.readonly ? '-' : 'w'}${item.executable ? 'x' : '-'}`;
-  return `${mode} ${item.digest.size} ${formatHash(item.digest.hash)} ${path}`;
+/** An absent field is a dash: `-rw- 1234 blake3:<hex> path`, `l--- - - path -> target`. */
+function rowOf(item: TreeItem, { times }: LsTreeFlags): Row {
+  const file = item.kind === 'file' ? item : undefined;
+  const otherMode = item.kind === 'directory' ? 'd---' : 'l---';
+  return {
+    MODE: file ? `-r${file.readonly ? '-' : 'w'}${file.executable ? 'x' : '-'}` : otherMode,
+    SIZE: file?.digest.size ?? '-',
+    DIGEST: file ? formatHash(file.digest.hash) : '-',
+    ...(times && { TIME: (file && isoTime(file)) ?? '-' }),
+    PATH: formatPath(item.path) + (item.kind === 'symlink' ? ` -> ${formatPath(item.target)}` : ''),
+  };
 }
 
 export function itemJson(item: TreeItem): object {

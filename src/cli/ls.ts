@@ -1,11 +1,13 @@
 // cairn ls: lists all blobs in digest order, or the entries of a tree in path order.
 
 import type { Command } from 'commander';
+import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { treeHelp } from './command/tree-argument.js';
 import { type LsTreeFlags, lsTree } from './ls-tree.js';
-import { digestJson, formatDigest } from './terminal/format.js';
+import { digestJson } from './terminal/format.js';
+import { joinWithSpaces } from './terminal/output.js';
 
 export function addLsCommand(program: Command): void {
   addClientCommand(program, 'ls', {
@@ -28,7 +30,8 @@ export function addLsCommand(program: Command): void {
 async function ls({ client, signal, json, output }: CommandContext, { times }: LsTreeFlags): Promise<void> {
   if (times) throw new CairnError('invalid_argument', '--times requires a tree: blobs have no times');
   for await (const digest of client.list({ signal })) {
-    output.line(json ? JSON.stringify(digestJson(digest)) : formatDigest(digest));
+    if (json) output.line(JSON.stringify(digestJson(digest)));
+    else output.row({ DIGEST: formatHash(digest.hash), SIZE: digest.size }, joinWithSpaces);
     await output.ready();
   }
 }

@@ -87,5 +87,5 @@ async function eachOf(
 function show({ output, json }: CommandContext, { name, hash, kind, addedAt }: Pin): void {
   const [digest, time] = [formatHash(hash), formatTime(addedAt)];
   if (json) output.line(JSON.stringify({ name, addedAt: time, kind, digest }));
-  else output.line([formatPath(name), time, kind, digest].join('\t'));
+  else output.row({ NAME: formatPath(name), TIME: time, KIND: kind, DIGEST: digest });
 }

@@ -9,6 +9,7 @@ import type { OutageOptions, StreamClient, StreamStatus } from '../client/servic
 import { addClientCommand, type CommandContext } from './command/command-context.js';
 import { formatDuration, parseDuration } from './command/duration.js';
 import { addCommand, type CommandHelp } from './command/help.js';
+import { showFields } from './command/show-fields.js';
 import { withService } from './command/with-service.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
@@ -90,10 +91,8 @@ export function addStreamCommand(program: Command): void {
   add('status', { summary: 'show the state of a stream', examples: ['cairn stream status build-log'] })
     .argument('<key>', keyHelp)
     .action(
-      withStreams(async (streams, { signal, output, json }, key: string) => {
-        const fields = fieldsOf(await streams.status(key, { signal }));
-        if (json) output.line(JSON.stringify(fields));
-        else for (const [name, value] of Object.entries(fields)) output.line(`${name}\t${formatPath(String(value))}`);
+      withStreams(async (streams, context, key: string) => {
+        showFields(context, fieldsOf(await streams.status(key, { signal: context.signal })));
       }),
     );
   add('stop', { summary: 'end a stream and print the digest of its blob', examples: ['cairn stream stop build-log'] })
@@ -255,7 +254,8 @@ async function removeIfUnchanged(streams: StreamClient, status: StreamStatus, si
 
 async function printRow({ output, json }: CommandContext, status: StreamStatus): Promise<void> {
   const { size, key } = status;
-  output.line(json ? JSON.stringify(fieldsOf(status)) : [stateOf(status), size, formatPath(key)].join('\t'));
+  if (json) output.line(JSON.stringify(fieldsOf(status)));
+  else output.row({ STATE: stateOf(status), BYTES: size, KEY: formatPath(key) });
   await output.ready();
 }
 

@@ -145,8 +145,9 @@ function show({ output, json, log }: CommandContext, version: NamedTree, flags: 
   const { name, storedAt, fileBytes, host } = version;
   const tree = formatHash(version.tree);
   const time = formatTime(storedAt);
-  const columns = [formatPath(`${name}@${version.version}`), time, fileBytes, formatPath(host), tree];
+  const NAME = formatPath(`${name}@${version.version}`);
+  const row = { NAME, TIME: time, BYTES: fileBytes, HOST: formatPath(host), DIGEST: tree };
   if (json) output.line(JSON.stringify({ ...version, tree, storedAt: time }));
-  else output.line([...columns, ...writerColumn(flags, version.writer)].join('\t'));
-  if (!json && version.omissions?.incomplete) log(`warning: ${formatPath(`${name}@${version.version}`)} is incomplete`);
+  else output.row({ ...row, ...writerColumn(flags, version.writer) });
+  if (!json && version.omissions?.incomplete) log(`warning: ${NAME} is incomplete`);
 }

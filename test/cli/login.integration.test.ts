@@ -60,6 +60,15 @@ it('authenticates later commands until logout', async () => {
   expect((await run(['logout'])).code).toBe(exitCodes.ok);
 });
 
+it('names CAIRN_SERVER if other commands would use another server', async () => {
+  const args = ['login', '--user', 'root', '--server', server.url];
+  const options = { server: silentUrl, input: `${password}\n`, env: { XDG_CONFIG_HOME: join(work, 'other') } };
+  expect((await run(args, options)).stderr).toContain(`export CAIRN_SERVER=${server.url}\n`);
+  expect((await run([...args, '--json'], options)).stderr).toBe('');
+  expect((await run(args, { ...options, server: server.url })).stderr).toBe('');
+  await run(['logout'], { env: options.env });
+});
+
 it('saves nothing for a wrong password', async () => {
   const { code, stderr } = await logIn('root', 'wrong horse\n');
   expect(code).toBe(exitCodes.failed);

@@ -99,12 +99,14 @@ export async function commandsPage(): Promise<string> {
     .filter((each) => synonymsOf(each).length > 0 && !['ls', 'list'].includes(each.name()))
     .map((each) => [code(commandPath(each).replace('cairn ', '')), synonymsOf(each).map(code).join(', ')]);
   return page('Commands', [
-    '`cairn COMMAND --help` prints the same text. See also the [global options](#global-options), [environment variables](#environment-variables), [exit codes](#exit-codes), [synonyms](#synonyms) and [former names](#former-names).',
+    '`cairn COMMAND --help` prints the same text. See also the [global options](#global-options), [listings](#listings), [environment variables](#environment-variables), [exit codes](#exit-codes), [synonyms](#synonyms) and [former names](#former-names).',
     ...table(['Task', 'Commands'], tasks),
     ...commands.flatMap(commandSection),
     '## Global options',
     'Every command that connects to a server takes these options, before or after its name.',
     ...optionTables(program.options.filter(({ long }) => long !== '--version')),
+    '## Listings',
+    'On a terminal, a listing has headings and aligned columns. A pipe or a file gets no headings, and the format that the command describes.',
     '## Environment variables',
     ...table(
       ['Variable', 'Meaning'],

@@ -112,7 +112,7 @@ all is well`,
 ${license} 11357 LICENSE
 put 1 file: 1 uploaded (11.1 KiB), 0 already there, in ${some} s`,
     );
-    await sees('bin/cairn ls', `${license} 11357`);
+    await sees('bin/cairn ls', `DIGEST${some}SIZE\n${license}  11357`);
     await sees('bin/cairn get 3833fc3c --range 33:14', 'Apache License');
   });
 
@@ -131,12 +131,13 @@ ${first}`,
 sync 2 files (20 B): 2 blobs missing, 2 uploaded (107 B), in ${some} s, as lists@2
 blake3:e62340e9${some}`,
     );
-    await sees('bin/cairn trees', `lists@2${some}`);
+    await sees('bin/cairn trees', `NAME${some}DIGEST\nlists@2${some}`);
     await sees(
       'bin/cairn ls lists',
       `
--rw- 10 blake3:c0a03efc${some} shopping
--rw- 10 blake3:a43b1b78${some} today`,
+MODE  SIZE  DIGEST${some}PATH
+-rw-  10    blake3:c0a03efc${some} shopping
+-rw-  10    blake3:a43b1b78${some} today`,
     );
     await sees('bin/cairn diff lists@1 lists', 'M shopping');
     await sees(
@@ -149,7 +150,7 @@ blake3:e62340e9${some}`,
   it('creates an account, which is then required', async () => {
     expect(await person.type('bin/cairn user add me --role admin', 'New password of me:')).toBe('New password of me:');
     expect(await person.reply('correct horse', 'Once more:')).toBe('Once more:');
-    expect(await person.reply('correct horse')).toMatch(screenful(`me admin ${some}`));
+    expect(await person.reply('correct horse')).toMatch(screenful(`NAME  RIGHTS${some}\nme    admin ${some}`));
     await sees(
       'bin/cairn ls lists',
       `cairn: this server requires credentials; log in with "bin/cairn login", or pass --user, --token or $CAIRN_TOKEN`,
@@ -162,7 +163,7 @@ blake3:e62340e9${some}`,
     expect(await person.reply('me', 'Password of me:')).toBe('Password of me:');
     const loggedIn = await person.reply('correct horse');
     expect(loggedIn).toMatch(screenful(`logged in to http://127.0.0.1:${free} as me until ${some}`));
-    await sees('bin/cairn ls lists@1 today', `-rw- 10 blake3:a43b1b78${some} today`);
+    await sees('bin/cairn ls lists@1 today', `MODE${some}\n-rw-  10    blake3:a43b1b78${some} today`);
     await sees(
       'bin/cairn status',
       `

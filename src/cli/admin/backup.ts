@@ -227,7 +227,8 @@ async function showContents(
   const { view } = await BackupSnapshot.open(repository.store, await repository.find(at), fail);
   for (const kind of dataKinds.all) {
     for await (const name of kind.list(view)) {
-      output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
+      if (json) output.line(JSON.stringify({ kind: kind.name, name }));
+      else output.row({ KIND: kind.name, NAME: formatPath(name) });
       await output.ready();
     }
   }
@@ -316,5 +317,5 @@ async function sourceOf(client: CairnClient, signal: AbortSignal) {
 function show({ output, json }: CommandContext, { version, storedAt, fileBytes, host }: NamedTree): void {
   const time = formatTime(storedAt);
   if (json) output.line(JSON.stringify({ number: version, time, bytes: fileBytes, host }));
-  else output.line([version, time, fileBytes, formatPath(host)].join('\t'));
+  else output.row({ NUMBER: version, TIME: time, BYTES: fileBytes, HOST: formatPath(host) });
 }

@@ -148,7 +148,7 @@ async function listNamespaces(
   for (const { name, keys, bytes, hits, misses } of [...namespaces, ...keyless]) {
     const rate = formatPercent(hits, hits + misses);
     if (json) output.line(JSON.stringify({ namespace: name, keys, bytes, hits, misses }));
-    else output.line([keys, formatBytes(bytes), rate, formatPath(name)].join('\t'));
+    else output.row({ KEYS: keys, SIZE: formatBytes(bytes), 'HIT RATE': rate, NAMESPACE: formatPath(name) });
     await output.ready();
   }
 }
@@ -166,7 +166,7 @@ async function listKeys(
     const size = isEntry({ namespace, key }) ? await entryBytes(context, value) : value.size;
     const time = formatTime(writtenAt);
     if (json) output.line(JSON.stringify({ key, writtenAt: time, size, digest: formatHash(value.hash), writer }));
-    else output.line([time, size, formatPath(key), ...writerColumn(flags, writer)].join('\t'));
+    else output.row({ TIME: time, SIZE: size, KEY: formatPath(key), ...writerColumn(flags, writer) });
     await output.ready();
   }
   if (isEmpty) throw noKeys(namespace, await describeInner(retention, namespace, signal));

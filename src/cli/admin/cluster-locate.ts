@@ -12,7 +12,9 @@ export async function locateBlobs(context: CommandContext, digests: readonly str
   for (const [at, replicas] of (await (await client.cluster()).locate(blobs, signal)).entries()) {
     const digest = formatHash(blobs[at]!);
     if (json) output.line(JSON.stringify({ digest, replicas }));
-    else for (const { nodeId, role, copy } of replicas) output.line([digest, nodeId, role, copy].join('\t'));
+    else
+      for (const { nodeId, role, copy } of replicas)
+        output.row({ DIGEST: digest, NODE: nodeId, ROLE: role, STATE: copy });
     if (replicas.some(({ copy }) => copy === 'present')) continue;
     const isKnown = replicas.every(({ copy }) => copy === 'missing');
     const error = isKnown

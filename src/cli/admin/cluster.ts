@@ -205,19 +205,19 @@ function showNode({ output, json }: CommandContext, node: ServerNode): void {
   const { nodeId, status, address, roles, zone, isOnline, heartbeat } = node;
   const { usedBytes = 0, capacityBytes = node.capacityBytes } = heartbeat?.stats ?? {};
   const since = formatTime(node.since);
-  output.line(
-    json
-      ? JSON.stringify({ nodeId, status, address, roles, zone, isOnline, since, usedBytes, capacityBytes })
-      : [nodeId, status, address, roles.join(','), formatBytes(usedBytes), formatBytes(capacityBytes), zone].join('\t'),
-  );
+  if (json)
+    output.line(JSON.stringify({ nodeId, status, address, roles, zone, isOnline, since, usedBytes, capacityBytes }));
+  else {
+    const [USED, CAPACITY] = [formatBytes(usedBytes), formatBytes(capacityBytes)];
+    output.row({ NODE: nodeId, STATUS: status, ADDRESS: address, ROLES: roles.join(','), USED, CAPACITY, ZONE: zone });
+  }
 }
 
 function show({ output, json }: CommandContext, members: readonly Member[]): void {
   for (const { nodeId, raftId, address, isVoter } of members) {
     const role = isVoter ? 'voter' : 'learner';
-    output.line(
-      json ? JSON.stringify({ nodeId, raftId: `${raftId}`, address, role }) : `${nodeId}\t${address}\t${role}`,
-    );
+    if (json) output.line(JSON.stringify({ nodeId, raftId: `${raftId}`, address, role }));
+    else output.row({ NODE: nodeId, ADDRESS: address, ROLE: role });
   }
 }
 

@@ -62,8 +62,9 @@ async function du(context: CommandContext): Promise<void> {
   if (keptBytes !== undefined)
     show(context, { kind: 'kept', name: 'objects that --keep-deleted keeps', bytes: keptBytes, aloneBytes: keptBytes });
   if (storedBytes === undefined) return;
-  const text = `${formatBytes(bytes)}\t${formatBytes(storedBytes)}\tstore\tall blobs, and the space that they take`;
-  output.line(json ? JSON.stringify({ kind: 'store', bytes, storedBytes }) : text);
+  if (json) output.line(JSON.stringify({ kind: 'store', bytes, storedBytes }));
+  else
+    show(context, { kind: 'store', name: 'all blobs, and the space that they take', bytes, aloneBytes: storedBytes });
 }
 
 function show(
@@ -71,5 +72,8 @@ function show(
   { kind, name, bytes, aloneBytes }: Omit<NameUsage, 'kind'> & { readonly kind: string },
 ): void {
   if (json) output.line(JSON.stringify({ kind, name: name || undefined, bytes, aloneBytes }));
-  else output.line([formatBytes(bytes), formatBytes(aloneBytes), kind, formatPath(name)].join('\t').trimEnd());
+  else {
+    const row = { TOTAL: formatBytes(bytes), EXCLUSIVE: formatBytes(aloneBytes), KIND: kind, NAME: formatPath(name) };
+    output.row(row, (cells) => cells.join('\t').trimEnd());
+  }
 }

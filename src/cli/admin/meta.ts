@@ -187,8 +187,9 @@ async function range(
       limit: Math.min(left, metadataLimits.kvPageCountMax),
     });
     for (const item of page.items) {
-      const line = keysOnly ? showBytes(item.key) : `${showBytes(item.key)}\t${showBytes(item.value)}`;
-      output.line(json ? JSON.stringify(itemJson(item)) : line);
+      const KEY = showBytes(item.key);
+      if (json) output.line(JSON.stringify(itemJson(item)));
+      else output.row(keysOnly ? { KEY } : { KEY, VALUE: showBytes(item.value) });
     }
     await output.ready();
     left -= page.items.length;
@@ -221,12 +222,11 @@ async function watch(kv: KvStore, context: CommandContext, keys: KeyRange, from:
 }
 
 async function showBatch({ revision, events }: WatchBatch, { output, json }: CommandContext): Promise<void> {
-  for (const event of events) {
-    const words =
-      event.kind === 'put'
-        ? `put ${showBytes(event.item.key)}\t${showBytes(event.item.value)}`
-        : `delete ${showBytes(event.key)}`;
-    if (!json) output.line(`${revision} ${words}`);
+  for (const event of json ? [] : events) {
+    const isPut = event.kind === 'put';
+    const [KEY, VALUE] = isPut ? [showBytes(event.item.key), showBytes(event.item.value)] : [showBytes(event.key), ''];
+    const line = `${revision} ${event.kind} ${KEY}${isPut ? `\t${VALUE}` : ''}`;
+    output.row({ REVISION: revision, CHANGE: event.kind, KEY, VALUE }, () => line);
   }
   if (json) output.line(JSON.stringify({ revision, events: events.map(eventJson) }));
   await output.flush();

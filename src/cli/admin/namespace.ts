@@ -160,7 +160,8 @@ function parseQuota(text: string): number {
 }
 
 function show({ output, json }: CommandContext, info: NamespaceInfo): void {
-  output.line(json ? JSON.stringify(info) : `${info.namespace}\t${describe(info)}`);
+  if (json) output.line(JSON.stringify(info));
+  else output.row({ NAMESPACE: info.namespace, SETTINGS: describe(info) });
 }
 
 function describe(info: NamespaceInfo): string {

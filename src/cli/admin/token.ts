@@ -8,6 +8,7 @@ import type { TokenInfo } from '../../client/services/account-client.js';
 import { parseDuration } from '../command/duration.js';
 import { addCommand, type CommandHelp } from '../command/help.js';
 import { formatPath } from '../terminal/format.js';
+import type { Row } from '../terminal/output.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
 import { addNamespaceOption, formatRights, type GrantFlags, grantsOf, parseAllow } from './grant-flags.js';
 
@@ -89,8 +90,10 @@ export function addTokenCommand(program: Command): void {
     examples: ['cairn token list --account ci'],
   }).action((flags: TokenFlags, command: Command) =>
     runAccountCommand(command, async (admin, { output, json }) => {
-      for await (const each of admin.tokens(flags.account))
-        output.line(json ? JSON.stringify(tokenJson(each)) : line(each));
+      for await (const each of admin.tokens(flags.account)) {
+        if (json) output.line(JSON.stringify(tokenJson(each)));
+        else output.row(rowOf(each), (cells) => cells.join(' ').trimEnd());
+      }
     }),
   );
   add('revoke', {
@@ -143,7 +146,7 @@ function tokenJson({ id, label, operations, grants, createdAt, expiresAt, parent
   return { id, label, operations, grants, created_at: formatTime(createdAt), ...ends, parent_id: parentId };
 }
 
-function line({ id, label, operations, grants, expiresAt }: TokenInfo): string {
+function rowOf({ id, label, operations, grants, expiresAt }: TokenInfo): Row {
   const end = expiresAt === undefined ? 'never' : formatTime(expiresAt);
-  return [id, formatRights(operations, grants), end, formatPath(label)].join(' ').trimEnd();
+  return { ID: id, RIGHTS: formatRights(operations, grants), EXPIRES: end, LABEL: formatPath(label) };
 }

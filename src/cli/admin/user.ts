@@ -7,6 +7,7 @@ import type { AccountInfo, GrantInfo, RoleName } from '../../client/services/acc
 import type { ConnectionFlags } from '../command/connection.js';
 import { addCommand, type CommandHelp } from '../command/help.js';
 import { formatPath } from '../terminal/format.js';
+import type { Output } from '../terminal/output.js';
 import { readNewPassword, readOwnPassword } from '../terminal/secret-input.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
 import {
@@ -51,7 +52,7 @@ export function addUserCommand(program: Command): void {
         const password = flags.password ? await readNewPassword(name) : undefined;
         const grants = grantsOf(flags, grantOperations);
         const { role = grants ? undefined : 'reader', email } = flags;
-        output.line(line(await admin.addAccount({ name, roles: role ? [role] : [], grants, password, email }), json));
+        show(output, await admin.addAccount({ name, roles: role ? [role] : [], grants, password, email }), json);
         if (role && grants)
           log(`warning: --namespace does not restrict --role: ${name} has the role ${role} on the whole store`);
         if (role === flags.role) return;
@@ -65,7 +66,7 @@ export function addUserCommand(program: Command): void {
   }).action((_flags: object, command: Command) =>
     runAccountCommand(command, async (admin, { output, json }) => {
       for await (const account of admin.accounts()) {
-        output.line(line(account, json));
+        show(output, account, json);
         await output.ready();
       }
     }),
@@ -79,7 +80,7 @@ export function addUserCommand(program: Command): void {
     .addArgument(new Argument('<role>', 'new role; none leaves only the grants').choices([...roleNames, 'none']))
     .action((name: string, role: RoleName | 'none', _flags: object, command: Command) =>
       runAccountCommand(command, async (admin, { output, json }) => {
-        output.line(line(await admin.setRoles(name, role === 'none' ? [] : [role]), json));
+        show(output, await admin.setRoles(name, role === 'none' ? [] : [role]), json);
       }),
     );
   add('grant', {
@@ -98,7 +99,7 @@ export function addUserCommand(program: Command): void {
     .action((name: string, grant: GrantInfo, _flags: object, command: Command) =>
       runAccountCommand(command, async (admin, { output, json, log }) => {
         const account = await admin.setGrant(name, grantsOf({ namespace: [grant] }, grantOperations)![0]!);
-        output.line(line(account, json));
+        show(output, account, json);
         if (account.roles.length === 0) return;
         log(`its role still applies to the whole store; "cairn user role ${name} none" leaves only the grants`);
       }),
@@ -111,7 +112,7 @@ export function addUserCommand(program: Command): void {
     .argument('<namespace>', 'namespace, as "user list" prints it')
     .action((name: string, namespace: string, _flags: object, command: Command) =>
       runAccountCommand(command, async (admin, { output, json }) => {
-        output.line(line(await admin.setGrant(name, { namespace, operations: [] }), json));
+        show(output, await admin.setGrant(name, { namespace, operations: [] }), json);
       }),
     );
   add('remove', { summary: 'delete an account with its logins and tokens', examples: ['cairn user remove ann'] })
@@ -143,9 +144,9 @@ export function addUserCommand(program: Command): void {
     );
 }
 
-function line({ name, roles, grants, email, createdAt }: AccountInfo, json: boolean): string {
+function show(output: Output, { name, roles, grants, email, createdAt }: AccountInfo, json: boolean): void {
   const made = formatTime(createdAt);
-  return json
-    ? JSON.stringify({ name, roles, grants, email, created_at: made })
-    : [name, formatRights(roles, grants), made, formatPath(email)].join(' ').trimEnd();
+  const row = { NAME: name, RIGHTS: formatRights(roles, grants), CREATED: made, EMAIL: formatPath(email) };
+  if (json) output.line(JSON.stringify({ name, roles, grants, email, created_at: made }));
+  else output.row(row, (cells) => cells.join(' ').trimEnd());
 }

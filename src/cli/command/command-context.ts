@@ -15,6 +15,7 @@ import { isBrokenPipe, Output } from '../terminal/output.js';
 import { type Progress, startProgress } from '../terminal/progress.js';
 import { addConnectionOptions, type Connection, type ConnectionFlags, connection } from './connection.js';
 import { addCommand, type CommandHelp, globalOptionsHeading } from './help.js';
+import { suggestSubcommand } from './mistyped-command.js';
 
 export interface CommandContext {
   readonly client: CairnClient;
@@ -90,6 +91,7 @@ export async function runCommand(
   };
   const output = new Output(standardOutput(), onFailure('standard output'));
   const writeError = (line: string) => {
+    output.writeRows();
     output.beforeWrite();
     process.stderr.write(`${escapeControls(line)}\n`);
   };
@@ -143,6 +145,9 @@ export async function runCommand(
   } catch (error) {
     if (!stopping.signal.aborted) fail(error);
   }
+  output.writeRows();
+  const subcommandHint = failed && !json ? suggestSubcommand(command) : undefined;
+  if (subcommandHint !== undefined) writeError(`hint: ${subcommandHint}`);
   if (!json && found !== undefined && !stopping.signal.aborted && mayBeWrongCommand(firstError)) {
     const { suggestCommands } = await import('./wrong-command.js');
     const rejected = firstFields?.name ?? firstError.subject?.id;

@@ -82,8 +82,13 @@ export async function anonymousConnection(flags: ConnectionFlags): Promise<Conne
   const { server, ca, cert, key, delta } = flags;
   const compression = compressionOf(flags);
   const [caPem, certPem, keyPem] = await Promise.all([ca ?? process.env.CAIRN_CA, cert, key].map(readPem));
-  const urls = (server ?? process.env.CAIRN_SERVER ?? defaultServer).split(',').map((url) => url.trim());
+  const urls = serverUrls(server);
   return { url: urls[0]!, urls, options: { ca: caPem, cert: certPem, key: keyPem, compression, delta } };
+}
+
+/** `server` is the value of --server. */
+export function serverUrls(server = process.env.CAIRN_SERVER ?? defaultServer): string[] {
+  return server.split(',').map((url) => url.trim());
 }
 
 function compressionOf({ compression }: ConnectionFlags): CompressionMode {

@@ -2,6 +2,7 @@
 // docs/reference/commands.md are generated from the same declarations.
 
 import { type Command, type CommandOptions, type Help, Option } from 'commander';
+import { suggestSubcommand } from './mistyped-command.js';
 
 export interface CommandHelp {
   /** One line for command lists: an imperative in lower case, without a full stop. */
@@ -34,6 +35,13 @@ export function synonymsOf(command: Command): readonly string[] {
 
 export function addCommand(parent: Command, name: string, help: CommandHelp, options?: CommandOptions): Command {
   const command = parent.command(name, options);
+  if (options?.isDefault) {
+    command.exitOverride((error) => {
+      const hint = error.exitCode === 0 ? undefined : suggestSubcommand(command);
+      if (hint !== undefined) command.configureOutput().writeErr?.(`hint: ${hint}\n`);
+      throw error;
+    });
+  }
   return setHelp(command.aliases(synonymsOf(command)), help);
 }
 

@@ -3,6 +3,7 @@
 import { Option } from 'commander';
 import { describeWriter, type Writer } from '../../base/names/writer.js';
 import { formatPath } from '../terminal/format.js';
+import type { Row } from '../terminal/output.js';
 
 export interface WriterFlags {
   readonly writer?: boolean;
@@ -13,6 +14,6 @@ export function writerOption(): Option {
 }
 
 /** No column without the option. */
-export function writerColumn(flags: WriterFlags, writer: Writer | undefined): string[] {
-  return flags.writer ? [writer ? formatPath(describeWriter(writer)) : '-'] : [];
+export function writerColumn(flags: WriterFlags, writer: Writer | undefined): Row {
+  return flags.writer ? { WRITER: writer ? formatPath(describeWriter(writer)) : '-' } : {};
 }

@@ -37,11 +37,15 @@ async function list(client: FileClient, { output, json }: CommandContext): Promi
     for (const { uploadId, uploadedSize, fileSize, createdAt, fileName } of sessions) {
       const started = formatTime(createdAt);
       const row = { upload_id: uploadId, uploaded_size: uploadedSize, file_size: fileSize, created_at: started };
-      output.line(
-        json
-          ? JSON.stringify({ ...row, file_name: fileName })
-          : [...Object.values(row), formatPath(fileName)].join('\t'),
-      );
+      if (json) output.line(JSON.stringify({ ...row, file_name: fileName }));
+      else
+        output.row({
+          ID: uploadId,
+          RECEIVED: uploadedSize,
+          SIZE: fileSize,
+          STARTED: started,
+          NAME: formatPath(fileName),
+        });
     }
     await output.ready();
     if (sessions.length < pageSize) return;

@@ -2,15 +2,12 @@
 
 import type { ListedTask } from '../../base/tasks/task-status.js';
 import { escapeControls } from '../../base/text/escape-controls.js';
+import { Columns } from '../terminal/columns.js';
 
 const head = ['task', 'state', 'last run', 'took', 'backlog', 'failures', 'last error'];
 
 export function taskLines(tasks: readonly ListedTask[]): string[] {
-  const rows = [head, ...tasks.map(cellsOf)];
-  const widths = head.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)));
-  return rows.map((row) =>
-    escapeControls(row.map((cell, column) => cell.padEnd(widths[column]!)).join('  ')).trimEnd(),
-  );
+  return new Columns().align([head, ...tasks.map(cellsOf)]).map(escapeControls);
 }
 
 function cellsOf({ name, state, last_run: run, last_error: error, backlog, failures }: ListedTask): string[] {

@@ -74,3 +74,18 @@ it.each(['get unknown', 'cat site a.txt', 'cat site ../x', 'get a.txt --json', `
     expect(stderr.trimEnd().split('\n')).toHaveLength(1);
   },
 );
+
+it.each([
+  { args: ['cache', 'stat'], code: notFound, want: 'stats' },
+  { args: ['cache', 'clera', 'http/web', '--yes'], code: usage, want: 'clear' },
+  { args: ['trees', 'prun'], code: notFound, want: 'prune' },
+  { args: ['pin', 'ad', 'release', 'site'], code: usage, want: 'add' },
+  { args: ['namespace', 'sett'], code: usage, want: 'set' },
+  { args: ['cache', 'ls', 'stat'], code: notFound, want: undefined },
+  { args: ['cache', 'stat', '--json'], code: notFound, want: undefined },
+  { args: ['cache', 'turbo/web'], code: notFound, want: undefined },
+])('suggests the subcommand $want for $args', async ({ args, code, want }) => {
+  const result = await run(...args);
+  expect(result).toMatchObject({ code, stdout: '' });
+  expect(/did you mean (.*)\?/.exec(result.stderr)?.[1]).toBe(want);
+});

@@ -1,6 +1,7 @@
 import { Writable } from 'node:stream';
-import { expect, it } from 'vitest';
-import { Output, outputBytesMax } from '../../../src/cli/terminal/output.js';
+import { describe, expect, it } from 'vitest';
+import { Output, outputBytesMax, rowDelayMilliseconds } from '../../../src/cli/terminal/output.js';
+import { ManualClock } from '../../support/time/manual-clock.js';
 
 /** A reader that consumes data only when `take` is called. */
 function setUp(take: (text: string, done: (error?: Error) => void) => void, isTTY = false) {
@@ -64,4 +65,46 @@ it('reports the first failure once, and rejects pending and later waits', async 
   }
   output.line('more');
   expect(failures).toEqual(['no space']);
+});
+
+describe('a listing', () => {
+  function listing(isTTY: boolean) {
+    const [clock, written] = [new ManualClock(), [] as string[]];
+    const stream = new Writable({
+      write(bytes, _encoding, done) {
+        written.push(String(bytes));
+        done();
+      },
+    });
+    const output = new Output(Object.assign(stream, { isTTY }), () => {}, clock);
+    return { output, clock, text: () => written.join('') };
+  }
+
+  it.each([
+    { isTTY: true, want: 'NAME     SIZE\n文文文   1\ne\u0301        22\na\\u001b\nend\n' },
+    { isTTY: false, want: '文文文\t1\ne\u0301\t22\na\x1b\t\nend\n' },
+  ])('has headings and aligned columns only on a terminal: $isTTY', async ({ isTTY, want }) => {
+    const { output, text } = listing(isTTY);
+    output.row({ NAME: '文文文', SIZE: 1 });
+    output.row({ NAME: 'e\u0301', SIZE: 22n });
+    output.row({ NAME: 'a\x1b', SIZE: '' });
+    output.line('end');
+    await output.flush();
+    expect(text()).toBe(want);
+  });
+
+  it('shows its rows while it waits for more, and keeps its columns', async () => {
+    const { output, clock, text } = listing(true);
+    for (const NAME of ['longer', 'a', 'x'.repeat(100), 'b']) {
+      output.row({ NAME, SIZE: 1 });
+      await clock.advance(rowDelayMilliseconds);
+    }
+    expect(text()).toBe(`NAME    SIZE\nlonger  1\na       1\n${'x'.repeat(100)}  1\nb       1\n`);
+  });
+
+  it('holds back a bounded number of bytes', () => {
+    const { output, text } = listing(true);
+    for (let row = 0; row < 100; row++) output.row({ NAME: 'x'.repeat(outputBytesMax / 8) });
+    expect(text().split('\n').length).toBeGreaterThan(92);
+  });
 });
