@@ -1,5 +1,5 @@
-// The runtime of every client command: the client, the output, and a signal that Ctrl-C, SIGTERM or a closed output
-// aborts. This is the one place where errors become a message and an exit code.
+// The runtime of every client command: the client, the output, and a signal that Ctrl-C, SIGTERM, SIGHUP or a closed
+// output aborts. This is the one place where errors become a message and an exit code.
 
 import { setMaxListeners } from 'node:events';
 import type { Command, CommandOptions } from 'commander';
@@ -112,6 +112,13 @@ export async function runCommand(
   };
   process.on('SIGINT', () => stop(exitCodes.interrupted));
   process.on('SIGTERM', () => stop(exitCodes.terminated));
+  let isHungUp = false;
+  // Unlike the other signals, a second one must not cut the cleanup short: the shell and the kernel each send one.
+  const hangUp = () => {
+    isHungUp = true;
+    stopping.abort();
+  };
+  process.on('SIGHUP', hangUp);
   // A failed write to standard error must not abort the command.
   process.stderr.on('error', () => {});
   try {
@@ -153,6 +160,8 @@ export async function runCommand(
     const rejected = firstFields?.name ?? firstError.subject?.id;
     for (const hint of await suggestCommands(command, rejected, found, stopping.signal)) writeError(`hint: ${hint}`);
   }
+  // The process ends by the signal, because on a normal exit Node aborts if it cannot reset a terminal that is gone.
+  if (isHungUp) process.off('SIGHUP', hangUp).kill(process.pid, 'SIGHUP');
   process.exit(exitCode);
 }
 

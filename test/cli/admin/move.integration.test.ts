@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
@@ -7,7 +8,7 @@ import { connect } from '../../../src/client/connect.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { basic, password } from '../../support/access/accounts.js';
 import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
-import { runCairn } from '../../support/processes/cairn-process.js';
+import { runCairn, spawnCairn } from '../../support/processes/cairn-process.js';
 import { serve } from '../../support/servers/served.js';
 import { seededRandom } from '../../support/simulation/random.js';
 import { withDirectory } from '../../support/stores/local-store.js';
@@ -65,6 +66,32 @@ it('restores the state of the source if the last step fails', async () => {
   await client.put(Buffer.from('bye'));
   client.close();
   await Promise.all([old.server.close(), other.server.close()]);
+});
+
+it('restores the state of the source however many SIGHUPs arrive', async () => {
+  let hangingUp: NodeJS.Timeout | undefined;
+  class HangingUpStore extends MemoryStore {
+    override async stat(hashes: readonly BlobHash[], options: StatOptions = {}) {
+      if ((await cluster.nodes())[0]!.status === 'maintenance') {
+        child.kill('SIGHUP');
+        hangingUp ??= setInterval(() => child.kill('SIGHUP'), 1);
+      }
+      return super.stat(hashes, options);
+    }
+  }
+  const [old, other] = [await serve(new MemoryStore()), await serve(new HangingUpStore())];
+  const client = connect(old.url);
+  await client.put(Buffer.from('hello'));
+  const cluster = await client.cluster();
+  const child = spawnCairn(['move', other.url], { server: old.url });
+  const [, signal] = await once(child, 'exit');
+  clearInterval(hangingUp);
+  const nodes = await cluster.nodes();
+  await other.server.close();
+  client.close();
+  await old.server.close();
+  expect(signal).toBe('SIGHUP');
+  expect(nodes).toMatchObject([{ status: 'online' }]);
 });
 
 it("names the destination if that refuses the source's token", async () => {
