@@ -43,6 +43,7 @@ async function move(context: CommandContext, server: string, flags: MoveFlags): 
   const { client, signal, output, json } = context;
   const { url, urls, options } = await connection({ server, ...(toToken !== undefined && { token: toToken }) });
   const to = connect(urls, options);
+  context.cancelOnHangUp();
   try {
     await checkDestination(context, to, url);
     const [names, newNames] = await Promise.all([client.metadata(), to.metadata()]);

@@ -1,5 +1,5 @@
-// The runtime of every client command: the client, the output, and a signal that Ctrl-C, SIGTERM, SIGHUP or a closed
-// output aborts. This is the one place where errors become a message and an exit code.
+// The runtime of every client command: the client, the output, and a signal that Ctrl-C, SIGTERM or a closed output
+// aborts. This is the one place where errors become a message and an exit code.
 
 import { setMaxListeners } from 'node:events';
 import type { Command, CommandOptions } from 'commander';
@@ -35,6 +35,8 @@ export interface CommandContext {
   fail(error: unknown, fields?: object): void;
   /** Sets the exit code, unless an error has set it. */
   endWith(code: number): void;
+  /** Makes SIGHUP abort the signal, for a command that must undo something. Otherwise it kills the process. Prompt for nothing afterwards. */
+  cancelOnHangUp(): void;
 }
 
 interface SharedOptions extends ConnectionFlags {
@@ -116,9 +118,8 @@ export async function runCommand(
   // Unlike the other signals, a second one must not cut the cleanup short: the shell and the kernel each send one.
   const hangUp = () => {
     isHungUp = true;
-    stopping.abort();
+    if (!stopping.signal.aborted) stop(exitCodes.terminated);
   };
-  process.on('SIGHUP', hangUp);
   // A failed write to standard error must not abort the command.
   process.stderr.on('error', () => {});
   try {
@@ -144,6 +145,7 @@ export async function runCommand(
         endWith: (code) => {
           if (!failed && !stopping.signal.aborted) exitCode = code;
         },
+        cancelOnHangUp: () => void process.on('SIGHUP', hangUp),
       });
     } finally {
       client.close();
@@ -161,6 +163,7 @@ export async function runCommand(
     for (const hint of await suggestCommands(command, rejected, found, stopping.signal)) writeError(`hint: ${hint}`);
   }
   // The process ends by the signal, because on a normal exit Node aborts if it cannot reset a terminal that is gone.
+  // The first process of a container survives that, and exits as after SIGTERM.
   if (isHungUp) process.off('SIGHUP', hangUp).kill(process.pid, 'SIGHUP');
   process.exit(exitCode);
 }

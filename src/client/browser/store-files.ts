@@ -50,8 +50,8 @@ interface StoreFilesClients {
 
 /**
  * Stores files under their names. An existing name gets a new version, unless the content is unchanged. Per-file errors
- * go to `onFile`. Without it, the call stores the other files, and then rejects with the first of them. After a quota
- * has refused a file, it does so even with `onFile`. Errors that affect all files (`unavailable`, `unauthenticated`, a full
+ * go to `onFile`. Without it, the call stores the other files, and then rejects with the first of them. If a quota
+ * has refused a file, it rejects with that error, even with `onFile`. Errors that affect all files (`unavailable`, `unauthenticated`, a full
  * disk, …) reject immediately.
  */
 export async function storeFiles<File extends FileToStore>(
@@ -61,17 +61,21 @@ export async function storeFiles<File extends FileToStore>(
 ): Promise<void> {
   refuseRestrictions('overwrite', options);
   let firstError: CairnError | undefined;
+  let firstQuotaError: CairnError | undefined;
   const onFile = (file: File, error: CairnError | undefined) => {
     options.onFile?.(file, error);
-    if (error === undefined || (options.onFile && error.reason !== 'over_quota')) return;
-    firstError ??= withMessage(error, `${JSON.stringify(file.name)} was not stored: ${error.message}`);
+    if (error === undefined) return;
+    const named = withMessage(error, `${JSON.stringify(file.name)} was not stored: ${error.message}`);
+    if (error.reason === 'over_quota') firstQuotaError ??= named;
+    else if (options.onFile === undefined) firstError ??= named;
   };
   let incomplete = await storeRound(clients, all, { ...options, onFile });
   for (let round = 2; incomplete.size > 0 && round <= clientLimits.syncRoundsCountMax; round++) {
     incomplete = await storeRound(clients, incomplete.keys(), { ...options, onFile, onBytes: undefined });
   }
   for (const [file, error] of incomplete) onFile(file, error);
-  if (firstError !== undefined) throw firstError;
+  const error = firstQuotaError ?? firstError;
+  if (error !== undefined) throw error;
 }
 
 /**

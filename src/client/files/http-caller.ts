@@ -153,6 +153,35 @@ export class HttpCaller implements FileCalls {
     });
   }
 
+  /** A timeout of the socket ends the request, unless the stall is local, or the call is slow and its server is alive. */
+  #failIfSilent(request: ClientRequest, address: Address, call: Call, response: () => Readable | undefined): void {
+    let probesLeft = call.isSlow ? livenessProbesCountMax : 0;
+    let wasLocal = false;
+    const giveUp = () =>
+      void request.destroy(new CairnError('timeout', `${hostAndProxyOf(address)} is not responding`));
+    // A request passes on only the first timeout of its socket.
+    const keepWaiting = (socket: Socket) =>
+      void socket.setTimeout(this.#options.timeoutMilliseconds).once('timeout', onTimeout);
+    const probe = async (socket: Socket) => {
+      const isAlive = await this.#isAlive(address, call.signal);
+      if (request.destroyed) return;
+      if (isAlive || response() !== undefined) keepWaiting(socket);
+      else giveUp();
+    };
+    const onTimeout = (): void => {
+      const { socket } = request;
+      const isLocal = isLocalStall(request, response());
+      if (socket?.connecting !== false) giveUp();
+      // A local stall may have ended a moment ago, so the server gets another whole timeout.
+      else if (isLocal || wasLocal) keepWaiting(socket);
+      else if (response() === undefined && probesLeft-- > 0) void probe(socket);
+      else giveUp();
+      wasLocal = isLocal;
+    };
+    request.on('timeout', onTimeout);
+    request.once('close', () => request.socket?.off('timeout', onTimeout));
+  }
+
   /** Any status will do, except that of a proxy whose server is gone. */
   async #isAlive(address: Address, signal: AbortSignal | undefined): Promise<boolean> {
     const probe = {
@@ -212,21 +241,7 @@ export class HttpCaller implements FileCalls {
       allowDirectReads(socket);
       this.#watchTimeouts(request, socket, address);
     });
-    let probesLeft = call.isSlow ? livenessProbesCountMax : 0;
-    const giveUp = () => request.destroy(new CairnError('timeout', `${hostAndProxyOf(address)} is not responding`));
-    const onTimeout = () => {
-      const socket = request.socket?.connecting === false ? request.socket : undefined;
-      if (socket !== undefined && isLocalStall(request, arrived)) return;
-      if (socket === undefined || arrived !== undefined || probesLeft-- === 0) return void giveUp();
-      void this.#isAlive(address, signal).then((isAlive) => {
-        if (request.destroyed) return;
-        if (!isAlive && arrived === undefined) return void giveUp();
-        // A request passes on only the first timeout of its socket.
-        socket.setTimeout(this.#options.timeoutMilliseconds).once('timeout', onTimeout);
-      });
-    };
-    request.on('timeout', onTimeout);
-    if (call.isSlow) request.once('close', () => request.socket?.off('timeout', onTimeout));
+    this.#failIfSilent(request, address, call, () => arrived);
     const responded = new Promise<IncomingMessage>((resolve, reject) => {
       request.once('response', resolve);
       request.once('error', (cause) => reject(sourceFailure ?? connectionFailure(cause, address)));

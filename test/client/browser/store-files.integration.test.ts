@@ -167,6 +167,8 @@ describe('storeFiles', () => {
       await expect(storing).rejects.toMatchObject({ code: 'no_space', reason: 'over_quota' });
       expect(ended).toEqual({ 'web/a': 'stored', 'web/film': 'over_quota', 'web/b': 'stored' });
       expect(await teams.root.get('/files/web/b')).toBe('b');
+      const afterOtherError = storeFiles({ blobs: own, files: await own.files() }, [named('', 'a'), all[1]!]);
+      await expect(afterOtherError).rejects.toMatchObject({ code: 'no_space' });
     },
   );
 

@@ -1,9 +1,10 @@
-// A batch upload that gets no response. The test fires the socket's timeouts itself.
+// A batch upload that gets no response. The first tests fire the socket's timeouts themselves.
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { type ClientRequest, createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { errorCode } from '../../../src/base/errors.js';
@@ -51,4 +52,21 @@ it.each<[string, Probe, number, string]>([
   }
   response.end(JSON.stringify({ code: 0, data: { results: [{ data: { file_id: 'f_1' } }] } }));
   expect(await outcome).toBe(want);
+});
+
+it('times out on a silent server, also after its source has paused for longer than the timeout', async () => {
+  const server = createServer((request) => request.resume());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const addresses = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const files = new FileClient({ addresses, timeoutMilliseconds: 20, connectTimeoutMilliseconds: 240_000 });
+  onTestFinished(() => {
+    files.close();
+    server.close().closeAllConnections();
+  });
+  async function* content() {
+    yield Buffer.from('one');
+    await sleep(200);
+    yield Buffer.from('two');
+  }
+  expect(await files.uploadBatch([{ name: 'a', content: content() }]).catch(errorCode)).toBe('timeout');
 });
