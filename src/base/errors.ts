@@ -72,6 +72,8 @@ export const errorReasons = [
   'upstream_away',
   /** A tier's upstream failed the request, refuses the tier, or cannot check the caller's credentials. */
   'upstream_failed',
+  /** A tier needs valid credentials of its upstream. It issues none itself. */
+  'upstream_credentials',
   /** The request comes from a web page whose origin the server does not allow. */
   'origin_refused',
   /** A call between nodes reached another node than its recipient. */

@@ -12,7 +12,7 @@ import { connect } from '../client/connect.js';
 import type { AccountClient } from '../client/services/account-client.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { anonymousConnection, type Connection, type ConnectionFlags, serverUrls } from './command/connection.js';
-import { type SavedLogin, savedLogin, saveLogin } from './command/saved-logins.js';
+import { type SavedLogin, savedLogin, saveLogin, serverNameOf } from './command/saved-logins.js';
 import { readAccountName, readLoginPassword } from './terminal/secret-input.js';
 
 /** Lifetime of a command-line login. */
@@ -60,7 +60,7 @@ async function login(context: CommandContext, { token, user }: ConnectionFlags):
       ? JSON.stringify({ server: url, user: name, expires_at: until })
       : `logged in to ${url} as ${name}${until === undefined ? '' : ` until ${until}`}`,
   );
-  if (!json && !serverUrls().includes(url)) {
+  if (!json && !serverUrls().some((each) => isSameServer(each, url))) {
     const setting = `export CAIRN_SERVER=${shellWord(connection.urls.join(','))}`;
     context.log(`other commands use ${serverUrls()[0]} unless you pass --server, or run: ${setting}`);
   }
@@ -112,5 +112,14 @@ async function withAccounts<T>(
     return await work(await client.accounts());
   } finally {
     client.close();
+  }
+}
+
+/** With --server, nothing has checked the URLs of $CAIRN_SERVER. */
+function isSameServer(unchecked: string, url: string): boolean {
+  try {
+    return serverNameOf(unchecked) === serverNameOf(url);
+  } catch {
+    return false;
   }
 }

@@ -65,7 +65,7 @@ it('names CAIRN_SERVER if other commands would use another server', async () => 
   const options = { server: silentUrl, input: `${password}\n`, env: { XDG_CONFIG_HOME: join(work, 'other') } };
   expect((await run(args, options)).stderr).toContain(`export CAIRN_SERVER=${server.url}\n`);
   expect((await run([...args, '--json'], options)).stderr).toBe('');
-  expect((await run(args, { ...options, server: server.url })).stderr).toBe('');
+  expect((await run(args, { ...options, server: `${server.url}/` })).stderr).toBe('');
   await run(['logout'], { env: options.env });
 });
 

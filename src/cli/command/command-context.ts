@@ -13,7 +13,13 @@ import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { isStandardOutput, openOutput, standardOutput } from '../terminal/open-output.js';
 import { isBrokenPipe, Output } from '../terminal/output.js';
 import { type Progress, startProgress } from '../terminal/progress.js';
-import { addConnectionOptions, type Connection, type ConnectionFlags, connection } from './connection.js';
+import {
+  addConnectionOptions,
+  adviceOnCredentials,
+  type Connection,
+  type ConnectionFlags,
+  connection,
+} from './connection.js';
 import { addCommand, type CommandHelp, globalOptionsHeading } from './help.js';
 import { suggestSubcommand } from './mistyped-command.js';
 
@@ -179,7 +185,7 @@ function messageOf(error: unknown): string {
 /** Appends advice on credentials, which depends on how they were given. */
 function adviceOn(error: unknown, credentialsAdvice: string | undefined): string {
   const isRefused = error instanceof CairnError && error.code === 'unauthenticated' && error.subject === undefined;
-  return isRefused && credentialsAdvice !== undefined ? `; ${credentialsAdvice}` : '';
+  return isRefused && credentialsAdvice !== undefined ? `; ${adviceOnCredentials(error, credentialsAdvice)}` : '';
 }
 
 function errorJson(error: unknown, fields: object): string {

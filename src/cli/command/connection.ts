@@ -77,6 +77,13 @@ export async function connection(flags: ConnectionFlags): Promise<Connection> {
   return { ...place, options: { ...options, token: saved.token }, credentialsAdvice: `log in again: ${login}` };
 }
 
+/** What to do about an `unauthenticated` error. `usual` is the connection's `credentialsAdvice`. */
+export function adviceOnCredentials({ reason }: CairnError, usual: string): string {
+  return reason === 'upstream_credentials'
+    ? "pass --user, or a token of this tier's upstream with --token or $CAIRN_TOKEN"
+    : usual;
+}
+
 /** The connection without a token or a password. */
 export async function anonymousConnection(flags: ConnectionFlags): Promise<Connection> {
   const { server, ca, cert, key, delta } = flags;

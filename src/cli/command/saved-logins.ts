@@ -28,7 +28,7 @@ type SavedLogins = Readonly<Record<string, SavedLogin>>;
 export async function savedLogin(url: string): Promise<SavedLogin | undefined> {
   const path = loginsPath();
   const logins = path === undefined ? {} : await readLogins(path);
-  const name = nameOf(url);
+  const name = serverNameOf(url);
   return Object.hasOwn(logins, name) ? logins[name] : undefined;
 }
 
@@ -38,8 +38,8 @@ export async function saveLogin(url: string, login: SavedLogin | undefined): Pro
   if (path === undefined) {
     throw new CairnError('failed_precondition', 'cannot save the login without a home directory: set $HOME');
   }
-  const { [nameOf(url)]: _, ...others } = await readLogins(path);
-  const logins: SavedLogins = login === undefined ? others : { ...others, [nameOf(url)]: login };
+  const { [serverNameOf(url)]: _, ...others } = await readLogins(path);
+  const logins: SavedLogins = login === undefined ? others : { ...others, [serverNameOf(url)]: login };
   try {
     replacePrivateFile(path, `${JSON.stringify(logins, undefined, 2)}\n`);
   } catch (error) {
@@ -58,7 +58,8 @@ function loginsPath(): string | undefined {
   }
 }
 
-function nameOf(url: string): string {
+/** The same for all spellings of a server's URL. */
+export function serverNameOf(url: string): string {
   const { origin, prefix } = addressOf(url);
   return `${origin}${prefix}`;
 }

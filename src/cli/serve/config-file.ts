@@ -39,7 +39,7 @@ export function applyConfigFile(command: Command, path: string): void {
       }
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
-      wrong.push(`${path}:${line}: ${error.message}${invisibleCharacterNote(text, line)}`);
+      wrong.push(`${path}:${line}: ${error.message}${lookalikeNote(text, line)}`);
     }
   }
   if (wrong.length > 0) throw new CairnError('invalid_argument', wrong.join('\n'));
@@ -66,21 +66,25 @@ export function readToml(path: string): string {
     if (!(cause instanceof TomlError)) throw cause;
     const [reason] = cause.message.split('\n');
     const advice = /\.ya?ml$/i.test(path) ? '; Cairn reads TOML, not YAML' : '';
-    const note = invisibleCharacterNote(text.split(/\r?\n/)[cause.line - 1] ?? '', cause.line);
+    const note = lookalikeNote(text.split(/\r?\n/)[cause.line - 1] ?? '', cause.line);
     throw new CairnError('invalid_argument', `${path}:${cause.line}: ${reason}${note}${advice}`, { cause });
   }
   return text;
 }
 
 /**
- * A clause for an error message that locates the first character of `text` that looks like a space or like nothing.
+ * A clause for an error message that locates the first character of `text` that looks like a space, like a quote or like nothing.
  * Empty if there is none. `text` starts at `firstLine` of its file.
  */
-export function invisibleCharacterNote(text: string, firstLine = 1): string {
+export function lookalikeNote(text: string, firstLine = 1): string {
   for (const [index, line] of text.split(/\r?\n/).entries()) {
     // A comment may have any of them but a control character.
-    const invisible = /^[ \t]*#/.test(line) ? /(?!\t)\p{Cc}/u : /(?![ \t])[\p{Z}\p{Cc}\p{Cf}]/u;
+    const isComment = /^[ \t]*#/.test(line);
+    const invisible = isComment ? /(?!\t)\p{Cc}/u : /(?![ \t])[\p{Z}\p{Cc}\p{Cf}]/u;
     const found = invisible.exec(line);
+    const quote = isComment ? -1 : line.search(/[\u2018\u2019\u201c\u201d]/);
+    if (found === null && quote >= 0)
+      return `; line ${firstLine + index} has a curly quote in column ${quote + 1}: type a straight one`;
     if (found === null) continue;
     const code = found[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
     const name = code === '00A0' ? 'a no-break space' : 'an invisible character';

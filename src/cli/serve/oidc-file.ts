@@ -20,7 +20,7 @@ import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { decodeText } from '../../base/text/decode-text.js';
 import { parseDuration } from '../command/duration.js';
-import { invisibleCharacterNote, readToml } from './config-file.js';
+import { lookalikeNote, readToml } from './config-file.js';
 
 const strict = { additionalProperties: false };
 const texts = Type.Record(Type.String(), Type.String({ minLength: 1 }), { minProperties: 1 });
@@ -56,7 +56,7 @@ export function readOidcFile(path: string): IssuerSettings[] {
     if (new Set(issuers.map(({ url }) => url)).size < issuers.length) throw invalid('two issuers have the same url');
     return issuers.map((issuer, index) => within(`issuer ${index + 1}`, () => issuerOf(issuer, dirname(path))));
   };
-  return within(path, read, invisibleCharacterNote(text));
+  return within(path, read, lookalikeNote(text));
 }
 
 function issuerOf(

@@ -3,6 +3,7 @@
 import { CairnError } from '../../base/errors.js';
 import type { Condition } from '../../base/monitoring/health.js';
 import { escapeControls } from '../../base/text/escape-controls.js';
+import { adviceOnCredentials } from '../command/connection.js';
 import { isScoped, type Readiness, type ServerState } from './server-state.js';
 
 /** Ordered by severity, worst first. Empty if the server is healthy. */
@@ -58,7 +59,8 @@ function ofReadiness(
 /** Errors that mean that the server is up but blocked on a dependency. */
 const silent = new Set<CairnError['code']>(['unavailable', 'timeout', 'canceled']);
 
-function ofError({ code, reason, message }: CairnError, credentialsAdvice: string | undefined): Condition {
+function ofError(error: CairnError, credentialsAdvice: string | undefined): Condition {
+  const { code, reason, message } = error;
   const unknown = { part: 'server', state: 'unknown', code, message } as const;
   if (reason === 'upstream_away' || reason === 'upstream_failed') {
     return { ...unknown, part: 'upstream', advice: "check the upstream, and read this tier's log" };
@@ -76,7 +78,8 @@ function ofError({ code, reason, message }: CairnError, credentialsAdvice: strin
     const advice = 'upgrade it; until then, `cairn cluster status` shows its nodes';
     return { ...unknown, code: 'old_server', message: 'the server runs a release without health reports', advice };
   }
-  if (code === 'unauthenticated' && credentialsAdvice !== undefined) return { ...unknown, advice: credentialsAdvice };
+  if (code === 'unauthenticated' && credentialsAdvice !== undefined)
+    return { ...unknown, advice: adviceOnCredentials(error, credentialsAdvice) };
   const advice = code === 'permission_denied' ? 'ask an admin for the role "reader" or more' : "read the server's log";
   return { ...unknown, advice };
 }

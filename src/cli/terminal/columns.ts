@@ -19,7 +19,11 @@ export class Columns {
       }
     }
     const pad = (cell: string, at: number) => cell + ' '.repeat(Math.max(0, (widths[at] ?? 0) - widthOf(cell)));
-    return rows.map((row) => row.map(pad).join('  ').trimEnd());
+    return rows.map((row) => {
+      // A name may end in a space, so the line is not trimmed.
+      const last = row.findLastIndex((cell) => cell !== '');
+      return [...row.slice(0, Math.max(0, last)).map(pad), row[last]].join('  ');
+    });
   }
 }
 

@@ -66,6 +66,11 @@ export class UnknownCaller extends CairnError {
   }
 }
 
+/** The reason keeps the command from advising a login, which a tier refuses. */
+function unauthenticated({ message }: { readonly message: string }): CairnError {
+  return new CairnError('unauthenticated', message, { reason: 'upstream_credentials' });
+}
+
 export class UpstreamCallers {
   /** Evicts the least recently checked caller. */
   readonly #entries = boundedMap<string, Entry>(tierCallersCountMax);
@@ -86,7 +91,8 @@ export class UpstreamCallers {
 
   /** Throws `unauthenticated` as the upstream would, and `UnknownCaller` while it is away. */
   authenticate({ authorization = '' }: Pick<Caller, 'authorization'>): Principal | Promise<Principal> {
-    if (authorization === '' && !this.deps.upstream.contact.info.hasPublicNamespaces) throw noCredentials();
+    if (authorization === '' && !this.deps.upstream.contact.info.hasPublicNamespaces)
+      throw unauthenticated(noCredentials());
     if (authorization.length > accessLimits.credentialCharactersMax) {
       throw new CairnError('unauthenticated', 'the Authorization header is too long');
     }
@@ -141,7 +147,7 @@ export class UpstreamCallers {
     const now = this.deps.clock.now();
     if (entry?.version !== contact.info.credentialsVersion) return undefined;
     if ((entry.caller.expiresAt ?? Number.POSITIVE_INFINITY) <= now) {
-      throw new CairnError('unauthenticated', 'the token has expired');
+      throw unauthenticated({ message: 'the token has expired' });
     }
     const until =
       failure === undefined
@@ -158,8 +164,9 @@ export class UpstreamCallers {
       const caller = await upstream.call(({ tier }) => tier.caller(authorization));
       const before = this.#entries.peek(key);
       if (caller instanceof CairnError) {
-        if (caller.code === 'unauthenticated' && this.#entries.delete(key)) onChange();
-        throw caller;
+        if (caller.code !== 'unauthenticated') throw caller;
+        if (this.#entries.delete(key)) onChange();
+        throw unauthenticated(caller);
       }
       const principal = this.#remember({ key, caller, version, checked: { authorization, at: clock.now() } });
       if (before?.version !== version) onChange();

@@ -51,7 +51,10 @@ export function ShareLink({ target }: { readonly target: LinkTarget }) {
         {isOpen && (
           <>
             <h2>{texts.share.title}</h2>
-            <p>{account === undefined ? texts.share.text : texts.share.textWithLogin}</p>
+            <p>
+              {account === undefined ? texts.share.text : texts.share.textWithLogin}
+              {account !== undefined && !('treeFile' in target) && ` ${texts.share.longer}`}
+            </p>
             <Choice
               label={texts.share.lifetime}
               value={`${chosen}`}

@@ -237,8 +237,8 @@ export const english = {
     title: 'Share a link',
     inline: 'Show in the browser',
     text: 'Anyone with the link can read this version.',
-    textWithLogin:
-      'Anyone with the link can read this version. It ends earlier if you log out; "cairn link" makes longer ones.',
+    textWithLogin: 'Anyone with the link can read this version. It ends earlier if you log out.',
+    longer: '"cairn link" makes longer ones.',
     lifetime: 'Valid for',
     hours: (count: number) => (count === 1 ? '1 hour' : `${count} hours`),
     url: 'Link',

@@ -167,6 +167,7 @@ it.each([
   ['workers =\u00a02', 'line 2 has a no-break space (U+00A0) in column 10'],
   ['\u200bworkers = 2', 'line 2 has an invisible character (U+200B) in column 1'],
   ['log-level = "warn\u00a0"', 'line 2 has a no-break space (U+00A0) in column 18'],
-])('names the invisible character in %j', async (line, want) => {
+  ['log-level = \u201cwarn\u201d', 'line 2 has a curly quote in column 13'],
+])('names the misleading character in %j', async (line, want) => {
   await expect(settings(`# a\u00a0comment\r\n${line}\r\n`)).rejects.toThrow(want);
 });

@@ -70,6 +70,11 @@ describe('serve', () => {
         expect(tier.stderr()).not.toContain('login --user');
         const env = { CAIRN_PASSWORD: password };
         expect(await runCairn(['status', '--user', 'ann'], { server: tier.url, env })).toMatchObject({ code: 0 });
+        for (const args of [['status'], ['ls'], ['ls', '--token', 'wrong']]) {
+          const { stdout, stderr } = await runCairn(args, { server: tier.url });
+          expect(stdout + stderr).toContain("a token of this tier's upstream");
+          expect(stdout + stderr).not.toContain('log in');
+        }
       } finally {
         await tier.stop();
       }

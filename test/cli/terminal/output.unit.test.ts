@@ -102,6 +102,13 @@ describe('a listing', () => {
     expect(text()).toBe(`NAME    SIZE\nlonger  1\na       1\n${'x'.repeat(100)}  1\nb       1\n`);
   });
 
+  it('keeps the space at the end of a name', async () => {
+    const { output, text } = listing(true);
+    output.row({ SIZE: 1, NAME: 'a ' });
+    await output.flush();
+    expect(text()).toBe('SIZE  NAME\n1     a \n');
+  });
+
   it('holds back a bounded number of bytes', () => {
     const { output, text } = listing(true);
     for (let row = 0; row < 100; row++) output.row({ NAME: 'x'.repeat(outputBytesMax / 8) });
