@@ -97,9 +97,11 @@ for (const { client, needs, prepare } of transferClients.filter(({ client }) => 
       for (const _version of [1, 2]) await reads(`${client}-small`, small);
       const programBytes = (await reads(`${client}-small`, small)).byClient - small.length;
       const passes = ({ byClient }: { byClient: number }) => (byClient - programBytes) / size;
-      expect(passes(await reads(client, noise(++seed, size)))).toBeCloseTo(1, 1);
+      // Without a useful base, the client first asks the server about the chunks in two windows of 4 MiB.
+      const sample = (8 * mib) / size;
+      expect(passes(await reads(client, noise(++seed, size)))).toBeCloseTo(1 + sample, 1);
       let bytes = noise(++seed, size);
-      expect(passes(await reads(client, bytes)), 'unrelated').toBeLessThan(1.15);
+      expect(passes(await reads(client, bytes)), 'unrelated').toBeLessThan(1.15 + sample);
       for (const [label, edit] of Object.entries(smallEdits)) {
         bytes = edit(bytes);
         const counted = await reads(client, bytes);
@@ -109,7 +111,7 @@ for (const { client, needs, prepare } of transferClients.filter(({ client }) => 
       await expectContent(server.url, client, bytes);
       noise(++seed, size).copy(bytes, mib);
       const replaced = await reads(client, bytes);
-      expect(passes(replaced), 'related only in its sample').toBeLessThan(2.1);
+      expect(passes(replaced), 'related only in its sample').toBeLessThan(2.1 + sample);
       // The server also reads the upload from its socket.
       expect(replaced.byServer - size).toBeLessThan(size / 2);
       for (let at = 0; at < size; at += 256 * kib) bytes.write('edit', at);
