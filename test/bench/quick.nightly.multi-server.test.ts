@@ -14,7 +14,7 @@ it('runs every scenario to its end', { timeout: 30 * 60_000 }, async () => {
   await run('node_modules/.bin/tsc', '-p', 'bench/tsconfig.json');
   const { stdout } = await run(...quickNode, 'dist-bench/bench/main.js', '--quick');
   // Each scenario prints its result, and then its name with its duration.
-  const parts = stdout.split(/^([a-z/-]+): [\d.]+ s$/m);
+  const parts = stdout.split(/^([a-z\d/-]+): [\d.]+ s$/m);
   const withResult = parts.filter((_, at) => at % 2 === 1 && /^## .*^\|.*\d/ms.test(parts[at - 1]!));
   const refusal = await run(...quickNode, 'dist-bench/bench/main.js', '--quick', '--only', 'none').catch(String);
   expect(withResult).toEqual(/choose from ([a-z].*)/.exec(`${refusal}`)![1]!.split(', '));
