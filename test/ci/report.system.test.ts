@@ -20,7 +20,7 @@ const support = [
   'runner/watch-tests',
   'runner/watchdog',
 ].map((name) => `support/${name}.ts`);
-const imports = "import { it } from 'vitest'; import { itRandom } from './support/it-random.js';\n";
+const imports = "import { it } from 'vitest'; import { itRandom } from './support/simulation/it-random.js';\n";
 
 /** Runs one test file. */
 function runVitest(code: string, { seeds = '', env = {} } = {}) {
@@ -105,7 +105,7 @@ it.each([
   },
 ])('the shared folder $name', async ({ folder, passedCount, skips, failures }) => {
   const verdict = await runVitest(
-    `import { describeShared } from './support/shared.js';
+    `import { describeShared } from './support/runner/shared.js';
      describeShared('published', 'failed-seeds.txt', () => it('reads', () => {}));
      describeShared('other', 'absent.json', () => it('reads', () => {}));`,
     { env: { CAIRN_SHARED: folder, CAIRN_REQUIRE_ALL: '1' } },
