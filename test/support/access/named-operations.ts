@@ -488,6 +488,17 @@ const rows: readonly Row[] = [
     (caller, name) =>
       allowed(caller.rpc(AccessService).createLink({ target: { case: 'treeName', value: name }, expiresIn: 9n })),
   ],
+  [
+    'cairn.v1.AccessService/CreateLink',
+    'read',
+    aTree,
+    (caller, treeName) =>
+      allowed(
+        caller
+          .rpc(AccessService)
+          .createLink({ target: { case: 'treeFile', value: { treeName, path: 'a.txt' } }, expiresIn: 9n }),
+      ),
+  ],
   ['cairn.v1.RetentionService/AddPin', 'write', nothing, (caller, name) => allowed(aPin(caller, name))],
   [
     'cairn.v1.RetentionService/ListPins',

@@ -180,6 +180,26 @@ def test_put_refuses_a_file_that_is_overwritten_meanwhile(server, fs, options, p
     assert fs.cat(name) == data[::-1]
 
 
+@pytest.mark.parametrize("change", ["appended", "replaced", "deleted"])
+def test_put_stores_the_first_content_of_a_file_that_is_not_overwritten(fs, proxy, tmp_path, change):
+    source, name, data = tmp_path / "log", f"files/changed/{change}", Random(change).randbytes(20 * MIB)
+    source.write_bytes(data)
+
+    def apply(path):
+        if "offset=0" not in path:
+            return
+        if change != "appended":
+            source.unlink()
+        if change != "deleted":
+            with source.open("ab") as file:
+                file.write(b"more")
+
+    proxy.delay = apply
+    fs.put_file(str(source), name)
+    assert not source.exists() or source.stat().st_size != len(data)
+    assert fs.cat(name) == data
+
+
 def test_prefetching_gives_the_right_bytes(fs):
     random = Random("prefetch")
     data = random.randbytes(2 * MIB)
