@@ -3,10 +3,13 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { open, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
 import { FileClient } from '../../src/client/client.js';
+import { createCutter, defaultChunking } from '../../src/format/chunk/chunking.js';
+import { wholeChunks } from '../../src/format/chunk/cutter.js';
 import { MemoryObjectStore } from '../support/bucket/memory-object-store.js';
 import { useCluster } from '../support/cluster/shared-cluster.js';
 import { noise, smallEdits, spliced } from '../support/content/edits.js';
@@ -55,6 +58,14 @@ async function writeLocal(bytes: Buffer): Promise<void> {
   await sleep((await stat(path)).ctimeMs % 1000 === 0 ? 2100 : 150);
 }
 
+/** Where the server cuts these bytes. */
+async function chunkEnds(bytes: Buffer): Promise<number[]> {
+  const ends: number[] = [];
+  for await (const { length } of wholeChunks(Readable.from([bytes]), createCutter(defaultChunking)))
+    ends.push((ends.at(-1) ?? 0) + length);
+  return ends;
+}
+
 /** Keeps the size and the time of modification. */
 async function overwriteLocal(at: number): Promise<void> {
   const file = await open(path, 'r+');
@@ -92,7 +103,7 @@ for (const { client, needs, prepare } of transferClients.filter(({ client }) => 
       return proxy.bytesToServer;
     }
 
-    it('reads its file once or twice, and makes the server read only around an edit', async () => {
+    it('reads its file once unless it compares in vain, and makes the server read only around an edit', async () => {
       const small = noise(++seed, 2 * mib);
       for (const _version of [1, 2]) await reads(`${client}-small`, small);
       const programBytes = (await reads(`${client}-small`, small)).byClient - small.length;
@@ -109,11 +120,17 @@ for (const { client, needs, prepare } of transferClients.filter(({ client }) => 
         expect(passes(counted), label).toBeLessThan(1.15);
       }
       await expectContent(server.url, client, bytes);
-      noise(++seed, size).copy(bytes, mib);
-      const replaced = await reads(client, bytes);
-      expect(passes(replaced), 'related only in its sample').toBeLessThan(2.1 + sample);
-      // The server also reads the upload from its socket.
-      expect(replaced.byServer - size).toBeLessThan(size / 2);
+      // Content that is related only in its sample is compared in vain. With two stored chunks, it is also looked up in vain.
+      for (const [sharedCount, passesMax] of [
+        [1, 2.1],
+        [2, 3.1],
+      ] as const) {
+        noise(++seed, size).copy(bytes, (await chunkEnds(bytes))[sharedCount]! - kib);
+        const replaced = await reads(client, bytes);
+        expect(passes(replaced), `${sharedCount} shared chunks`).toBeLessThan(passesMax + sample);
+        // The server also reads the upload from its socket.
+        expect(replaced.byServer - size).toBeLessThan(size / 2);
+      }
       for (let at = 0; at < size; at += 256 * kib) bytes.write('edit', at);
       expect(await sentBytes(server.url, client, bytes), 'edited throughout').toBeLessThan(size / 4);
     });
