@@ -163,8 +163,11 @@ async function followPage(): Promise<void> {
   await untilReady();
   expect(await client(step('--with-accounts'), 'second password')).toContain('tokens: ann, backup, prometheus\n');
   await client(step('sed -i'));
-  // The second backup has continued the repository, and pruned the first of the same day.
-  expect(await client('cairn file get note && cairn backup /var/lib/backup --list | cut -f1')).toBe('kept2\n');
+  // The backup that takes the repository over prunes nothing. The next one prunes the others of the same day.
+  const snapshots = 'cairn backup /var/lib/backup --list | cut -f1';
+  expect(await client(`cairn file get note && ${snapshots}`)).toBe('kept2\n1\n');
+  await client('systemctl start cairn-backup');
+  expect(await client(snapshots)).toBe('3\n');
   expect(await client('cairn login --user ann && cairn status')).toContain('ann: read, write in web');
   await poll('cairn_backup_completed_timestamp_seconds').toHaveLength(2);
   expect([...unused]).toEqual([]);
