@@ -93,7 +93,8 @@ async function expectWhole(archive: string, kind: string): Promise<string> {
   return place;
 }
 
-describe.each((await readdir(archives)).filter((name) => name.endsWith('.tar.gz')))('%s', (name) => {
+// A new Raft group waits for its first election, so the archives are opened concurrently.
+describe.concurrent.each((await readdir(archives)).filter((name) => name.endsWith('.tar.gz')))('%s', (name) => {
   const kind = /([a-z]+)\.tar\.gz$/.exec(name)![1]!;
 
   it('opens intact', async () => {

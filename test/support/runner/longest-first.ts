@@ -3,7 +3,8 @@
 
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-const long = /\/(operator\/|bench\/|clients\/|conformance\/|fault\/)|chaos|under-load|simulated|planted-bugs/;
+const long =
+  /\/(operator\/|bench\/|clients\/|conformance\/|fault\/|access-matrix|released\.|revoked-calls)|chaos|under-load|simulated|planted-bugs/;
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
