@@ -16,6 +16,7 @@ const commits = {
   '0.7.0': '16cff510',
   '0.8.0': 'fa3d08ae',
   '0.9.0': '2eb8fde4',
+  '0.10.0': '1a7bd455',
 } as const;
 
 type Release = keyof typeof commits;
