@@ -8,7 +8,7 @@ import { type CairnClient, connect, digestBlob } from '../../src/client/client.j
 import { statFile } from '../../src/client/local/file-stats.js';
 import { writeDelay } from '../../src/client/local/reliable-times.js';
 import { isUnfinished } from '../../src/client/local/temporary-name.js';
-import { checkoutRecordPath, StatCache, writeStatCache } from '../../src/client/sync/stat-cache.js';
+import { checkoutRecordPath, StatCache, statCachePath, writeStatCache } from '../../src/client/sync/stat-cache.js';
 import { jobWith } from '../support/build-caches/cache-jobs.js';
 import { snapshot } from '../support/disk/file-tree.js';
 import { startCuttingProxy } from '../support/network/cutting-proxy.js';
@@ -69,6 +69,30 @@ describe('a sync', () => {
     await expect(client.sync(bob, { name: 'raced', expectedVersion: 0 })).rejects.toMatchObject({
       code: 'failed_precondition',
     });
+  });
+
+  it('that is refused after its upload leaves its edits to the user, and the rest to a checkout', async () => {
+    const ann = await jobWith({ labels: 'cat', notes: 'none' });
+    await client.sync(ann, { name: 'refused' });
+    writeFileSync(join(ann, 'labels'), 'a week of labels');
+    const bob = await jobWith({ labels: 'cat', notes: 'of bob' });
+    const putMany = client.putMany.bind(client);
+    vi.spyOn(client, 'putMany').mockImplementationOnce(async (...request) => {
+      await cairn('sync', bob, '--name', 'refused');
+      return putMany(...request);
+    });
+    await expect(client.sync(ann, { name: 'refused', expectedVersion: 1 })).rejects.toMatchObject({
+      code: 'failed_precondition',
+    });
+    const directory = realpathSync(ann);
+    const cached = StatCache.read(statCachePath(directory), directory)!;
+    expect(cached.hasDigest(0, digestBlob('a week of labels'))).toBe(true);
+    expect(await cairn('checkout', 'refused', ann)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('labels'),
+    });
+    const contents = ['labels', 'notes'].map((name) => readFileSync(join(ann, name), 'utf8'));
+    expect(contents).toEqual(['a week of labels', 'of bob']);
   });
 
   it('points to the cache commands for a build directory', async () => {

@@ -1,11 +1,13 @@
 // Records by path and content what Cairn has put into a directory, so that a checkout can detect local changes. An
 // entry is known if an earlier checkout wrote it (recorded in the user's cache directory), or if the last `cairn sync`
-// stored it and the server still has that whole tree. If the cache is lost, every entry that differs from the tree
-// counts as a local change.
+// that succeeded stored it and the server still has that whole tree. If the cache is lost, every entry that differs from
+// the tree counts as a local change.
 
 import { type BlobHash, type Digest, hashesEqual, hashHex } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { canBeBase } from '../local/remembered-bases.js';
 import type { TreeFile } from '../local/rename-finder.js';
@@ -114,16 +116,21 @@ export class CheckoutRecord {
   }
 
   async #read(): Promise<ReadonlySet<string>> {
-    const entries = [...entriesOf(this.before), ...(await this.#synced())];
-    return new Set(entries.map(({ item }) => keyOf(item)));
+    return new Set([...itemsOf(this.before), ...(await this.#synced())].map(keyOf));
   }
 
-  async #synced(): Promise<readonly StatCacheEntry[]> {
+  async #synced(): Promise<readonly TreeItem[]> {
     const { client, signal, directory } = this.deps;
     const memory = StatCache.read(statCachePath(directory), directory);
-    if (memory?.tree === undefined) return [];
+    if (memory?.storedTree === undefined) return [];
     try {
-      return (await client.checkTree(memory.tree, { signal, asParts: true })).complete ? entriesOf(memory) : [];
+      if (!(await client.checkTree(memory.storedTree, { signal, asParts: true })).complete) return [];
+      if (memory.tree !== undefined) return itemsOf(memory);
+      // A later sync has failed, so the cache also has files that no version has.
+      const items: TreeItem[] = [];
+      const reader = await TreeReader.open(treeSource(client, signal), memory.storedTree);
+      for await (const item of reader.items()) items.push(item);
+      return items;
     } catch (error) {
       if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error))) return [];
       throw error;
@@ -162,6 +169,10 @@ function pathsAndAncestors(keys: Iterable<string>): ReadonlySet<string> {
 
 function entriesOf(memory: StatCache | undefined): readonly StatCacheEntry[] {
   return Array.from({ length: memory?.count ?? 0 }, (_, i) => memory!.entry(i));
+}
+
+function itemsOf(memory: StatCache | undefined): readonly TreeItem[] {
+  return entriesOf(memory).map(({ item }) => item);
 }
 
 export function isAtOrBelow(path: string, tops: ReadonlySet<string>): boolean {

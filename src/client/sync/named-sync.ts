@@ -20,7 +20,7 @@ import {
   warnOfLostWork,
 } from './replaced-version.js';
 import { omissionsOf } from './sync-excludes.js';
-import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
+import { type SyncDeps, type SyncResult, syncAndPublish } from './sync-run.js';
 
 export interface NamedSync {
   readonly result: SyncResult & RemovedEntries;
@@ -34,37 +34,39 @@ const unrecordedWarning =
 
 /** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
 export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
-  const { client, signal, expectedVersion, excludes, followsLinks } = deps;
+  const { client, signal, excludes, followsLinks } = deps;
   const names = await client.namedTrees();
   const measure = () => directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, followsLinks, signal });
   await names.checkQuota(name, measure, { signal });
   for (let round = 1; ; round++) {
     const latest = await latestVersion(deps, name);
     const release = await holdParts(client, signal);
+    let isNaming = false;
     try {
-      const result = await syncDirectory({ ...deps, name, asParts: true });
-      const { tree } = result;
-      if (last !== undefined && hashesEqual(last, tree))
-        return { result: { ...result, ...nothingRemoved }, named: undefined };
-      const omitted = omissionsOf(excludes, result.skippedPaths);
-      try {
-        const named = await names.set(name, tree, {
-          host: hostname(),
-          omissions: truncateOmissions(omitted),
-          expectedVersion,
-          signal,
-        });
-        if (!coversOmissions(named.omissions, omitted)) deps.onWarning(name, unrecordedWarning);
-        return { result: { ...result, ...(await reportReplaced(deps, named, latest)) }, named };
-      } catch (error) {
-        // The root itself may be what is missing.
-        const isIncomplete = ['failed_precondition', 'not_found'].includes(errorCode(error));
-        if (!isIncomplete || round === clientLimits.syncRoundsCountMax) throw error;
-      }
+      const { result, named } = await syncAndPublish({ ...deps, name, asParts: true }, async (result) => {
+        isNaming = true;
+        const isOld = last !== undefined && hashesEqual(last, result.tree);
+        return { result, named: isOld ? undefined : await setName(deps, name, result) };
+      });
+      const removed = named === undefined ? nothingRemoved : await reportReplaced(deps, named, latest);
+      return { result: { ...result, ...removed }, named };
+    } catch (error) {
+      // The root itself may be what is missing.
+      const isIncomplete = isNaming && ['failed_precondition', 'not_found'].includes(errorCode(error));
+      if (!isIncomplete || round === clientLimits.syncRoundsCountMax) throw error;
     } finally {
       release();
     }
   }
+}
+
+async function setName(deps: SyncDeps, name: string, { tree, skippedPaths }: SyncResult): Promise<NamedTree> {
+  const { client, signal, expectedVersion, excludes } = deps;
+  const omitted = omissionsOf(excludes, skippedPaths);
+  const options = { host: hostname(), omissions: truncateOmissions(omitted), expectedVersion, signal };
+  const named = await (await client.namedTrees()).set(name, tree, options);
+  if (!coversOmissions(named.omissions, omitted)) deps.onWarning(name, unrecordedWarning);
+  return named;
 }
 
 /** `latest` is the version from before the sync. */

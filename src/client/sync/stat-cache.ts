@@ -36,6 +36,8 @@ export interface StatCacheContents {
   readonly tree: BlobHash | undefined;
   /** Whether that tree records modification times. */
   readonly hasTimes?: boolean;
+  /** Without `tree`: the tree of the last run that succeeded. */
+  readonly storedTree?: BlobHash | undefined;
   /** In order of path. */
   readonly entries: readonly StatCacheEntry[];
 }
@@ -54,7 +56,7 @@ const countAt = bodyAt;
 const treeAt = bodyAt + 16;
 
 /** The first release knows only 0 and 1, and treats anything else as 0. */
-const treeMarks = { none: 0, plain: 1, withTimes: 2 } as const;
+const treeMarks = { none: 0, plain: 1, withTimes: 2, earlier: 3 } as const;
 const flags = { file: 1, symlink: 2, directory: 3, kind: 3, executable: 4, readonly: 8, reliable: 16 } as const;
 
 /** The cache file for a directory, given its real path. */
@@ -93,6 +95,8 @@ export class StatCache {
     readonly tree: BlobHash | undefined,
     /** Whether that tree records modification times. */
     readonly hasTimes: boolean,
+    /** The tree of the last run that succeeded. It equals `tree`, unless a later run has failed. */
+    readonly storedTree: BlobHash | undefined,
   ) {
     this.#nextAt = text.indexOf('\0') + 1;
   }
@@ -132,8 +136,9 @@ export class StatCache {
     const text = new TextDecoder().decode(bytes.subarray(columns.end));
     if (!text.startsWith(`${directory}\0`)) return undefined;
     const hasTimes = treeMark === treeMarks.withTimes;
-    const tree = hasTimes || treeMark === treeMarks.plain ? toHash(bytes.slice(treeAt, treeAt + 32)) : undefined;
-    return new StatCache(columns, text, tree, hasTimes);
+    const storedTree = treeMark === treeMarks.none ? undefined : toHash(bytes.slice(treeAt, treeAt + 32));
+    const tree = hasTimes || treeMark === treeMarks.plain ? storedTree : undefined;
+    return new StatCache(columns, text, tree, hasTimes, storedTree);
   }
 
   get count(): number {
@@ -228,21 +233,27 @@ function markOf({ executable, readonly }: { readonly executable: boolean; readon
 }
 
 /** Replaces the cache file atomically. Throws file system errors. */
-export function writeStatCache(file: string, { directory, tree, hasTimes = false, entries }: StatCacheContents): void {
-  const treeMark = tree === undefined ? treeMarks.none : hasTimes ? treeMarks.withTimes : treeMarks.plain;
+export function writeStatCache(file: string, contents: StatCacheContents): void {
+  const { directory, entries } = contents;
+  const tree = contents.tree ?? contents.storedTree;
   const texts = [directory, ...entries.map(({ item }) => item.path)];
   for (const { item } of entries) if (item.kind === 'symlink') texts.push(item.target);
   const text = new TextEncoder().encode(`${texts.join('\0')}\0`);
   const fixed = new Uint8Array(columnsEnd(entries.length));
   fixed.set(magic);
   new Uint32Array(fixed.buffer, magic.length, 2).set([version, byteOrderMark]);
-  new Float64Array(fixed.buffer, countAt, 2).set([entries.length, treeMark]);
+  new Float64Array(fixed.buffer, countAt, 2).set([entries.length, treeMarkOf(contents)]);
   if (tree !== undefined) fixed.set(tree, treeAt);
   const columns = columnsOf(fixed, entries.length);
   for (const [i, entry] of entries.entries()) setEntry(columns, i, entry);
   const bytes = concatBytes([fixed, text]);
   bytes.set(hashBytes(bytes.subarray(bodyAt)), checksumAt);
   replacePrivateFile(file, bytes);
+}
+
+function treeMarkOf({ tree, hasTimes, storedTree }: StatCacheContents): number {
+  if (tree === undefined) return storedTree === undefined ? treeMarks.none : treeMarks.earlier;
+  return hasTimes ? treeMarks.withTimes : treeMarks.plain;
 }
 
 function setEntry(columns: Columns, i: number, { item, stats, isReliable }: StatCacheEntry): void {

@@ -2,7 +2,8 @@
 // uploaded. Files are uploaded before tree nodes, and the root last, so an existing root implies a complete tree.
 //
 // If the stat cache names a tree, one call checks during the walk that the server still has all of it. If so, unchanged
-// files need no further query; otherwise every file is queried.
+// files need no further query; otherwise every file is queried. A checkout replaces the files of that tree without asking,
+// so the cache names a tree only once it is safe from GC.
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, digestKey, hashesEqual } from '../../base/digest.js';
@@ -93,7 +94,12 @@ export interface SyncResult extends EntrySum {
 }
 
 export function syncDirectory(deps: SyncDeps): Promise<SyncResult> {
-  return new SyncRun(deps).run();
+  return syncAndPublish(deps, async (result) => result);
+}
+
+/** The run succeeds only if `publish` does, which gives a tree of collectable blobs its name. */
+export function syncAndPublish<T>(deps: SyncDeps, publish: (result: SyncResult) => Promise<T>): Promise<T> {
+  return new SyncRun(deps).run(publish);
 }
 
 interface SlotItem extends PutItem {
@@ -138,10 +144,10 @@ class SyncRun {
     this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
     this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
     this.#entries = new SyncEntries((path) => this.#absolute(path), this.#memory, deps.times ?? false);
-    this.#bases = new SyncBases({ ...deps, last: deps.last ?? this.#memory?.tree });
+    this.#bases = new SyncBases({ ...deps, last: deps.last ?? this.#memory?.storedTree });
   }
 
-  async run(): Promise<SyncResult> {
+  async run<T>(publish: (result: SyncResult) => Promise<T>): Promise<T> {
     const check = this.#checkRemembered();
     check.catch((error: unknown) => {
       this.#failure = { error };
@@ -157,9 +163,10 @@ class SyncRun {
       const remembered = hasRemembered && this.#entries.areRemembered() ? this.#memory?.tree : undefined;
       const tree = remembered ?? (await this.#putTree());
       await this.#refuseEvicted(tree);
-      this.#remember(tree);
       for (const { path, item } of this.#changing) if (item !== undefined) this.deps.onChanged(path);
-      return this.#result(tree);
+      const published = await publish(this.#result(tree));
+      this.#remember(tree);
+      return published;
     } catch (error) {
       // Cache the progress so far for the next run.
       this.#remember(undefined);
@@ -419,7 +426,7 @@ class SyncRun {
   }
 
   async #keepUnread(): Promise<void> {
-    const { client, last = this.#memory?.tree, excludes } = this.deps;
+    const { client, last = this.#memory?.storedTree, excludes } = this.deps;
     if (this.#unread.size === 0 || last === undefined) return;
     const kept = await keptEntries(client, last, this.#unread, this.deps);
     this.#entries.insert(kept.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory')));
@@ -450,7 +457,7 @@ class SyncRun {
     if (tree === undefined && this.#memory !== undefined)
       for (const index of this.#memory.rest()) entries.push(this.#memory.entry(index));
     try {
-      writeStatCache(memory, { directory, tree, hasTimes, entries });
+      writeStatCache(memory, { directory, tree, hasTimes, storedTree: this.#memory?.storedTree, entries });
     } catch (error) {
       onWarning(memory, `cannot write the sync cache: ${String(error)}`);
     }
