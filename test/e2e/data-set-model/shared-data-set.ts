@@ -1,0 +1,232 @@
+// One seed of the model: two or three people share a named tree. They edit, sync and check out, by the command and the library,
+// while the server refuses syncs, commands are killed, and keep rules and GC run. After each command:
+//
+// 1. Unless it had `--force` or `--delete`, it has destroyed no local bytes that no version has ever had.
+// 2. A sync has changed nothing in its directory. If it succeeded, its version has exactly the directory's content.
+// 3. A checkout that succeeded has left all of its version in the directory.
+
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { errorCode } from '../../../src/base/errors.js';
+import { connect } from '../../../src/client/client.js';
+import type { Teams } from '../../support/access/teams.js';
+import { all } from '../../support/content/trees.js';
+import { startPausingProxy } from '../../support/network/pausing-proxy.js';
+import { finished, runCairn, spawnCairn } from '../../support/processes/cairn-process.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
+import type { VersionLedger } from './version-ledger.js';
+import { type Contents, WorkingCopy } from './working-copy.js';
+
+const stepsCount = 30;
+/** A sync has about this many turns. A mishap at a later turn does not happen. */
+const turnsCountMax = 10;
+
+const refusals = ['race', 'quota', 'write-once', 'rights'] as const;
+type Mishap = (typeof refusals)[number] | 'kill' | 'gc';
+
+/** One call, as a command line and for the library. */
+interface Call {
+  readonly args: readonly string[];
+  /** Returns the version. */
+  inLibrary(client: ReturnType<typeof connect>): Promise<number | undefined>;
+}
+
+interface Outcome {
+  readonly isSuccess: boolean;
+  /** The version that the library returns, or that the command prints. */
+  readonly version?: number | undefined;
+}
+
+export interface ModelDeps {
+  readonly teams: Teams;
+  readonly ledger: VersionLedger;
+  readonly directory: string;
+  readonly random: SeededRandom;
+  /** Called with the kind of each event that happens, so that a test can check its coverage. */
+  onEvent(kind: string): void;
+}
+
+export async function runSharedDataSet(deps: ModelDeps): Promise<void> {
+  const account = `team-${deps.random.seed}`;
+  const grants = [account, 'elsewhere'].map((namespace) => ({ namespace, operations: ['read', 'write'] }));
+  const member = await deps.teams.add(account, [], grants);
+  await new SharedDataSet(deps, account, member.token!).run();
+}
+
+class SharedDataSet {
+  readonly #name: string;
+  readonly #copies: readonly WorkingCopy[];
+  readonly #steps: string[] = [];
+
+  constructor(
+    private readonly deps: ModelDeps,
+    /** Also the name of the team's account. */
+    private readonly namespace: string,
+    private readonly token: string,
+  ) {
+    this.#name = `${namespace}/data`;
+    const people = ['ann', 'bob', 'cy'].slice(0, deps.random.between(2, 3));
+    this.#copies = people.map((person) => new WorkingCopy(join(deps.directory, namespace, person)));
+  }
+
+  async run(): Promise<void> {
+    const { random } = this.deps;
+    try {
+      if (random.chance(0.5)) await this.#setNamespace('--keep-last', `${random.between(1, 2)}`);
+      for (let step = 0; step < stepsCount; step++) await this.#step(random.pick(this.#copies));
+    } catch (cause) {
+      throw new Error(`${cause}\nafter these steps:\n${this.#steps.slice(-12).join('\n')}`);
+    }
+  }
+
+  async #step(copy: WorkingCopy): Promise<void> {
+    const { random } = this.deps;
+    const kind = random.below(10);
+    if (kind < 6) for (let count = random.between(1, 3); count > 0; count--) this.#edit(copy);
+    if (kind < 2) return;
+    if (kind < 6) {
+      const mishap = random.chance(0.7) ? random.pick([...refusals, 'race', 'kill', 'gc'] as const) : undefined;
+      // The guide's advice to the person whose sync has failed.
+      if (!(await this.#sync(copy, mishap)) && random.chance(0.7)) await this.#checkout(copy);
+    } else if (kind < 9) await this.#checkout(copy, random.pick([undefined, undefined, 'kill', 'gc', 'race'] as const));
+    else await this.#collect();
+  }
+
+  #edit(copy: WorkingCopy): void {
+    this.#steps.push(`${copy.path}: ${copy.edit(this.deps.random)}`);
+  }
+
+  async #sync(copy: WorkingCopy, mishap?: Mishap): Promise<boolean> {
+    const { random, ledger } = this.deps;
+    const name = this.#name;
+    // Half of the people who are behind take the latest number, as the guide says after a checkout.
+    const base = random.chance(0.5) ? copy.version : await this.#latest();
+    const expectedVersion = mishap === 'race' || random.chance(0.5) ? base : undefined;
+    const condition = expectedVersion === undefined ? [] : ['--if-version', `${expectedVersion}`];
+    const before = copy.contents();
+    const { isSuccess, version } = await this.#call(copy, mishap, {
+      args: ['sync', copy.path, '--name', name, ...condition],
+      inLibrary: async (client) => (await client.sync(copy.path, { name, expectedVersion })).version,
+    });
+    expect(copy.contents(), 'the directory after a sync').toEqual(before);
+    if (!isSuccess) return false;
+    expect(ledger.version(name, version!), 'the version of a sync').toEqual(before);
+    copy.version = version!;
+    return true;
+  }
+
+  async #checkout(copy: WorkingCopy, mishap?: Mishap): Promise<void> {
+    const { random, ledger } = this.deps;
+    const latest = await this.#latest();
+    const version = random.chance(0.8) ? latest : random.between(Math.min(1, latest), latest);
+    const reference = `${this.#name}@${version}`;
+    const flags = { force: random.chance(0.1), delete: random.chance(0.1) };
+    const before = copy.contents();
+    const { isSuccess } = await this.#call(copy, mishap, {
+      args: [
+        'checkout',
+        reference,
+        copy.path,
+        ...(flags.force ? ['--force'] : []),
+        ...(flags.delete ? ['--delete'] : []),
+      ],
+      inLibrary: (client) => client.checkout(reference, copy.path, flags).then(() => version),
+    });
+    const after = copy.contents();
+    if (!flags.force && !flags.delete) {
+      const lost = missingFrom(after, before).filter((path) => !ledger.hasHad(before.get(path)!));
+      expect(lost, 'destroyed files that no version has had').toEqual([]);
+    }
+    if (!isSuccess) return;
+    expect(missingFrom(after, ledger.version(this.#name, version)!), 'files that a checkout lacks').toEqual([]);
+    copy.version = version;
+  }
+
+  /** Makes the call through a proxy, which lets the mishap happen at a random turn. */
+  async #call(copy: WorkingCopy, mishap: Mishap | undefined, { args, inLibrary }: Call): Promise<Outcome> {
+    const { random, teams, ledger, onEvent } = this.deps;
+    const [turn, usesLibrary] = [random.between(1, turnsCountMax), mishap !== 'kill' && random.chance(0.5)];
+    let kill = () => {};
+    let hasHappened = false;
+    const proxy = await startPausingProxy(teams.url, turn, async () => {
+      if (mishap === undefined) return;
+      hasHappened = true;
+      this.#steps.push(`  ${mishap} at turn ${turn}`);
+      if (mishap === 'kill') kill();
+      else await this.#cause(mishap, copy);
+    });
+    this.#steps.push(`${usesLibrary ? 'library' : 'cairn'} ${args.join(' ')}`);
+    let outcome: Outcome;
+    if (usesLibrary) {
+      const client = connect(proxy.url, { token: this.token });
+      outcome = await inLibrary(client).then((version) => ({ isSuccess: true, version }), failureOf);
+      client.close();
+    } else {
+      const options = { server: proxy.url, env: { CAIRN_TOKEN: this.token } };
+      const child = mishap === 'kill' ? spawnCairn(args, options) : undefined;
+      kill = () => void child?.kill('SIGKILL');
+      const { code, stderr } = await (child === undefined ? runCairn(args, options) : finished(child));
+      outcome = { isSuccess: code === 0, version: Number(/ as .*@(\d+)/.exec(stderr)?.[1]) };
+    }
+    await proxy.close();
+    await ledger.settled();
+    if (hasHappened) await this.#undo(mishap!);
+    this.#steps.push(`  ${outcome.isSuccess ? 'succeeds' : 'fails'}`);
+    onEvent(`${args[0]} ${outcome.isSuccess ? 'succeeds' : 'fails'}${hasHappened ? ` after ${mishap}` : ''}`);
+    return outcome;
+  }
+
+  async #cause(mishap: Exclude<Mishap, 'kill'>, copy: WorkingCopy): Promise<void> {
+    if (mishap === 'gc') await this.#collect();
+    else if (mishap === 'quota') await this.#setNamespace('--quota', '1KiB');
+    else if (mishap === 'write-once') await this.#setNamespace('--write-once');
+    else if (mishap === 'rights') await this.#grant(['read']);
+    else {
+      const rival = this.#copies.find((other) => other !== copy)!;
+      this.#edit(rival);
+      await this.#sync(rival);
+    }
+  }
+
+  async #undo(mishap: Mishap): Promise<void> {
+    if (mishap === 'quota') await this.#setNamespace('--no-quota');
+    else if (mishap === 'write-once') await this.#setNamespace('--no-write-once');
+    else if (mishap === 'rights') await this.#grant(['read', 'write']);
+  }
+
+  async #setNamespace(...flags: string[]): Promise<void> {
+    const { url, root } = this.deps.teams;
+    const options = { server: url, env: { CAIRN_TOKEN: root.token! } };
+    const { code, stderr } = await runCairn(['namespace', 'set', this.namespace, ...flags, '--yes'], options);
+    expect(code, stderr).toBe(0);
+  }
+
+  async #grant(operations: readonly string[]): Promise<void> {
+    const accounts = await this.deps.teams.root.client.accounts();
+    await accounts.setGrant(this.namespace, { namespace: this.namespace, operations });
+  }
+
+  async #collect(): Promise<void> {
+    this.#steps.push('gc');
+    await all((await this.deps.teams.root.client.retention()).collect());
+  }
+
+  /** 0 if the name does not exist yet. */
+  async #latest(): Promise<number> {
+    const names = await this.deps.teams.root.client.namedTrees();
+    return names.find(this.#name).then(
+      ({ version }) => version,
+      (error: unknown) => (errorCode(error) === 'not_found' ? 0 : Promise.reject(error)),
+    );
+  }
+}
+
+/** The paths of `wanted` at which `found` has something else, or nothing. */
+function missingFrom(found: Contents, wanted: Contents): string[] {
+  return [...wanted].filter(([path, content]) => found.get(path) !== content).map(([path]) => path);
+}
+
+function failureOf(error: unknown): Outcome {
+  if (errorCode(error) === 'internal') throw error;
+  return { isSuccess: false };
+}

@@ -1,0 +1,69 @@
+// One person's directory in the model of a shared data set, and the random edits of that person.
+
+import {
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { contentOf } from '../../../src/client/checkout/checkout-record.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import type { SeededRandom } from '../../support/simulation/random.js';
+
+/** Few, so that people meet at the same paths, and a path is now a file and now a directory. */
+const paths = ['labels', 'notes', 'day', 'day/1', 'day/2', 'train/a', 'train/deep/b'];
+
+/** The files and links by path, each as `contentOf` describes it. */
+export type Contents = ReadonlyMap<string, string>;
+
+export class WorkingCopy {
+  /** The version of its last checkout or sync, as its owner remembers it. */
+  version = 0;
+
+  constructor(readonly path: string) {
+    mkdirSync(path, { recursive: true });
+  }
+
+  /** Returns what it has done. Every content that it writes is new. */
+  edit(random: SeededRandom): string {
+    const path = random.pick(paths);
+    const absolute = join(this.path, path);
+    for (let above = dirname(path); above !== '.'; above = dirname(above)) {
+      if (this.contents().has(above)) rmSync(join(this.path, above));
+    }
+    const kind = random.pick(['write', 'write', 'write', 'write', 'link', 'delete'] as const);
+    // An editor either overwrites a file, or replaces it.
+    const overwrites = kind === 'write' && this.contents().get(path)?.startsWith('file') && random.chance(0.5);
+    if (!overwrites) rmSync(absolute, { recursive: true, force: true });
+    mkdirSync(dirname(absolute), { recursive: true });
+    if (kind === 'link') symlinkSync(Buffer.from(random.bytes(8)).toString('hex'), absolute);
+    if (kind === 'write') writeFileSync(absolute, random.bytes(random.chance(0.1) ? 300_000 : 16));
+    return `${kind} ${path}`;
+  }
+
+  contents(): Contents {
+    const found = new Map<string, string>();
+    const visit = (below: string) => {
+      for (const name of readdirSync(join(this.path, below))) {
+        // The temporary entries of a checkout that was killed.
+        if (name.includes('.cairn-')) continue;
+        const [path, absolute] = [join(below, name), join(this.path, below, name)];
+        const stats = lstatSync(absolute);
+        if (stats.isDirectory()) visit(path);
+        else if (stats.isSymbolicLink())
+          found.set(path, contentOf({ kind: 'symlink', path, target: readlinkSync(absolute) }));
+        else {
+          const digest = digestBlob(readFileSync(absolute));
+          found.set(path, contentOf({ kind: 'file', path, digest, executable: false, readonly: false }));
+        }
+      }
+    };
+    visit('');
+    return found;
+  }
+}
