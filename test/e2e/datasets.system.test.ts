@@ -95,6 +95,34 @@ describe('a sync', () => {
     expect(contents).toEqual(['a week of labels', 'of bob']);
   });
 
+  it('marks a version with a rewritten file, so that readers are warned and the last good version stays', async () => {
+    const directory = await jobWith({ weights: 'good' });
+    await client.sync(directory, { name: 'rewritten' });
+    const rewrite = () => writeFileSync(join(directory, 'weights'), random.bytes(200_000));
+    rewrite();
+    // Each pass over the file finds other bytes, up to the last one, which is over the sync's temporary copy.
+    const putMany = client.putMany.bind(client);
+    const putting = vi.spyOn(client, 'putMany').mockImplementation(async (items, options) => {
+      const taken = [];
+      for await (const item of items) taken.push(item);
+      rewrite();
+      return putMany(taken, options);
+    });
+    expect(await client.sync(directory, { name: 'rewritten' })).toMatchObject({
+      version: 2,
+      changedPaths: ['weights'],
+    });
+    putting.mockRestore();
+    expect((await cairn('trees', 'rewritten')).stderr).toBe('warning: rewritten@2 is incomplete\n');
+    await cairn('trees', 'set', 'copy of rewritten', 'rewritten');
+    const checkout = await cairn('checkout', 'copy of rewritten', await jobWith());
+    expect(checkout.stderr).toContain('incomplete: weights changed while its sync read it');
+    const prune = async () => (await cairn('trees', 'prune', 'rewritten', '--keep-last', '1')).stdout.match(/@\d/g);
+    expect(await prune()).toBeNull();
+    await client.sync(directory, { name: 'rewritten' });
+    expect(await prune()).toEqual(['@2', '@1']);
+  });
+
   it('points to the cache commands for a build directory', async () => {
     const { code, stderr } = await cairn('sync', await jobWith({ 'CMakeCache.txt': '' }));
     expect([code, stderr]).toEqual([0, expect.stringContaining('cache save')]);

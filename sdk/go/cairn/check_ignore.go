@@ -21,7 +21,7 @@ const (
 // checkIgnore refuses a pattern that matches nothing, but is the path of an entry that the call would send, write or
 // delete. For the directory work, that is work/results/ in place of /results/. A checkout passes its tree.
 func checkIgnore(lines []string, directory string, tree []Entry, use localUse) error {
-	directory = realPath(directory)
+	lines, directory = rulesOf(lines), realPath(directory)
 	ignored := compilePatterns(lines)
 	local := sync.OnceValue(func() []Entry { return localEntries(directory, ignored) })
 	for _, line := range lines {
@@ -32,7 +32,7 @@ func checkIgnore(lines []string, directory string, tree []Entry, use localUse) e
 		literals = slices.DeleteFunc(literals, func(name string) bool {
 			return ignored.match(name, isRealDirectory(filepath.Join(directory, name)))
 		})
-		if !isRule(line) || len(literals)+len(intended) == 0 {
+		if len(literals)+len(intended) == 0 {
 			continue
 		}
 		own := compilePatterns([]string{line})

@@ -92,9 +92,10 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 	}
 	if !options.DeleteExcluded {
 		target.omitted = []matcher{tree.Omissions().matcher(), s.recent.find(options.Previous).Omissions().matcher()}
+		target.excludedByVersion = tree.Omissions().exclusions().matcher()
 	}
 	if tree.Omissions().Incomplete {
-		target.warn("this version is incomplete: its sync could not store every entry")
+		target.warn("this version is incomplete: its sync could not store every entry intact")
 	}
 	if isEvictable && s.lacksContent(ctx, entries, directory, *target) {
 		return cmp.Or(ctx.Err(), evictedTree(tree.Hash))

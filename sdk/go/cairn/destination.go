@@ -23,8 +23,10 @@ type destination struct {
 	root    *os.Root
 	ignored patterns
 	// omitted matches what the syncs of the tree and of the previous one left out.
-	omitted  []matcher
-	previous []Entry
+	omitted []matcher
+	// excludedByVersion matches what the caller of the tree's sync chose to leave out. It is nil with DeleteExcluded.
+	excludedByVersion matcher
+	previous          []Entry
 	// directories has the location of each visited path: itself, one that is staged, or "" if it may not be written to.
 	directories map[string]string
 	staged      []replacement

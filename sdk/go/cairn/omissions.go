@@ -16,7 +16,7 @@ type Omissions struct {
 	Patterns []string
 	// Paths are further paths that were left out, with everything below them.
 	Paths []string
-	// Incomplete means that the sync could not store an entry that it did not exclude.
+	// Incomplete means that the sync could not store an entry that it did not exclude, or could not store it intact.
 	Incomplete bool
 }
 
@@ -24,6 +24,14 @@ type Omissions struct {
 func (t Tree) Omissions() Omissions {
 	fields, _ := wire.Parse([]byte(t.omissions))
 	return Omissions{Patterns: fields.Texts(1), Paths: fields.Texts(2), Incomplete: fields.Int(3) != 0}
+}
+
+// exclusions are what the sync's caller chose to leave out.
+func (o Omissions) exclusions() Omissions {
+	if o.Incomplete {
+		o.Paths = nil
+	}
+	return o
 }
 
 // encodeOmissions drops the paths, and then the patterns, that exceed the limit of a version.
@@ -36,10 +44,8 @@ func encodeOmissions(patterns, paths []string) (message wire.Message) {
 		}
 		return text
 	}
-	for _, line := range patterns {
-		if isRule(line) {
-			message = message.Text(1, ifFits(line))
-		}
+	for _, line := range rulesOf(patterns) {
+		message = message.Text(1, ifFits(line))
 	}
 	for _, name := range paths {
 		message = message.Text(2, ifFits(name))

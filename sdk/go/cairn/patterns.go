@@ -21,14 +21,19 @@ var globToken = regexp.MustCompile(`(?s)\\.|\[[!^]?\]?(?:\[:[a-z]+:\]|\\.|[^\]\\
 // bracketToken matches a named class, an escaped character, or any other character.
 var bracketToken = regexp.MustCompile(`(?s)\[:[a-z]+:\]|\\?.`)
 
-func isRule(line string) bool { return strings.TrimSpace(line) != "" && line[0] != '#' }
+// rulesOf drops blank lines, comments, and the byte order mark that an editor may have put before the first line.
+func rulesOf(lines []string) (rules []string) {
+	for _, line := range lines {
+		if line = strings.TrimPrefix(line, "\uFEFF"); strings.TrimSpace(line) != "" && line[0] != '#' {
+			rules = append(rules, line)
+		}
+	}
+	return rules
+}
 
 // compilePatterns skips malformed patterns, which match nothing in Git either.
 func compilePatterns(lines []string) (compiled patterns) {
-	for _, line := range lines {
-		if !isRule(line) {
-			continue
-		}
+	for _, line := range rulesOf(lines) {
 		line, isNegated := strings.CutPrefix(line, "!")
 		if strings.HasPrefix(line, "./") {
 			line = "/" + strings.TrimLeft(line[1:], "/")

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 )
 
 // replacement is an entry that waits under a temporary name, because one of another type has its own.
@@ -69,8 +70,12 @@ func (d *destination) mayRemove(ctx context.Context, name string, isForced bool)
 // remove deletes an entry and everything below it, except what is preserved.
 func (d *destination) remove(ctx context.Context, name string) (isGone bool, err error) {
 	existing, err := d.lstat(name)
-	if err = cmp.Or(err, ctx.Err()); err != nil || existing == nil || d.preserves(name, existing.IsDir()) {
+	if err = cmp.Or(err, ctx.Err()); err != nil || existing == nil {
 		return existing == nil, err
+	}
+	if d.preserves(name, existing.IsDir()) {
+		d.warnOfWithdrawn(name, existing.IsDir())
+		return false, nil
 	}
 	if existing.IsDir() {
 		if isEmpty, err := d.removeChildren(ctx, name); err != nil || !isEmpty {
@@ -84,6 +89,19 @@ func (d *destination) remove(ctx context.Context, name string) (isGone bool, err
 		d.warn(fmt.Sprintf("removed %q, which was edited locally", name))
 	}
 	return true, err
+}
+
+// warnOfWithdrawn names a preserved entry of the previous tree, since its exclusion may withdraw a secret.
+func (d *destination) warnOfWithdrawn(name string, isDirectory bool) {
+	if d.excludedByVersion == nil || !d.excludedByVersion(name, isDirectory) || d.excludes(name, isDirectory) {
+		return
+	}
+	_, wasWritten := findEntry(d.previous, name)
+	below, _ := findEntry(d.previous, name+"/")
+	if wasWritten || below < len(d.previous) && strings.HasPrefix(d.previous[below].Path, name+"/") {
+		d.warn(fmt.Sprintf("kept %q of an earlier version, because this version excludes it: "+
+			"delete it yourself if it was published by mistake", name))
+	}
 }
 
 func (d *destination) removeChildren(ctx context.Context, directory string) (isEmpty bool, err error) {

@@ -7,8 +7,10 @@ export interface TreeOmissions {
   readonly patterns: readonly string[];
   /** Further paths that were left out, with everything below them. U+FFFD replaces bytes that are not UTF-8. */
   readonly paths: readonly string[];
-  /** The sync could not store an entry that it did not exclude. */
+  /** The sync could not store an entry that it did not exclude, or could not store it intact. */
   readonly incomplete: boolean;
+  /** Files of the tree that a program rewrote while the sync read them, so that each may mix two states. */
+  readonly changedPaths?: readonly string[] | undefined;
 }
 
 /** Covers the framing of a string, and bounds the number of empty ones. */
@@ -19,19 +21,38 @@ export function omissionsProperty(given: TreeOmissions | undefined): { omissions
   return given !== undefined && (given.incomplete || countOf(given) > 0) ? { omissions: copyOmissions(given) } : {};
 }
 
-export function copyOmissions({ patterns, paths, incomplete }: TreeOmissions) {
-  return { patterns: [...patterns], paths: [...paths], incomplete };
+export function copyOmissions({ patterns, paths, incomplete, changedPaths = [] }: TreeOmissions) {
+  const changed = changedPaths.length === 0 ? {} : { changedPaths: [...changedPaths] };
+  return { patterns: [...patterns], paths: [...paths], incomplete: incomplete || changedPaths.length > 0, ...changed };
 }
 
-/** Drops the paths, and then the patterns, that exceed the limit of a version. */
-export function truncateOmissions({ patterns, paths, incomplete }: TreeOmissions): TreeOmissions {
+/** What the sync's caller chose to leave out. The paths of an incomplete version are those that the sync could not store. */
+export function exclusionsOf({
+  patterns,
+  paths,
+  incomplete,
+}: TreeOmissions): Pick<TreeOmissions, 'patterns' | 'paths'> {
+  return { patterns, paths: incomplete ? [] : paths };
+}
+
+/** Drops the paths, and then the patterns, that exceed the limit of a version. The changed paths have their own. */
+export function truncateOmissions({ patterns, paths, incomplete, changedPaths }: TreeOmissions): TreeOmissions {
+  const fits = withinLimit();
+  return {
+    patterns: patterns.filter(fits),
+    paths: paths.filter(fits),
+    incomplete,
+    changedPaths: changedPaths?.filter(withinLimit()),
+  };
+}
+
+function withinLimit(): (text: string) => boolean {
   const encoder = new TextEncoder();
   let bytes = 0;
-  const fits = (text: string) => {
+  return (text) => {
     bytes += encoder.encode(text).length + overheadBytes;
     return bytes <= protocolLimits.treeOmissionsBytesMax;
   };
-  return { patterns: patterns.filter(fits), paths: paths.filter(fits), incomplete };
 }
 
 export function omissionsFit(omissions: TreeOmissions): boolean {
@@ -44,7 +65,7 @@ export function mergeOmissions(earlier: TreeOmissions | undefined, later: TreeOm
     const repeated = new Set(later[key]);
     return [...(earlier?.[key] ?? []).filter((text) => !repeated.has(text)), ...later[key]];
   };
-  const merged = { patterns: union('patterns'), paths: union('paths'), incomplete: later.incomplete };
+  const merged = { ...later, patterns: union('patterns'), paths: union('paths') };
   return omissionsFit(merged) ? merged : later;
 }
 
@@ -57,6 +78,6 @@ export function coversOmissions(stored: TreeOmissions | undefined, wanted: TreeO
   return (stored?.incomplete ?? false) === wanted.incomplete && covers('patterns') && covers('paths');
 }
 
-function countOf({ patterns, paths }: TreeOmissions): number {
-  return patterns.length + paths.length;
+function countOf({ patterns, paths, changedPaths = [] }: TreeOmissions): number {
+  return patterns.length + paths.length + changedPaths.length;
 }

@@ -4,7 +4,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
+import { formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
@@ -48,7 +48,7 @@ export function addSyncCommand(program: Command): void {
   const command = addClientCommand(program, 'sync', {
     summary: 'upload a directory as a tree',
     details: [
-      'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete.',
+      'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete. So is a version with a file that a program rewrote during the sync.',
       'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory. The bytes that the summary calls saved are traffic, not space on the server.',
       'A new version has only what the directory has. The command names the paths that it removes, and warns if the directory is a partial checkout, or if the name has moved since. To cache dependencies or a build directory, use "cairn cache save".',
     ],
@@ -90,7 +90,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   const like = await likeOf(context, flags.like, (text) => treeOf(context, text));
   const reports = new SyncReports(context);
   const reader = new SyncReader();
-  let last: BlobHash | undefined;
+  let last: SyncResult | undefined;
   /** Resolves the path again for each run, because a watched directory may be replaced. */
   const parts = () => {
     const directory = realDirectory(path);
@@ -120,7 +120,8 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   const run = async (watch?: Pick<SyncDeps, 'onDirectory' | 'onChanged' | 'isResting'>) => {
     const isFirst = last === undefined;
     reports.beginRun();
-    last = await syncOnce(context, { ...parts(), ...watch, keepsUnread: watch !== undefined, last }, flags.name);
+    const previous = { keepsUnread: watch !== undefined, last: last?.tree, lastChangedPaths: last?.changedPaths };
+    last = await syncOnce(context, { ...parts(), ...watch, ...previous }, flags.name);
     if (isFirst) warnOfUnmatched(context, excludes);
     // Flush, so that a consumer gets the digest while the watch continues.
     await context.output.flush();
@@ -175,7 +176,7 @@ async function syncOnce(
   context: CommandContext,
   deps: Omit<SyncDeps, keyof Progress>,
   name: string | undefined,
-): Promise<BlobHash> {
+): Promise<SyncResult> {
   const { last, directory, onWarning } = deps;
   const startedAt = context.clock.monotonic();
   const progress = context.startProgress('sync');
@@ -192,13 +193,10 @@ async function syncOnce(
         ? { result: await syncDirectory(syncDeps), named: undefined }
         : await syncWithName(syncDeps, name, last);
     progress.stop();
-    saveOmissions(directory, omissionsOf(deps.excludes, result.skippedPaths), (message) =>
-      onWarning(directory, message),
-    );
-    const { tree } = result;
-    const isOld = last !== undefined && hashesEqual(last, tree);
+    saveOmissions(directory, omissionsOf(deps.excludes, result), (message) => onWarning(directory, message));
+    const isOld = last !== undefined && hashesEqual(last, result.tree);
     if (!isOld) report(context, result, named, meter, (context.clock.monotonic() - startedAt) / 1000);
-    return tree;
+    return result;
   } finally {
     progress.stop();
   }
@@ -228,6 +226,7 @@ function report(
         ...result,
         // Each has been reported in a line of its own.
         skippedPaths: undefined,
+        changedPaths: undefined,
         tree: formatHash(tree),
         name: named?.name,
         version: named?.version,
@@ -241,8 +240,8 @@ function report(
   if (removed > removedPathsShownCountMax)
     log(`removed ${removed - removedPathsShownCountMax} more; \`${commandName()} diff\` lists all`);
   const leftOut = (problems === 0 ? '' : `, ${problems} left out`) + (removed === 0 ? '' : `, ${removed} removed`);
-  const asVersion =
-    named === undefined ? '' : `, as ${named.name}@${named.version}${problems === 0 ? '' : ' (incomplete)'}`;
+  const mark = problems + result.changedPaths.length === 0 ? '' : ' (incomplete)';
+  const asVersion = named === undefined ? '' : `, as ${named.name}@${named.version}${mark}`;
   log(
     `sync ${files} ${files === 1 ? 'file' : 'files'} (${formatBytes(bytes)})${leftOut}: ` +
       `${blobsMissing} blobs missing, ${blobsUploaded} uploaded (${meter.describe(bytesUploaded)}), in ${seconds.toFixed(2)} s${asVersion}`,

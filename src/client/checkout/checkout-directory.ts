@@ -26,6 +26,7 @@ import { CheckoutWriter } from './checkout-writer.js';
 import { type Compared, compare } from './compare-tree.js';
 import type { Difference, Examined } from './entry-worker.js';
 import { EntryWorkers } from './entry-workers.js';
+import { incompleteWarnings } from './incomplete-warnings.js';
 import { changeAttributes, placeSymlink, removeTemporary } from './place-entry.js';
 import { PreservedEntries } from './preserved-entries.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
@@ -99,10 +100,7 @@ async function writeTree(
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal, onWarning } = context;
-  if (omissions?.incomplete)
-    onWarning(
-      'this version is incomplete: its sync could not store every entry ("cairn cache save" also keeps links that lead outside)',
-    );
+  for (const warning of incompleteWarnings(omissions)) onWarning(warning);
   const concurrency = await client.recommendedConcurrency();
   async function* filtered(onExcluded?: (item: TreeItem) => void) {
     for await (const item of reader.items()) {
@@ -211,6 +209,7 @@ class Checkout {
       root,
       preserved,
       guard: this.#guard,
+      record,
       isDryRun: flags.dryRun === true,
       signal: context.signal,
       onWarning: context.onWarning,
@@ -414,10 +413,11 @@ class Checkout {
         if (dryRun || this.#writer.resumes(name)) return;
         directory.makeWritable();
         directory.remove(name);
-      } else if (!removes || this.deps.preserved.has(extra)) {
-        this.sum[removes ? 'excluded' : 'extra']++;
+      } else if (!removes) {
+        this.sum.extra++;
         this.#kept.add(path);
-      } else {
+      } else if (this.deps.preserved.has(extra)) await this.#removals.preserve(extra);
+      else {
         if (!dryRun) await this.#beginChanges();
         this.#removals.addExtra(extra);
       }

@@ -7,6 +7,7 @@ import { formatPath } from '../../base/text/escape-controls.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { temporaryName } from '../local/temporary-name.js';
 import type { CheckoutGuard, ConflictingEntry } from './checkout-guard.js';
+import type { CheckoutRecord } from './checkout-record.js';
 import { moveInto } from './place-entry.js';
 import type { PreservedEntries } from './preserved-entries.js';
 import type { SafeDirectory } from './safe-directory.js';
@@ -19,6 +20,7 @@ export interface CheckoutRemovalsDeps {
   /** Undefined if the directory does not exist, and so has nothing to remove. */
   readonly root: SafeDirectory | undefined;
   readonly guard: CheckoutGuard;
+  readonly record: CheckoutRecord;
   readonly preserved: PreservedEntries;
   readonly isDryRun: boolean;
   readonly signal: AbortSignal;
@@ -44,6 +46,16 @@ export class CheckoutRemovals {
 
   addExtra({ name, path, kind }: Extra): void {
     this.#extras.push({ name, path, kind });
+  }
+
+  /** Leaves a preserved entry. Names it if an earlier version had it, since its exclusion may withdraw a secret. */
+  async preserve(extra: Extra): Promise<void> {
+    const { preserved, record, onExtra, onWarning } = this.deps;
+    onExtra(extra.path, 'excluded');
+    if (!preserved.isExcludedByVersion(extra) || !(await record.hasPath(extra.path))) return;
+    onWarning(
+      `kept ${formatPath(extra.path)} of an earlier version, because this version excludes it: delete it yourself if it was published by mistake`,
+    );
   }
 
   /** Returns the name, in the same directory, under which the caller creates the entry's replacement. */
@@ -105,7 +117,7 @@ export class CheckoutRemovals {
 
   async #remove(extra: Extra): Promise<void> {
     const { preserved, isDryRun, onExtra } = this.deps;
-    if (preserved.has(extra)) onExtra(extra.path, 'excluded');
+    if (preserved.has(extra)) await this.preserve(extra);
     else if (preserved.isAtOrBelow(extra)) for (const child of childrenOf(extra, !isDryRun)) await this.#remove(child);
     else {
       await this.#destroy(extra, () => extra.directory.remove(extra.name));

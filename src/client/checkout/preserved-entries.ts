@@ -1,7 +1,7 @@
 // The entries that a checkout must neither delete nor replace: those that it excludes itself, and those that the
 // version or the directory's last sync left out.
 
-import type { TreeOmissions } from '../../base/names/tree-omissions.js';
+import { exclusionsOf, type TreeOmissions } from '../../base/names/tree-omissions.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
 import { isAtOrBelow } from './checkout-record.js';
 import { childrenOf, type Extra } from './tree-walk.js';
@@ -13,11 +13,13 @@ export class PreservedEntries {
   /** One matcher for each list, so that a negated pattern in one does not override another. */
   readonly #local: readonly Matcher[];
   readonly #all: readonly Matcher[];
+  readonly #excludedByVersion: readonly Matcher[];
   readonly #isDryRun: boolean;
 
-  constructor(local: readonly Omitted[], ofVersion: Omitted, isDryRun: boolean) {
+  constructor(local: readonly Omitted[], ofVersion: TreeOmissions | undefined, isDryRun: boolean) {
     this.#local = local.flatMap(matchersOf);
     this.#all = [...this.#local, ...matchersOf(ofVersion)];
+    this.#excludedByVersion = matchersOf(ofVersion && exclusionsOf(ofVersion));
     this.#isDryRun = isDryRun;
   }
 
@@ -26,6 +28,13 @@ export class PreservedEntries {
     // The name is not UTF-8, and its type is unknown. Decode it as a sync does.
     const decoded = `${path.slice(0, path.lastIndexOf('/') + 1)}${name}`;
     return this.#all.some((matches) => matches(decoded, false) || matches(decoded, true));
+  }
+
+  /** Whether the version's sync has excluded the entry, and neither this checkout nor the directory's last sync has. */
+  isExcludedByVersion({ path, kind }: Extra): boolean {
+    const matchesAny = (matchers: readonly Matcher[]) =>
+      matchers.some((matches) => matches(path, kind === 'directory'));
+    return matchesAny(this.#excludedByVersion) && !matchesAny(this.#local);
   }
 
   /** Whether a file or link must not be updated. The version has this entry, so its own omissions do not apply. */

@@ -60,11 +60,11 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
   }
 }
 
-async function setName(deps: SyncDeps, name: string, { tree, skippedPaths }: SyncResult): Promise<NamedTree> {
+async function setName(deps: SyncDeps, name: string, result: SyncResult): Promise<NamedTree> {
   const { client, signal, expectedVersion, excludes } = deps;
-  const omitted = omissionsOf(excludes, skippedPaths);
+  const omitted = omissionsOf(excludes, result);
   const options = { host: hostname(), omissions: truncateOmissions(omitted), expectedVersion, signal };
-  const named = await (await client.namedTrees()).set(name, tree, options);
+  const named = await (await client.namedTrees()).set(name, result.tree, options);
   if (!coversOmissions(named.omissions, omitted)) deps.onWarning(name, unrecordedWarning);
   return named;
 }

@@ -14,9 +14,15 @@ export function excludesArgument(exclude: readonly string[] = []): Excludes | un
 }
 
 /** What a sync with these patterns has left out. */
-export function omissionsOf(excludes: Excludes | undefined, skippedPaths: readonly string[]): TreeOmissions {
+export function omissionsOf(
+  excludes: Excludes | undefined,
+  {
+    skippedPaths,
+    changedPaths,
+  }: { readonly skippedPaths: readonly string[]; readonly changedPaths: readonly string[] },
+): TreeOmissions {
   const patterns = excludes?.patterns.filter(isRule) ?? [];
-  return { patterns, paths: skippedPaths, incomplete: skippedPaths.length > 0 };
+  return { patterns, paths: skippedPaths, incomplete: skippedPaths.length + changedPaths.length > 0, changedPaths };
 }
 
 /** The warning only counts the others. */
@@ -30,13 +36,17 @@ export function describeUnmatched(patterns: readonly string[]): string {
 }
 
 export class Excludes {
+  readonly patterns: readonly string[];
   #rules: Ignore;
   #testedCount = 0;
   readonly #unmatchedPatterns: Set<string>;
   /** The unmatched patterns with negation removed, to detect when one first matches. */
   #unmatched: Ignore;
 
-  constructor(readonly patterns: readonly string[]) {
+  constructor(lines: readonly string[]) {
+    // An editor may have put a byte order mark before the first line of a file.
+    const patterns = lines.map((line) => line.replace(/^\uFEFF/, ''));
+    this.patterns = patterns;
     this.#rules = ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));
     this.#unmatchedPatterns = new Set(patterns.filter(isRule));
     this.#unmatched = this.#unmatchedRules();

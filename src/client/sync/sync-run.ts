@@ -28,6 +28,7 @@ import { inRunsOf } from '../transport/wire.js';
 import { refuseMisreadExcludes } from './check-excludes.js';
 import { dryRunCalls } from './dry-run-calls.js';
 import { isGone, keptEntries } from './kept-entries.js';
+import { wasRewritten } from './rewritten-file.js';
 import { StatCache, writeStatCache } from './stat-cache.js';
 import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
 import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
@@ -65,6 +66,8 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOpt
   readonly keepsUnread?: boolean | undefined;
   /** The previous tree; by default the cached one. */
   readonly last?: BlobHash | undefined;
+  /** The `changedPaths` of the previous tree. */
+  readonly lastChangedPaths?: readonly string[] | undefined;
   /** Selects readable files that keep their state from the previous tree. */
   readonly isResting?: ((path: string, absolute: string) => boolean) | undefined;
   /** Called for an entry that was left out of the tree. */
@@ -85,6 +88,8 @@ export interface SyncResult extends EntrySum {
   readonly problems: number;
   /** The paths of those entries. */
   readonly skippedPaths: readonly string[];
+  /** The files of the tree that a program rewrote while they were read, so that each may mix two states. */
+  readonly changedPaths: readonly string[];
   /** Files that were read; all other digests came from the cache. */
   readonly filesRead: number;
   /** Distinct blobs that the server lacked, including tree nodes. */
@@ -134,6 +139,7 @@ class SyncRun {
   readonly #unread = new Set<string>();
   readonly #missing = new Set<string>();
   readonly #skippedPaths: string[] = [];
+  readonly #changedPaths: string[] = [];
   #filesRead = 0;
   #blobsUploaded = 0;
   #bytesUploaded = 0;
@@ -163,7 +169,7 @@ class SyncRun {
       const remembered = hasRemembered && this.#entries.areRemembered() ? this.#memory?.tree : undefined;
       const tree = remembered ?? (await this.#putTree());
       await this.#refuseEvicted(tree);
-      for (const { path, item } of this.#changing) if (item !== undefined) this.deps.onChanged(path);
+      await this.#reportChanging();
       const published = await publish(this.#result(tree));
       this.#remember(tree);
       return published;
@@ -252,13 +258,17 @@ class SyncRun {
     const slot: Slot = { path, absolute, item, stats: undefined, isReliable: false, before };
     this.#entries.add(slot);
     if (!isFile) return undefined;
-    const lastSize = before !== undefined && this.#memory!.isFile(before) ? this.#memory!.sizeOf(before) : 0;
+    const lastSize = this.#lastSizeOf(slot);
     if (looksUnchanged) {
       this.#doubtful.push(slot);
       this.#doubtfulBytes += lastSize;
     } else if (lastSize >= protocolLimits.editedBlobBytesMin && !this.deps.onPreview) this.#edited.push(slot);
     else return slot;
     return undefined;
+  }
+
+  #lastSizeOf({ before }: Slot): number {
+    return before !== undefined && this.#memory!.isFile(before) ? this.#memory!.sizeOf(before) : 0;
   }
 
   #absolute(path: string): string {
@@ -428,8 +438,21 @@ class SyncRun {
   async #keepUnread(): Promise<void> {
     const { client, last = this.#memory?.storedTree, excludes } = this.deps;
     if (this.#unread.size === 0 || last === undefined) return;
-    const kept = await keptEntries(client, last, this.#unread, this.deps);
-    this.#entries.insert(kept.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory')));
+    const found = await keptEntries(client, last, this.#unread, this.deps);
+    const kept = found.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory'));
+    this.#entries.insert(kept);
+    const changed = new Set(this.deps.lastChangedPaths);
+    for (const { path } of kept) if (changed.has(path)) this.#changedPaths.push(path);
+  }
+
+  async #reportChanging(): Promise<void> {
+    const { signal, onChanged } = this.deps;
+    for (const slot of this.#changing) {
+      const { path, absolute, item } = slot;
+      if (item?.kind !== 'file') continue;
+      onChanged(path);
+      if (await wasRewritten(absolute, item.digest, this.#lastSizeOf(slot), signal)) this.#changedPaths.push(path);
+    }
   }
 
   async #putTree(): Promise<BlobHash> {
@@ -469,6 +492,7 @@ class SyncRun {
       ...this.#entries.sum(),
       problems: this.#skippedPaths.length,
       skippedPaths: this.#skippedPaths,
+      changedPaths: this.#changedPaths,
       filesRead: this.#filesRead,
       blobsMissing: this.#missing.size,
       blobsUploaded: this.#blobsUploaded,

@@ -90,7 +90,7 @@ export async function sync(
     // The problem replaces the `canceled` that it caused, or the result of a run that had nothing left to cancel.
     failed.signal.throwIfAborted();
   }
-  saveOmissions(directory, omissionsOf(excludes, synced.skippedPaths), (message) => onWarning?.(message));
+  saveOmissions(directory, omissionsOf(excludes, synced), (message) => onWarning?.(message));
   return synced;
 }
 

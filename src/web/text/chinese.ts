@@ -194,6 +194,7 @@ export const chinese: Texts = {
     from: '来自',
     excluded: '已排除',
     incomplete: '不完整，缺少',
+    changedWhileRead: '同步期间被改写',
     versions: '版本',
     changes: '变更',
     changesTitle: (name, from, to) => `${name}：从版本 ${from} 到版本 ${to}`,

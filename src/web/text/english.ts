@@ -202,6 +202,7 @@ export const english = {
     from: 'Host',
     excluded: 'Excluded',
     incomplete: 'Incomplete, without',
+    changedWhileRead: 'Rewritten during the sync',
     versions: 'Versions',
     changes: 'Changes',
     changesTitle: (name: string, from: string, to: string) => `${name}: from version ${from} to ${to}`,

@@ -1,5 +1,6 @@
 // The properties of a tree, and of one of its files.
 
+import { exclusionsOf } from '../../base/names/tree-omissions.js';
 import { formatHash } from '../../client/browser.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
@@ -12,15 +13,17 @@ import { useFormat } from '../state/use-format.js';
 export function TreeFacts({ named }: { readonly named: NamedTree }) {
   const texts = useTexts();
   const format = useFormat();
-  const { patterns = [], paths = [], incomplete = false } = named.omissions ?? {};
-  const excluded = incomplete ? patterns : [...patterns, ...paths];
+  const { omissions = { patterns: [], paths: [], incomplete: false } } = named;
+  const { patterns, paths } = exclusionsOf(omissions);
+  const excluded = [...patterns, ...paths];
   return (
     <Facts>
       <Fact name={texts.size}>{format.bytes(named.fileBytes)}</Fact>
       <Fact name={texts.trees.entries}>{format.number(named.itemCount)}</Fact>
       <Fact name={texts.trees.from}>{named.host}</Fact>
-      <Fact name={texts.trees.excluded}>{excluded.length > 0 ? abridge(excluded) : undefined}</Fact>
-      <Fact name={texts.trees.incomplete}>{incomplete ? abridge(paths) : undefined}</Fact>
+      <Fact name={texts.trees.excluded}>{abridge(excluded)}</Fact>
+      <Fact name={texts.trees.incomplete}>{omissions.incomplete ? abridge(omissions.paths) : undefined}</Fact>
+      <Fact name={texts.trees.changedWhileRead}>{abridge(omissions.changedPaths ?? [])}</Fact>
       <Fact name={texts.digest}>
         <DigestText digest={formatHash(named.tree)} />
       </Fact>
@@ -30,7 +33,8 @@ export function TreeFacts({ named }: { readonly named: NamedTree }) {
 
 const listedCountMax = 5;
 
-function abridge(texts: readonly string[]): string {
+function abridge(texts: readonly string[]): string | undefined {
+  if (texts.length === 0) return undefined;
   return (texts.length > listedCountMax ? [...texts.slice(0, listedCountMax), '…'] : texts).join(', ');
 }
 

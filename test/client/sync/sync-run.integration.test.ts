@@ -1,5 +1,6 @@
 // One sync run against a server with injected failures.
 
+import { randomBytes } from 'node:crypto';
 import {
   appendFileSync,
   existsSync,
@@ -13,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -176,6 +177,48 @@ describe('syncDirectory', () => {
     const result = await run();
     expect(result).toMatchObject({ files: 1, bytes: 200_000, problems: 0 });
     expect((await client.checkTree(result.tree)).complete).toBe(true);
+  });
+
+  describe('with a file that changes while it is read', () => {
+    const path = () => join(directory, 'large');
+    /** Runs with a writer that acts after each read of the file, before the sync compares its attributes. */
+    async function runBeside(write: () => void, changes?: Partial<SyncDeps>): Promise<SyncResult> {
+      const read = reader.read.bind(reader);
+      const reading = vi.spyOn(reader, 'read').mockImplementation(async function* (...request) {
+        for await (const batch of read(...request)) {
+          if (batch.outcomes.length > 0) write();
+          yield { ...batch, outcomes: batch.outcomes.map((outcome) => ({ ...outcome, hasChanged: true })) };
+        }
+      });
+      return run(changes).finally(() => reading.mockRestore());
+    }
+    const rewrite = () => writeFileSync(path(), randomBytes(200_000), { flag: 'r+' });
+    const append = () => appendFileSync(path(), 'more');
+    beforeEach(() => writeFileSync(path(), new Uint8Array(200_000)));
+
+    it('marks one that is rewritten in place, until it is read undisturbed', async () => {
+      expect((await runBeside(rewrite)).changedPaths).toEqual(['large']);
+      expect((await run()).changedPaths).toEqual([]);
+    });
+
+    it('does not mark one that has only grown', async () => {
+      await run();
+      append();
+      expect(await runBeside(append)).toMatchObject({ bytes: 200_004, changedPaths: [] });
+      expect(changed).toEqual(['large']);
+    });
+
+    it('marks one that was truncated, and grows again', async () => {
+      await run();
+      writeFileSync(path(), new Uint8Array(100_000));
+      expect((await runBeside(append)).changedPaths).toEqual(['large']);
+    });
+
+    it('keeps the mark while a watch carries the file over', async () => {
+      const { tree, changedPaths } = await runBeside(rewrite);
+      const resting = { last: tree, lastChangedPaths: changedPaths, keepsUnread: true, isResting: () => true };
+      expect(await run(resting)).toMatchObject({ tree, changedPaths: ['large'] });
+    });
   });
 
   it('uploads files before nodes, and the root last', async () => {

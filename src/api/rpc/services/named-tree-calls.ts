@@ -5,7 +5,7 @@ import { toHash, withheldHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { gcLimits } from '../../../base/limits/gc.js';
 import { fromKeepFields } from '../../../base/names/keep-rule.js';
-import { omissionsProperty } from '../../../base/names/tree-omissions.js';
+import { copyOmissions, omissionsProperty } from '../../../base/names/tree-omissions.js';
 import { writerProperty } from '../../../base/names/writer.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type {
@@ -86,7 +86,8 @@ async function setNamedTree(
 ) {
   const { signal } = context;
   const writer = writerOf(principalOf(context));
-  const { name, host, expectedVersion, omissions, isRestored } = request;
+  const { name, host, expectedVersion, isRestored } = request;
+  const omissions = request.omissions && copyOmissions(request.omissions);
   const tree = toHash(request.tree);
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(deps.store, signal), tree);
   const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);

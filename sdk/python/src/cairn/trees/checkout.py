@@ -45,13 +45,13 @@ async def check_out(
             raise
         earlier, earlier_omissions = ([], NO_OMISSIONS) if previous is None else await _read_tree(calls, previous)
         if omissions.incomplete:
-            logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry", tree)
+            logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry intact", tree)
         is_destructive = options.delete or options.force
         await calls.wire.offload(
             lambda: check_ignore(options.ignore, directory, entries, "destroyed" if is_destructive else "kept")
         )
         destination = Destination(directory, options.force)
-        plan = CheckoutPlan(destination, options, earlier, (omissions, earlier_omissions))
+        plan = CheckoutPlan(destination, options, earlier, omissions, earlier_omissions)
         await calls.wire.offload(lambda: plan.compare(entries))
         await hold.renew()
         if plan.writes and await _is_evictable(calls, tree) and await _lacks_content(calls, plan.writes):

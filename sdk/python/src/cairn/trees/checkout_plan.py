@@ -6,6 +6,7 @@ import logging
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from functools import cached_property
 from posixpath import basename, dirname, join
 from stat import S_ISDIR
 
@@ -30,7 +31,8 @@ class CheckoutPlan:
         destination: Destination,
         options: CheckoutOptions,
         previous: Iterable[TreeEntry],
-        omissions: Iterable[Omissions],
+        omissions: Omissions,
+        previous_omissions: Omissions,
     ) -> None:
         self.writes: list[Write] = []
         self.staged: dict[str, str] = {}
@@ -38,7 +40,10 @@ class CheckoutPlan:
         self._destination = destination
         self._options = options
         self._previous = {entry.path: entry for entry in previous}
-        self._preserved = [options.ignore.match, *map(matcher_of, () if options.delete_excluded else omissions)]
+        omitted = () if options.delete_excluded else (omissions, previous_omissions)
+        self._preserved = [options.ignore.match, *map(matcher_of, omitted)]
+        # The paths of an incomplete version are those that its sync could not store.
+        self._is_excluded_by_version = matcher_of(replace(omissions, paths=()) if omissions.incomplete else omissions)
         self._entries: list[TreeEntry] = []
         # For each directory of the tree: where it is written, and the paths of its children.
         self._locations = {"": ""}
@@ -127,11 +132,27 @@ class CheckoutPlan:
         )
         return (is_forced or bool(self._previous)) and all(below)
 
+    def _warn_of_withdrawn(self, path: str, is_directory: bool) -> None:
+        """Names a preserved entry of the previous tree, since its exclusion may withdraw a secret."""
+        if not self._is_excluded_by_version(path, is_directory) or self._options.ignore.match(path, is_directory):
+            return
+        if path in self._previous or (is_directory and path in self._previous_directories):
+            logging.getLogger(__name__).warning(
+                "kept %r of an earlier version, because this version excludes it: "
+                "delete it yourself if it was published by mistake",
+                path,
+            )
+
+    @cached_property
+    def _previous_directories(self) -> set[str]:
+        return {path[:end] for path in self._previous for end, character in enumerate(path) if character == "/"}
+
     def _remove(self, path: str) -> None:
         """Deletes the entry and everything below it, except what is preserved."""
         destination = self._destination
         is_directory = destination.is_directory(path)
         if any(match(path, is_directory) for match in self._preserved):
+            self._warn_of_withdrawn(path, is_directory)
             return
         if is_directory:
             for child in destination.children(path):

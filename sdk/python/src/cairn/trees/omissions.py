@@ -18,7 +18,7 @@ class Omissions:
     paths: tuple[str, ...] = ()
     """Further paths that were left out, with everything below them."""
     incomplete: bool = False
-    """The sync could not store an entry that it did not exclude."""
+    """The sync could not store an entry that it did not exclude, or could not store it intact."""
 
 
 NO_OMISSIONS = Omissions()

@@ -39,7 +39,9 @@ class Patterns:
     def __init__(self, lines: Iterable[str]) -> None:
         if isinstance(lines, (str, bytes)) or not isinstance(lines, Iterable):
             raise wrong_argument("ignore", "must be a list of patterns, such as ['.git', '*.log']")
-        self.lines = tuple(line for line in lines if line and check_text(line, "ignore").strip() and line[0] != "#")
+        # An editor may have put a byte order mark before the first line of a file.
+        texts = (check_text(line, "ignore").removeprefix("\ufeff") for line in lines if line)
+        self.lines = tuple(text for text in texts if text.strip() and text[0] != "#")
         self._rules: list[_Rule] = []
         for line in reversed(self.lines):
             # A malformed pattern matches nothing, as in Git.
