@@ -4,6 +4,7 @@ package cairn
 
 import (
 	"context"
+	"crypto/sha256"
 	"io"
 	"slices"
 	"time"
@@ -11,12 +12,20 @@ import (
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
+const assembleMethod = "cairn.v1.DeltaService/Assemble"
+
 // step is a range of the new content. If isCopy is set, the base has it at baseStart. Without a base, it may be in
 // stored chunks.
 type step struct {
 	start, length, baseStart int64
 	isCopy, reusesChunks     bool
-	chunks                   []Digest
+	chunks                   []storedChunk
+}
+
+// storedChunk has its SHA-256 hash, which saves the server from reading it.
+type storedChunk struct {
+	Digest
+	sha256 [sha256.Size]byte
 }
 
 // deltaPlan collects the steps for content of a size. It copies up to budget bytes of the chunks in offsets.
@@ -41,7 +50,7 @@ func (s *Store) tryDelta(
 			break
 		}
 		header := slices.Clone(target).Bytes(1, digest.encode()).Bytes(2, base).Int(8, plan.sharedBytes())
-		result, err = s.sendDelta(ctx, content, header, plan, func() error { return nil })
+		result, err = s.streamResult(ctx, assembleMethod, plan.requests(content, header, func() error { return nil }))
 		// The server's next list leaves out a chunk that it has found damaged.
 		if err == nil || CodeOf(err) != "corrupt" {
 			return result, err == nil
@@ -78,15 +87,13 @@ func (s *Store) planDelta(
 	return plan, chunks.Err()
 }
 
-// sendDelta calls check before the last message, so the server stores nothing if that fails.
-func (s *Store) sendDelta(
-	ctx context.Context, content io.ReaderAt, header wire.Message, plan deltaPlan, check func() error,
-) (wire.Fields, error) {
-	steps := plan.steps
-	return s.streamResult(ctx, "cairn.v1.DeltaService/Assemble", requests{
+// requests calls check before the last message, so the server stores no version if that fails.
+func (p *deltaPlan) requests(content io.ReaderAt, header wire.Message, check func() error) requests {
+	steps := p.steps
+	return requests{
 		first: wire.Message{}.Bytes(1, header),
 		count: len(steps),
-		work:  time.Duration(plan.copied/copyBytesPerSecondMin) * time.Second,
+		work:  time.Duration(p.copied/copyBytesPerSecondMin) * time.Second,
 		build: func(index int) (wire.Message, error) {
 			message, err := steps[index].encode(content)
 			if err == nil && index == len(steps)-1 {
@@ -94,16 +101,17 @@ func (s *Store) sendDelta(
 			}
 			return message, err
 		},
-	})
+	}
 }
 
 func (s step) encode(content io.ReaderAt) (wire.Message, error) {
 	encoded := wire.Message{}.Int(1, s.length)
 	if s.chunks != nil {
+		var checksums []byte
 		for _, chunk := range s.chunks {
-			encoded = encoded.Bytes(4, chunk.encode())
+			encoded, checksums = encoded.Bytes(4, chunk.encode()), append(checksums, chunk.sha256[:]...)
 		}
-		return wire.Message{}.Bytes(2, encoded), nil
+		return wire.Message{}.Bytes(2, encoded.Bytes(5, checksums)), nil
 	}
 	if s.isCopy {
 		return wire.Message{}.Bytes(2, encoded.OptionalInt(2, s.baseStart).Bool(3, s.reusesChunks)), nil

@@ -33,31 +33,39 @@ type chunking struct{ average, fixed int64 }
 // filePlan is the result of the first pass over the content.
 type filePlan struct {
 	deltaPlan
+	// base is nil if the steps name stored chunks.
+	base   wire.Message
 	digest Digest
-	// header has the digest in its field of Assemble's header.
-	header    wire.Message
-	hashAgain func() (Digest, error)
+	// isOfChunks means that the digest is the result of hashChunks, which the server can check in a session too.
+	isOfChunks bool
+	hashAgain  func() (Digest, error)
 }
 
 // tryFileDelta is like tryDelta, for a file whose base is a manifest or nil. It looks in the whole store unless a base
 // has half of the file. It returns no id if the caller must upload everything. It fails if the content changes, because
 // that upload would store the new content at the old size.
 func (s *Store) tryFileDelta(
-	ctx context.Context, fileName string, content *io.SectionReader, base, target wire.Message,
+	ctx context.Context, fileName string, content *io.SectionReader, base, target wire.Message, options UploadOptions,
 ) (fileID string, err error) {
 	size := content.Size()
 	if base == nil && size < lookedUpBytesMin {
 		return "", nil
 	}
 	mayHaveChanged := filestamp.Watch(content)
+	describeServer := sync.OnceValue(func() wire.Fields {
+		// This fails if the server is too old to take stored chunks, or refuses the caller.
+		response, _ := s.unary(ctx, "cairn.v1.DeltaService/ListChunks", nil)
+		return response
+	})
 	var plan filePlan
 	if base != nil && !s.looksUnrelated(ctx, content, size, base) {
-		if plan, err = s.planFile(ctx, content, base, slices.Clone(target).Bytes(2, base)); err != nil {
+		if plan, err = s.planFile(ctx, content, base); err != nil {
 			plan = filePlan{}
 		}
 	}
 	if size >= lookedUpBytesMin && 2*plan.copied < size {
-		if other, isRead := s.planFromStore(ctx, fileName, content, target); isRead && other.copied >= plan.copied {
+		cut := chunking{describeServer().Int(4), describeServer().Int(5)}
+		if other, isRead := s.planFromStore(ctx, fileName, content, cut); isRead && other.copied >= plan.copied {
 			plan = other
 		}
 	}
@@ -76,16 +84,55 @@ func (s *Store) tryFileDelta(
 		}
 		return err
 	}
-	if plan.isWorthwhile() {
-		if result, err := s.sendDelta(ctx, content, plan.header, plan.deltaPlan, check); err == nil {
-			return result.Text(3), nil
-		}
+	if !plan.isWorthwhile() {
+		return "", check()
+	}
+	if plan.needsSession() && describeServer().Int(7) != 0 {
+		send := func(part bridge.Part) error { return s.appendDelta(ctx, content, plan, part, check) }
+		delta := &bridge.Delta{Append: send, Check: check, IsVerified: plan.isOfChunks}
+		return bridge.UploadDelta(ctx, s.files, fileName, content, options, delta)
+	}
+	header := plan.header(target)
+	if !plan.isOfChunks {
+		header = header.Bytes(1, plan.digest.encode())
+	}
+	if result, err := s.streamResult(ctx, assembleMethod, plan.requests(content, header, check)); err == nil {
+		return result.Text(3), nil
 	}
 	return "", check()
 }
 
+// needsSession is false for a delta that sends little, which is one call like any upload. The chunks of one without a
+// base may be those of an earlier session.
+func (p filePlan) needsSession() bool {
+	return p.base == nil || p.size-p.copied > bridge.SmallFileBytesMax
+}
+
+// header adds the base and the digest of the chunks to the other fields of Assemble's header.
+func (p filePlan) header(fields wire.Message) wire.Message {
+	if p.base != nil {
+		fields = fields.Bytes(2, p.base)
+	}
+	if p.isOfChunks {
+		fields = fields.Bytes(7, p.digest.encode())
+	}
+	return fields
+}
+
+// appendDelta repeats whole the step that has the part's offset. The server skips what it has.
+func (s *Store) appendDelta(
+	ctx context.Context, content io.ReaderAt, plan filePlan, part bridge.Part, check func() error,
+) error {
+	plan.steps = plan.steps[slices.IndexFunc(plan.steps, func(one step) bool { return one.start+one.length > part.Offset }):]
+	session := wire.Message{}.Text(1, part.UploadID).Int(2, part.Offset).Text(3, part.Sender).Text(4, part.After)
+	sent := plan.requests(content, plan.header(wire.Message{}.Bytes(9, session).Int(6, plan.steps[0].start)), check)
+	sent.isOnce = true
+	_, err := s.streamResult(ctx, assembleMethod, sent)
+	return err
+}
+
 // planFile compares the file like a blob if the server lists no stored chunks.
-func (s *Store) planFile(ctx context.Context, content *io.SectionReader, base, header wire.Message) (filePlan, error) {
+func (s *Store) planFile(ctx context.Context, content *io.SectionReader, base wire.Message) (filePlan, error) {
 	size := content.Size()
 	stored, isListed := s.listStored(ctx, base, false)
 	if !isListed {
@@ -93,18 +140,18 @@ func (s *Store) planFile(ctx context.Context, content *io.SectionReader, base, h
 		plan, err := s.planDelta(ctx, content, size, base, hasher)
 		digest := Digest{Hash(hasher.Sum(nil)), plan.planned}
 		hashAgain := func() (Digest, error) { return SumReader(ctx, io.NewSectionReader(content, 0, size)) }
-		return filePlan{plan, digest, header.Bytes(1, digest.encode()), hashAgain}, err
+		return filePlan{plan, base, digest, false, hashAgain}, err
 	}
 	plan, digest, err := s.planFromStored(ctx, content, base, stored)
-	return stored.filePlan(ctx, content, plan, digest, header), err
+	return stored.filePlan(ctx, content, plan, base, digest), err
 }
 
 // filePlan takes the result of hashChunks as its digest.
 func (c chunking) filePlan(
-	ctx context.Context, content *io.SectionReader, plan deltaPlan, digest Digest, header wire.Message,
+	ctx context.Context, content *io.SectionReader, plan deltaPlan, base wire.Message, digest Digest,
 ) filePlan {
 	hashAgain := func() (Digest, error) { return c.hashChunks(ctx, content, func([]byte, Digest) {}) }
-	return filePlan{plan, digest, header.Bytes(7, digest.encode()), hashAgain}
+	return filePlan{plan, base, digest, true, hashAgain}
 }
 
 // planFromStored also returns the result of hashChunks.

@@ -5,34 +5,39 @@ package cairn
 
 import (
 	"context"
+	"crypto/sha256"
 	"io"
 	"math"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
-	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
 // planFromStore reports false if it has read only a sample, or has failed.
 func (s *Store) planFromStore(
-	ctx context.Context, fileName string, content *io.SectionReader, header wire.Message,
+	ctx context.Context, fileName string, content *io.SectionReader, cut chunking,
 ) (filePlan, bool) {
-	// This also fails if the server is too old to take stored chunks, or refuses the caller.
-	response, err := s.unary(ctx, "cairn.v1.DeltaService/ListChunks", nil)
-	cut := chunking{response.Int(4), response.Int(5)}
-	if err != nil || !cut.isValid() || !s.hasSampledChunks(ctx, content, cut) {
+	if !cut.isValid() || !s.hasSampledChunks(ctx, content, cut) {
 		return filePlan{}, false
 	}
-	// An interrupted upload may have stored the chunks. The client then resumes that.
+	// An interrupted upload of all bytes may have stored the chunks. The client then resumes that.
 	if bridge.HasSession(ctx, s.files, fileName, content.Size()) {
 		return filePlan{}, false
 	}
-	var chunks []Digest
-	digest, err := cut.hashChunks(ctx, content, func(_ []byte, chunk Digest) { chunks = append(chunks, chunk) })
+	var digests []Digest
+	var chunks []storedChunk
+	digest, err := cut.hashChunks(ctx, content, func(data []byte, chunk Digest) {
+		// Empty space is a run of equal chunks, and SHA-256 is the slowest step.
+		if last := len(chunks) - 1; last >= 0 && chunks[last].Digest == chunk {
+			chunks = append(chunks, chunks[last])
+		} else {
+			digests, chunks = append(digests, chunk), append(chunks, storedChunk{chunk, sha256.Sum256(data)})
+		}
+	})
 	if err != nil {
 		return filePlan{}, false
 	}
-	missing, err := s.findMissing(ctx, chunks, true)
-	return cut.filePlan(ctx, content, planOfChunks(content.Size(), chunks, missing), digest, header), err == nil
+	missing, err := s.findMissing(ctx, digests, true)
+	return cut.filePlan(ctx, content, planOfChunks(content.Size(), chunks, missing), nil, digest), err == nil
 }
 
 // hasSampledChunks cuts windows of several chunks, because their first cuts differ from those of a pass that began earlier.
@@ -51,15 +56,15 @@ func (s *Store) hasSampledChunks(ctx context.Context, content *io.SectionReader,
 	return err == nil && len(without(chunks, missing)) >= sampleMatchesMin
 }
 
-func planOfChunks(size int64, chunks, missing []Digest) deltaPlan {
+func planOfChunks(size int64, chunks []storedChunk, missing []Digest) deltaPlan {
 	isMissing := map[Digest]bool{}
 	for _, chunk := range missing {
 		isMissing[chunk] = true
 	}
 	plan := deltaPlan{size: size}
 	for _, chunk := range chunks {
-		if !isMissing[chunk] {
-			plan.add(step{length: chunk.Size, chunks: []Digest{chunk}})
+		if !isMissing[chunk.Digest] {
+			plan.add(step{length: chunk.Size, chunks: []storedChunk{chunk}})
 			continue
 		}
 		for left := chunk.Size; left > 0; left -= pieceBytes {

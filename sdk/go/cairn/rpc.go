@@ -104,11 +104,13 @@ type requests struct {
 	build func(index int) (wire.Message, error)
 	// work is how long the server may need for them.
 	work time.Duration
+	// isOnce forbids a second attempt.
+	isOnce bool
 }
 
 func (s *Store) streamCall(method string, sent requests, receive func(wire.Fields)) bridge.Call {
 	call := rpcCall(method, "application/connect+proto")
-	call.Work = sent.work
+	call.Work, call.IsOnce = sent.work, sent.isOnce
 	call.Header.Set("Connect-Accept-Encoding", "identity")
 	if s.caller.Compression {
 		call.Header.Set("Connect-Content-Encoding", "zstd")

@@ -118,7 +118,7 @@ func (s *Store) uploadChanges(
 	_, _ = rand.Read(idempotencyKey)
 	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Bool(3, mustBeNew).Int(4, version).
 		Text(5, hex.EncodeToString(idempotencyKey))
-	return s.tryFileDelta(ctx, fileName, content, base, wire.Message{}.Bytes(5, file))
+	return s.tryFileDelta(ctx, fileName, content, base, wire.Message{}.Bytes(5, file), options)
 }
 
 // latestVersion returns its manifest as a base, or nil if no file has the name.

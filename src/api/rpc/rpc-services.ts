@@ -68,7 +68,7 @@ export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServic
   readonly retention?: RetentionDeps | undefined;
   readonly copies?: CopyCalls | undefined;
   readonly scrub?: ScrubDeps | undefined;
-  readonly delta?: Pick<AssembleDeps, 'files' | 'edits'> | undefined;
+  readonly delta?: Pick<AssembleDeps, 'files' | 'sessions' | 'edits'> | undefined;
   readonly namedFiles?: FileCallDeps | undefined;
   readonly numberedFiles?: NumberedFiles | undefined;
   readonly streams?: LiveStreams | undefined;

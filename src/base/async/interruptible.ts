@@ -4,12 +4,12 @@
 import { nextTurn } from '../clock.js';
 import { CairnError } from '../errors.js';
 
-export class Interruptible {
-  readonly #iterator: AsyncIterator<Uint8Array>;
+export class Interruptible<Piece = Uint8Array> {
+  readonly #iterator: AsyncIterator<Piece>;
   #wake: ((outcome: unknown) => void) | undefined;
   #interrupted: { readonly reason: unknown } | undefined;
 
-  constructor(source: AsyncIterable<Uint8Array>) {
+  constructor(source: AsyncIterable<Piece>) {
     this.#iterator = source[Symbol.asyncIterator]();
   }
 
@@ -20,7 +20,7 @@ export class Interruptible {
   }
 
   /** Resolves with undefined at the end of the source. */
-  next(): Promise<Uint8Array | undefined> {
+  next(): Promise<Piece | undefined> {
     if (this.#interrupted !== undefined) return Promise.reject(this.#interrupted.reason);
     return new Promise((resolve, reject) => {
       this.#wake = reject;

@@ -13,6 +13,8 @@ export const fileLimits = {
   uploadChunksListedCountMax: 1000,
   /** Blob uploads that each thread keeps open between their calls. */
   openUploadsCountMax: 1024,
+  /** Longest name by which a client identifies itself to an upload session. */
+  uploadSenderCharactersMax: 64,
   /** After a request to an upload session has stalled this long, another request may take over the session. */
   uploadStalledMilliseconds: 5000,
   /** An upload session that has received nothing for this long is idle, and reserves no quota for its missing bytes. */

@@ -11,22 +11,33 @@ import { transferLimits } from '../../base/limits/transfer.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { mib } from '../../base/units.js';
 import { sharedBytesOf } from '../../format/delta/plan-delta.js';
-import { type AssembleResponse_Result, DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
+import {
+  type AssembleResponse_Result,
+  DeltaService,
+  type ListChunksResponse,
+} from '../../gen/cairn/v1/delta_service_pb.js';
 import { verified } from '../../lib/blake3/verified.js';
 import { negotiate } from '../blobs/negotiate.js';
 import type { Failover } from '../blobs/resume-upload.js';
 import { getUploadOffset } from '../blobs/upload.js';
 import { transportOver } from '../grpc/connect-transport.js';
 import type { GrpcCalls } from '../grpc/grpc-connection.js';
-import { streamed } from '../transport/called.js';
-import type { ComparedBlob, DeltaCalls, DeltaUpload, PlannedUpload, StoredContent } from '../transport/delta-calls.js';
+import { called, streamed } from '../transport/called.js';
+import type {
+  ComparedBlob,
+  DeltaCalls,
+  DeltaUpload,
+  PlannedUpload,
+  SessionDelta,
+  StoredContent,
+} from '../transport/delta-calls.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
 import { changeCheck, digestOf } from './change-check.js';
 import type { DeltaServiceClient } from './compare-chunks.js';
 import { type DeltaDownload, downloadDelta } from './delta-download.js';
-import { piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
+import { assemble, piecesOf, planCopy, planUpload, resultOf, sendDelta } from './delta-upload.js';
 import { orFallBack } from './fall-back.js';
-import { type FilePlan, listStoredChunks, planFile, type StoredBase } from './plan-file.js';
+import { decodeChunking, type FilePlan, listStoredChunks, planFile, type StoredBase } from './plan-file.js';
 import { planFromStore, type StoreLookup } from './plan-from-store.js';
 import { looksUnrelated, type SampledUpload } from './sample-chunks.js';
 
@@ -114,20 +125,38 @@ export class DeltaClient implements DeltaCalls {
   }
 
   /**
-   * Like `uploadBlob`, but stores a file version and returns it, and leaves `looksUnrelated` to the caller. Throws
-   * `digest_mismatch` if the content changes, because a whole upload would then store the new content at the old size.
+   * Like `uploadBlob`, but stores a file version and returns it, and leaves `looksUnrelated` to the caller. For a delta that is
+   * worth resuming it stores nothing, and returns the sender of a session's part. Throws `digest_mismatch` if the content
+   * changes, because a whole upload would then store the new content at the old size.
    */
   async uploadFile(
     { name, size, contentType, failIfExists, knownVersion, equalBlob, mayResume }: DeltaFile,
     upload: DeltaUpload,
-  ): Promise<AssembleResponse_Result | undefined> {
+  ): Promise<AssembleResponse_Result | SessionDelta | undefined> {
     const { signal } = upload;
+    let described: Promise<ListChunksResponse | undefined> | undefined;
+    const describeServer = () => {
+      described ??= orFallBack(called(this.#service.listChunks({}, signal && { signal }), signal), signal);
+      return described;
+    };
     const planned = equalBlob
       ? withDigest(planCopy(equalBlob), equalBlob, signal)
-      : await this.#planFile(size, upload, mayResume);
+      : await this.#planFile(size, upload, mayResume, describeServer);
     if (planned === undefined) return undefined;
     const { plan, digest, digestField } = planned;
-    const check = changeCheck(size, planned, upload);
+    const checked = { ...upload, check: changeCheck(size, planned, upload) };
+    if (plan !== undefined && needsSession(plan, size) && (await describeServer())?.appendsToSessions) {
+      const isVerified = digestField === 'chunksDigest';
+      const verification = isVerified ? { chunksDigest: encodeDigest(digest) } : {};
+      return {
+        isVerified,
+        check: checked.check,
+        append: async ({ offset, ...part }, onReached) => {
+          const target = { session: { offset: BigInt(offset), ...part }, ...verification };
+          await assemble(this.calls, plan, target, { ...checked, onSent: undefined, onReached }, offset);
+        },
+      };
+    }
     const file = {
       name,
       failIfExists,
@@ -136,21 +165,28 @@ export class DeltaClient implements DeltaCalls {
       ...(contentType && { contentType }),
     };
     const target = { file, [digestField]: encodeDigest(digest) };
-    const stored = plan && (await orFallBack(sendDelta(this.calls, plan, target, { ...upload, check }), signal));
+    const stored = plan && (await orFallBack(sendDelta(this.calls, plan, target, checked), signal));
     if (stored !== undefined) return stored;
-    await check();
+    await checked.check();
     return undefined;
   }
 
   /** Looks in the whole store unless a base has half of the file. Throws only `canceled`. */
-  async #planFile(size: number, upload: DeltaUpload, mayResume: DeltaFile['mayResume']) {
+  async #planFile(
+    size: number,
+    upload: DeltaUpload,
+    mayResume: DeltaFile['mayResume'],
+    describeServer: () => Promise<ListChunksResponse | undefined>,
+  ) {
     const { bases, signal } = upload;
     const savedBy = (planned: FilePlan | undefined) => planned?.plan?.copiedBytes ?? 0;
     const fromBase = bases.length === 0 ? undefined : await orFallBack(this.#planFromBases(size, upload), signal);
     if (size < transferLimits.lookedUpFileBytesMin || 2 * savedBy(fromBase) >= size) return fromBase;
+    const server = await describeServer();
+    const chunking = server && decodeChunking(server.chunking);
+    if (chunking === undefined) return fromBase;
     const findMissing = (chunks: readonly Digest[]) => negotiate(this.calls.call, chunks, { asParts: true, signal });
-    const lookup = { service: this.#service, findMissing, mayResume };
-    const fromStore = await orFallBack(planFromStore(lookup, size, upload), signal);
+    const fromStore = await orFallBack(planFromStore({ chunking, findMissing, mayResume }, size, upload), signal);
     return savedBy(fromStore) > savedBy(fromBase) ? fromStore : (fromBase ?? fromStore);
   }
 
@@ -190,6 +226,11 @@ export class DeltaClient implements DeltaCalls {
     }
     return missing;
   }
+}
+
+/** Like any upload, a delta that sends little is one call. The chunks of one without a base may be those of an earlier session. */
+function needsSession({ base, copiedBytes }: PlannedUpload, size: number): boolean {
+  return base === undefined || size - copiedBytes > protocolLimits.smallFileBytesMax;
 }
 
 function isBase({ bases }: DeltaUpload, digest: Digest): boolean {

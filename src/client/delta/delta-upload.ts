@@ -33,6 +33,7 @@ const deltaMessageSpanBytesMax = 64 * mib;
 const seekBytesMin = mib / 4;
 
 type Header = MessageInitShape<typeof AssembleRequest_HeaderSchema>;
+type Target = Pick<Header, 'digest' | 'chunksDigest' | 'asPart' | 'sharedBytes' | 'file' | 'session' | 'copiesMin'>;
 type Request = MessageInitShape<typeof AssembleRequestSchema>;
 
 /** Returns undefined if no base shares enough with the content, or the content does not have that size. */
@@ -70,49 +71,24 @@ interface Resumption {
   getOffset(open: GrpcCalls['open']): Promise<number>;
 }
 
-/**
- * Calls Assemble, with the retries of a whole upload. `check` runs before the last message, so the server stores nothing if
- * it throws.
- */
+interface CheckedUpload extends DeltaUpload {
+  /** Runs before the last message, so the server stores no version if it throws. */
+  readonly check?: () => Promise<void>;
+  /** Called with the end of each message in the content. */
+  readonly onReached?: ((offset: number) => void) | undefined;
+}
+
+/** Calls Assemble, with the retries of a whole upload. */
 export function sendDelta(
   { call, failover }: Pick<GrpcCalls, 'call'> & { readonly failover: Failover },
-  { base, steps, copiedBytes }: PlannedUpload,
-  target: Pick<Header, 'digest' | 'chunksDigest' | 'asPart' | 'sharedBytes' | 'file'>,
-  upload: DeltaUpload & { readonly check?: () => Promise<void> },
+  plan: PlannedUpload,
+  target: Target,
+  upload: CheckedUpload,
   resumption?: Resumption,
 ): Promise<AssembleResponse_Result> {
-  const { copiesMin = 0, onSent, onReused, signal } = upload;
-  const size = steps.reduce((sum, { length }) => sum + length, 0);
-  const header = { ...target, ...(base && { base: encodeContent(base) }), copiesMin };
-  const send = async (open: GrpcCalls['open'], offset = resumption?.offset ?? 0) => {
-    const service = createClient(DeltaService, transportOver({ call, open }));
-    // A step is repeated whole. The server skips what it has.
-    const rest = steps.filter(({ start, length }) => start + length > offset);
-    const resumeOffset = BigInt(rest[0]?.start ?? size);
-    const read = stepsToRead(rest, upload);
-    const content = new PieceReader(readRuns(upload, read));
-    let checking: Promise<void> | undefined;
-    const beforeLast = () => {
-      checking = upload.check?.();
-      return checking;
-    };
-    try {
-      const requests = requestsOf({ ...header, ...(resumption && { resumeOffset }) }, rest, new Set(read), content, {
-        onSent,
-        beforeLast,
-      });
-      const result = await resultOf(streamed((options) => service.assemble(requests, options), signal));
-      onReused?.(copiedBytes);
-      return result;
-    } catch (error) {
-      // The server may stop waiting for a check that reads a large file. The next check is quick.
-      await checking;
-      throw toCairnError(error, signal);
-    } finally {
-      // The source may be stalled, so do not wait for it.
-      content.close().catch(() => {});
-    }
-  };
+  const { copiesMin = 0, signal } = upload;
+  const send = (open: GrpcCalls['open'], offset = resumption?.offset ?? 0) =>
+    assemble({ call, open }, plan, { ...target, copiesMin }, upload, resumption && offset);
   const getOffset = resumption?.getOffset ?? (async () => 0);
   const sendAll = () => resumeUpload(failover, { send, getOffset, hasSourceFailed: () => false, signal });
   return sendAll().catch((error: unknown) => {
@@ -120,6 +96,41 @@ export function sendDelta(
     if (failover.retryCount > 0 || !isBrokenConnection(toCairnError(error))) throw error;
     return sendAll();
   });
+}
+
+/** Makes one call of Assemble. With an `offset`, it leaves out the steps that end before it. */
+export async function assemble(
+  calls: Pick<GrpcCalls, 'call' | 'open'>,
+  { base, steps, copiedBytes }: PlannedUpload,
+  target: Target,
+  upload: CheckedUpload,
+  offset: number | undefined,
+): Promise<AssembleResponse_Result> {
+  const service = createClient(DeltaService, transportOver(calls));
+  // A step is repeated whole. The server skips what it has.
+  const rest = steps.filter(({ start, length }) => start + length > (offset ?? 0));
+  const resumption = offset === undefined ? {} : { resumeOffset: BigInt(rest[0]?.start ?? offset) };
+  const header = { ...target, ...(base && { base: encodeContent(base) }), ...resumption };
+  const read = stepsToRead(rest, upload);
+  const content = new PieceReader(readRuns(upload, read));
+  let checking: Promise<void> | undefined;
+  const beforeLast = () => {
+    checking = upload.check?.();
+    return checking;
+  };
+  try {
+    const requests = requestsOf(header, rest, new Set(read), content, { ...upload, beforeLast });
+    const result = await resultOf(streamed((options) => service.assemble(requests, options), upload.signal));
+    upload.onReused?.(copiedBytes);
+    return result;
+  } catch (error) {
+    // The server may stop waiting for a check that reads a large file. The next check is quick.
+    await checking;
+    throw toCairnError(error, upload.signal);
+  } finally {
+    // The source may be stalled, so do not wait for it.
+    content.close().catch(() => {});
+  }
 }
 
 /** Reads a stream of keepalives that ends with a result. */
@@ -144,7 +155,11 @@ async function* requestsOf(
   all: readonly Step[],
   isRead: ReadonlySet<Step>,
   content: PieceReader,
-  { onSent, beforeLast }: Pick<DeltaUpload, 'onSent'> & { beforeLast(): Promise<void> | undefined },
+  {
+    onSent,
+    onReached,
+    beforeLast,
+  }: Pick<CheckedUpload, 'onSent' | 'onReached'> & { beforeLast(): Promise<void> | undefined },
 ): AsyncGenerator<Request> {
   yield { header };
   for (const steps of inMessages(all)) {
@@ -158,6 +173,7 @@ async function* requestsOf(
     if (steps.at(-1) === all.at(-1)) await beforeLast();
     yield { steps: steps.map(encodeStep), data };
     onSent?.(data.length);
+    onReached?.(steps.at(-1)!.start + steps.at(-1)!.length);
   }
 }
 
@@ -183,7 +199,8 @@ function encodeStep({ length, baseStart, reusesChunks, chunks = [] }: Step) {
   return {
     length: BigInt(length),
     reusesChunks: reusesChunks ?? false,
-    chunks: chunks.map(encodeDigest),
+    chunks: chunks.map(({ digest }) => encodeDigest(digest)),
+    chunkSha256s: concatBytes(chunks.map(({ sha256 }) => sha256)),
     ...(baseStart !== undefined && { baseStart: BigInt(baseStart) }),
   };
 }

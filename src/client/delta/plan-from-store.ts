@@ -1,16 +1,16 @@
 // Plans the upload of a file that has no base, from the chunks that the server has stored for any other content. A sample
 // comes first, so that unrelated content costs two small calls and no pass over the file.
 
-import { type BlobHash, type Digest, digestKey, toDigest } from '../../base/digest.js';
+import { hash as hashOf } from 'node:crypto';
+import { type Digest, digestKey, hashesEqual, toDigest } from '../../base/digest.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import { mib } from '../../base/units.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
 import type { Chunking } from '../../format/chunk/chunking.js';
 import { isWorthADelta, type Step } from '../../format/delta/plan-delta.js';
-import { called } from '../transport/called.js';
 import type { DeltaUpload } from '../transport/delta-calls.js';
-import type { DeltaServiceClient } from './compare-chunks.js';
 import { readRuns } from './delta-upload.js';
-import { decodeChunking, type FilePlan, firstPass, hashChunks } from './plan-file.js';
+import { type FilePlan, firstPass, hashChunks } from './plan-file.js';
 
 /** A sample has the square root of the content's size in these units as its number of windows, but at least two. */
 const sampleUnitBytes = 8 * mib;
@@ -20,35 +20,39 @@ const sampleMatchesCountMin = 2;
 const storedStepBytesMax = 64 * mib;
 
 export interface StoreLookup {
-  readonly service: DeltaServiceClient;
+  /** How the server cuts a file. */
+  readonly chunking: Chunking;
   findMissing(chunks: readonly Digest[]): Promise<readonly Digest[]>;
-  /** Whether an interrupted upload may have stored the chunks. The client then resumes that, and plans nothing. */
+  /** Whether an interrupted upload of all bytes may have stored the chunks. The client then resumes that, and plans nothing. */
   mayResume(): Promise<boolean>;
 }
 
-/** Returns undefined if it has read only a sample. Throws if the server is too old, or refuses the caller. */
+/** Returns undefined if it has read only a sample. Throws if the server refuses the caller. */
 export async function planFromStore(
-  { service, findMissing, mayResume }: StoreLookup,
+  { chunking, findMissing, mayResume }: StoreLookup,
   size: number,
   upload: DeltaUpload,
 ): Promise<FilePlan | undefined> {
   const { signal } = upload;
-  const chunking = decodeChunking((await called(service.listChunks({}, signal && { signal }), signal)).chunking);
-  if (chunking === undefined) return undefined;
-  const chunks: Digest[] = [];
-  const add = (chunk: Uint8Array, hash: BlobHash) => chunks.push(toDigest(hash, chunk.length));
-  const findStored = async () => {
-    const missing = new Set((await findMissing(chunks)).map(digestKey));
-    return new Set(chunks.map(digestKey).filter((key) => !missing.has(key)));
+  const findStored = async (digests: readonly Digest[]) => {
+    const missing = new Set((await findMissing(digests)).map(digestKey));
+    return new Set(digests.map(digestKey).filter((key) => !missing.has(key)));
   };
+  const sample: Digest[] = [];
   for (const window of sampleWindows(size, chunking)) {
-    await hashChunks({ open: () => readRuns(upload, [window]), signal }, chunking, add);
+    const open = () => readRuns(upload, [window]);
+    await hashChunks({ open, signal }, chunking, (chunk, hash) => sample.push(toDigest(hash, chunk.length)));
   }
-  if ((await findStored()).size < sampleMatchesCountMin || (await mayResume())) return undefined;
-  chunks.length = 0;
-  const unplanned = await firstPass(upload, chunking, add);
+  if ((await findStored(sample)).size < sampleMatchesCountMin || (await mayResume())) return undefined;
+  const chunks: Chunk[] = [];
+  const unplanned = await firstPass(upload, chunking, (chunk, hash) => {
+    const last = chunks.at(-1);
+    // Empty space is a run of equal chunks, and SHA-256 is the slowest step.
+    if (last !== undefined && hashesEqual(last.digest.hash, hash)) chunks.push(last);
+    else chunks.push({ digest: toDigest(hash, chunk.length), sha256: hashOf('sha256', chunk, 'buffer') });
+  });
   if (unplanned.digest.size !== size) return unplanned;
-  const steps = stepsOf(chunks, await findStored());
+  const steps = stepsOf(chunks, await findStored(chunks.map(({ digest }) => digest)));
   const copiedBytes = steps.reduce((sum, step) => sum + (step.chunks ? step.length : 0), 0);
   return isWorthADelta(copiedBytes, size) ? { ...unplanned, plan: { base: undefined, steps, copiedBytes } } : unplanned;
 }
@@ -65,13 +69,14 @@ function sampleWindows(size: number, chunking: Chunking): Pick<Step, 'start' | '
   }));
 }
 
-function stepsOf(chunks: readonly Digest[], storedKeys: ReadonlySet<string>): Step[] {
-  const steps: { start: number; length: number; baseStart: undefined; chunks?: Digest[] }[] = [];
+function stepsOf(chunks: readonly Chunk[], storedKeys: ReadonlySet<string>): Step[] {
+  const steps: { start: number; length: number; baseStart: undefined; chunks?: Chunk[] }[] = [];
   let end = 0;
   for (const chunk of chunks) {
     const [start, last] = [end, steps.at(-1)];
-    end += chunk.size;
-    if (!storedKeys.has(digestKey(chunk))) {
+    const { size } = chunk.digest;
+    end += size;
+    if (!storedKeys.has(digestKey(chunk.digest))) {
       for (let at = start; at < end; at += transferLimits.deltaStepBytesMax) {
         steps.push({ start: at, length: Math.min(end - at, transferLimits.deltaStepBytesMax), baseStart: undefined });
       }
@@ -81,8 +86,8 @@ function stepsOf(chunks: readonly Digest[], storedKeys: ReadonlySet<string>): St
       last.chunks.length < transferLimits.deltaStepsCountMax
     ) {
       last.chunks.push(chunk);
-      last.length += chunk.size;
-    } else steps.push({ start, length: chunk.size, baseStart: undefined, chunks: [chunk] });
+      last.length += size;
+    } else steps.push({ start, length: size, baseStart: undefined, chunks: [chunk] });
   }
   return steps;
 }

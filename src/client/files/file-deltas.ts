@@ -18,7 +18,7 @@ import type { DeltaClient } from '../delta/delta-client.js';
 import { orFallBack } from '../delta/fall-back.js';
 import type { ClientTransport } from '../node-transport.js';
 import type { ConnectOptions, Traffic } from '../transport/connect-options.js';
-import { baseArgument, type StoredContent } from '../transport/delta-calls.js';
+import { baseArgument, type SessionDelta, type StoredContent } from '../transport/delta-calls.js';
 import type { BasicFileClient, UploadFileOptions } from './basic-file-client.js';
 import type { StoredChunk, UploadedFile } from './file-shapes.js';
 import { type FileCalls, filePath, query } from './http-call.js';
@@ -73,52 +73,57 @@ export class FileDeltas {
     return this.#transport;
   }
 
-  /** Returns undefined if the caller must upload the whole content. For `mayResume`, see `StoreLookup`. */
-  upload(
+  /** See `DeltaClient.uploadFile`. Returns undefined if the caller must upload the whole content. */
+  async upload(
     name: string,
     { size, read, readOriginal = read, isInMemory, mayHaveChanged }: DeltaSource,
-    { like, contentType, ifExists, copiesMin, onReused, onProgress, signal: callerSignal }: UploadFileOptions,
+    {
+      like,
+      contentType,
+      ifExists,
+      copiesMin,
+      onReused,
+      onProgress,
+      signal,
+    }: UploadFileOptions & { readonly signal: AbortSignal },
     mayResume: () => Promise<boolean>,
-  ): Promise<UploadedFile | undefined> {
+  ): Promise<UploadedFile | SessionDelta | undefined> {
     const given = like === undefined ? [] : [baseArgument(like)];
-    return this.deps.calls.pending.run(callerSignal, async (signal) => {
-      const open = () => sourceArgument(read(0), 'content');
-      const openRange = (start: number, end: number) => sourceArgument(read(start, end), 'content');
-      const reopenIfChanged = async () =>
-        (await mayHaveChanged()) ? sourceArgument(readOriginal(0), 'content') : undefined;
-      const isHashed = size <= hashedFileBytesMax || (isInMemory && read(0) instanceof Uint8Array);
-      const failIfExists = ifExists === 'fail';
-      const findBases = async () => {
-        const latest = await orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal);
-        const bases =
-          latest === undefined ? given : [latest.base, ...given.filter((base) => !isSame(base, latest.base))];
-        const isUseless =
-          bases.length === 0 ||
-          (failIfExists && latest !== undefined) ||
-          (await (await this.client()).looksUnrelated(size, { bases, open, openRange, signal }));
-        return { latest, bases: isUseless ? [] : bases };
-      };
-      const findEqual = () => orFallBack(this.#findEqualBlob(size, open, signal), signal);
-      const [{ latest, bases }, found] = await Promise.all([findBases(), isHashed ? findEqual() : undefined]);
-      if (failIfExists && latest !== undefined) return undefined;
-      const equalBlob = !isHashed && bases.length === 0 && this.#isWorthHashing(size) ? await findEqual() : found;
-      if (bases.length === 0 && equalBlob === undefined && size < transferLimits.lookedUpFileBytesMin) return undefined;
-      let sentBytes = 0;
-      const onSent = (bytes: number) => {
-        sentBytes += bytes;
-        // A retry sends its bytes again.
-        if (bytes > 0 && sentBytes < size) onProgress?.(sentBytes);
-      };
-      const stored = await (await this.client()).uploadFile(
-        { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob, mayResume },
-        { bases, open, openRange, reopenIfChanged, copiesMin, onReused, onSent, signal },
-      );
-      if (stored === undefined) return undefined;
-      return this.#describe(stored.fileId, Number(stored.version), signal).catch((error: unknown) => {
-        // The file is stored, although the caller may not read it, or a keep rule has already removed this version.
-        if (!['not_found', 'permission_denied'].includes(errorCode(error))) throw error;
-        return describeResult(name, size, stored);
-      });
+    const open = () => sourceArgument(read(0), 'content');
+    const openRange = (start: number, end: number) => sourceArgument(read(start, end), 'content');
+    const reopenIfChanged = async () =>
+      (await mayHaveChanged()) ? sourceArgument(readOriginal(0), 'content') : undefined;
+    const isHashed = size <= hashedFileBytesMax || (isInMemory && read(0) instanceof Uint8Array);
+    const failIfExists = ifExists === 'fail';
+    const findBases = async () => {
+      const latest = await orFallBack(unlessCanceled(this.#latest(name, signal), signal), signal);
+      const bases = latest === undefined ? given : [latest.base, ...given.filter((base) => !isSame(base, latest.base))];
+      const isUseless =
+        bases.length === 0 ||
+        (failIfExists && latest !== undefined) ||
+        (await (await this.client()).looksUnrelated(size, { bases, open, openRange, signal }));
+      return { latest, bases: isUseless ? [] : bases };
+    };
+    const findEqual = () => orFallBack(this.#findEqualBlob(size, open, signal), signal);
+    const [{ latest, bases }, found] = await Promise.all([findBases(), isHashed ? findEqual() : undefined]);
+    if (failIfExists && latest !== undefined) return undefined;
+    const equalBlob = !isHashed && bases.length === 0 && this.#isWorthHashing(size) ? await findEqual() : found;
+    if (bases.length === 0 && equalBlob === undefined && size < transferLimits.lookedUpFileBytesMin) return undefined;
+    let sentBytes = 0;
+    const onSent = (bytes: number) => {
+      sentBytes += bytes;
+      // A retry sends its bytes again.
+      if (bytes > 0 && sentBytes < size) onProgress?.(sentBytes);
+    };
+    const stored = await (await this.client()).uploadFile(
+      { name, size, contentType, failIfExists, knownVersion: latest?.version ?? 0, equalBlob, mayResume },
+      { bases, open, openRange, reopenIfChanged, copiesMin, onReused, onSent, signal },
+    );
+    if (stored === undefined || 'append' in stored) return stored;
+    return this.#describe(stored.fileId, Number(stored.version), signal).catch((error: unknown) => {
+      // The file is stored, although the caller may not read it, or a keep rule has already removed this version.
+      if (!['not_found', 'permission_denied'].includes(errorCode(error))) throw error;
+      return describeResult(name, size, stored);
     });
   }
 

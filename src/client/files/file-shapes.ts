@@ -91,6 +91,8 @@ export interface SessionState {
   readonly copies?: number | null;
   /** The session with whose bytes this one began. Undefined from servers before 0.7.0, which cannot copy sessions. */
   readonly copied_from?: string | null;
+  /** A delta has named stored chunks. Undefined from servers before 0.11.0. */
+  readonly names_chunks?: boolean;
 }
 
 export interface ReceivedChunk {

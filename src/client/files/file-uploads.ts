@@ -1,4 +1,4 @@
-// The uploads of the file client for Node. The size selects the route: one request, or else a delta or a session.
+// The uploads of the file client for Node. The size selects the route: one request, or else a session. A delta is either too.
 
 import { throwIfCanceled, unlessCanceled } from '../../base/async/interruptible.js';
 import { errorCode } from '../../base/errors.js';
@@ -13,6 +13,7 @@ import { pathArgument } from '../local/path-argument.js';
 import { withSpooled } from '../local/spool.js';
 import { watchAttributes } from '../local/watch-attributes.js';
 import type { PendingCalls } from '../pending-calls.js';
+import type { SessionDelta } from '../transport/delta-calls.js';
 import type { BasicFileClient, SessionOptions, UploadFileOptions } from './basic-file-client.js';
 import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
 import { type DeltaSource, type FileDeltas, hashedFileBytesMax } from './file-deltas.js';
@@ -45,6 +46,8 @@ interface Rereadable extends DeltaSource, Pick<ResumableUpload, 'takesOver'> {
   /** Set if `read` is the caller's, which may fetch the content. The upload then does not read it again to verify. */
   readonly isCostly?: boolean;
 }
+
+type RunningOptions = UploadFileOptions & { readonly signal: AbortSignal };
 
 /** `FileClient` documents the public methods, and checks the name and the options. */
 export class FileUploads {
@@ -120,18 +123,23 @@ export class FileUploads {
   async #deltaOrSession(
     name: string,
     source: Rereadable,
-    options: UploadFileOptions,
+    given: RunningOptions,
     own: OwnSession,
   ): Promise<UploadedFile> {
     const { files, usesGzip } = this.deps;
+    const options = { ...given, onProgress: given.onProgress && neverDecreasing(given.onProgress) };
     const { size, read, isInMemory = false } = source;
     // Started early, so that looking for an earlier version adds no round trip to a first upload.
     const listed = [this.#listSessions(name)];
     listed[0]!.catch(() => {});
     const mayResume = async () =>
-      (await listed[0]!).some((one) => one.fileName === name && one.fileSize === size && one.uploadedSize > 0);
-    const stored = size >= deltaFileBytesMin ? await this.#uploadDelta(name, source, options, mayResume) : undefined;
-    if (stored !== undefined) return stored;
+      (await listed[0]!).some(
+        (one) => one.fileName === name && one.fileSize === size && one.uploadedSize > 0 && !one.namesChunks,
+      );
+    const tried = size >= deltaFileBytesMin ? await this.#uploadDelta(name, source, options, mayResume) : undefined;
+    if (tried !== undefined && !('append' in tried)) return tried;
+    // If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
+    const deltas = tried === undefined ? [] : [tried];
     return resumeOrStart({
       name,
       size,
@@ -147,6 +155,7 @@ export class FileUploads {
         await own(async () => session);
         if (!source.isCostly) session.verifyAgainst(source.readOriginal ?? read, source.mayHaveChanged);
         if (!isInMemory || session.uploadedSize > 0) options.onProgress?.(session.uploadedSize);
+        for (const delta of deltas.splice(0)) await session.uploadDelta(delta, options);
         // Gzip needs each part in memory.
         if (usesGzip) return files.resume(session, read(session.uploadedSize), options);
         await session.uploadRest(read, options);
@@ -173,17 +182,26 @@ export class FileUploads {
   async #uploadDelta(
     name: string,
     source: Rereadable,
-    options: UploadFileOptions,
+    options: RunningOptions,
     mayResume: () => Promise<boolean>,
-  ): Promise<UploadedFile | undefined> {
+  ): Promise<UploadedFile | SessionDelta | undefined> {
     // A delta carries no other condition than `fail`.
     if (options.ifMatch !== undefined || !['version', 'fail'].includes(options.ifExists ?? 'version')) return undefined;
     const stored = await this.deps.deltas?.upload(name, source, options, mayResume);
-    if (stored === undefined) return undefined;
+    if (stored === undefined || 'append' in stored) return stored;
     this.deps.onChange(stored.file_id);
     options.onProgress?.(source.size);
     return stored;
   }
+}
+
+/** A delta reports bytes before they are durable, and the attempt after a failure begins at those that are. */
+function neverDecreasing(onProgress: (bytes: number) => void): (bytes: number) => void {
+  let reported = 0;
+  return (bytes) => {
+    reported = Math.max(reported, bytes);
+    onProgress(reported);
+  };
 }
 
 function inMemory(bytes: Uint8Array): Rereadable {

@@ -9,6 +9,8 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { mib } from '../../base/units.js';
 import { type ContentInput, piecesArgument } from '../content-argument.js';
+import type { SessionDelta } from '../transport/delta-calls.js';
+import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 import type { UploadFileOptions } from './basic-file-client.js';
 import type { SessionState, UploadedFile } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
@@ -18,6 +20,8 @@ import { type CompleteOptions, octets, type PutCall, UploadSession, type UploadS
 /** For rereadable content, parts double up to this size (proxies limit it too) while each is faster than this. */
 const filePartBytesMax = 256 * mib;
 const filePartMilliseconds = 4000;
+/** A delta that breaks this often without progress, while the session responds, probably meets a proxy that refuses it. */
+const deltaBreaksCountMax = 3;
 
 /** Returns the content from offset `start` onwards. If there is an `end`, the bytes from there on are not needed. */
 export type ReadFrom = (start: number, end?: number) => ContentInput;
@@ -29,6 +33,7 @@ export interface ResumableSessionDeps extends UploadSessionDeps {
 
 export class ResumableSession extends UploadSession {
   readonly #calls: HttpCaller;
+  readonly #sender: string;
   readonly #clock: ResumableSessionDeps['clock'];
   #expected: { readonly read: ReadFrom; mayHaveChanged(): Promise<boolean> } | undefined;
   /** The server is known to have received this many bytes as they were read. */
@@ -37,7 +42,58 @@ export class ResumableSession extends UploadSession {
   constructor(deps: ResumableSessionDeps, state: SessionState) {
     super(deps, state);
     this.#calls = deps.calls;
+    this.#sender = deps.sender;
     this.#clock = deps.clock;
+  }
+
+  /** Whether a delta has named stored chunks. An upload that resumes such a session looks up its chunks again. */
+  get namesChunks(): boolean {
+    return this.state.names_chunks ?? false;
+  }
+
+  /**
+   * Internal. Sends the remaining bytes as a delta, and continues it after a broken connection. If the delta fails for good, the
+   * session keeps what has arrived, and the caller must upload the rest.
+   */
+  async uploadDelta(
+    delta: SessionDelta,
+    { onProgress, signal }: Pick<UploadFileOptions, 'onProgress' | 'signal'>,
+  ): Promise<void> {
+    const { uploadId, fileSize } = this;
+    const onReached = (offset: number) => offset < fileSize && onProgress?.(offset);
+    // The failures since the last progress, and the broken connections among them.
+    let [stalls, breaks] = [0, 0];
+    while (
+      this.uploadedSize < fileSize &&
+      stalls <= clientLimits.fileStalledAttemptsCountMax &&
+      breaks < deltaBreaksCountMax
+    ) {
+      const { uploaded_size: offset, sender: after } = this.state;
+      // No checksum confirms the bytes of a delta one by one.
+      this.#confirmedBytes = 0;
+      try {
+        await delta.append({ uploadId, offset, sender: this.#sender, ...(after && { after }) }, onReached);
+        this.markFull();
+        if (delta.isVerified) this.#expected = undefined;
+      } catch (error) {
+        throwIfCanceled(signal);
+        const failure = toCairnError(error);
+        const mayRetry = isBrokenConnection(failure) || failure.code === 'conflict';
+        // The server may still be saving what has arrived.
+        if (mayRetry) await this.#calls.pause(stalls, signal);
+        else await delta.check().catch((change: unknown) => this.#abortFor(change));
+        await this.catchUp(failure, { start: 0, end: fileSize }, signal);
+        if (!mayRetry) return;
+        [stalls, breaks] =
+          this.uploadedSize > offset ? [0, 0] : [stalls + 1, breaks + Number(isBrokenConnection(failure))];
+      }
+    }
+    onProgress?.(this.uploadedSize);
+  }
+
+  async #abortFor(error: unknown): Promise<never> {
+    await this.abort().catch(() => {});
+    throw error;
   }
 
   /**
@@ -119,8 +175,8 @@ export class ResumableSession extends UploadSession {
     const expected = this.#expected;
     const isInDoubt = expected && (this.#confirmedBytes < this.fileSize || (await expected.mayHaveChanged()));
     if (isInDoubt && (await this.#differsFrom(expected.read(0), signal))) {
-      await this.abort().catch(() => {});
-      throw new CairnError('digest_mismatch', 'the content changed during the upload, or was damaged on its way');
+      const message = 'the content changed during the upload, or was damaged on its way';
+      await this.#abortFor(new CairnError('digest_mismatch', message));
     }
     return super.complete(signal, options);
   }

@@ -5,6 +5,7 @@
 import { type Clock, parseTime, systemClock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import type { ByteRange } from '../../base/range.js';
 import { kib, mib } from '../../base/units.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
@@ -184,11 +185,7 @@ export class UploadSession {
           continue;
         }
         if (!(error instanceof CairnError) || !(isBrokenConnection(error) || error.code === 'conflict')) throw error;
-        const { sender } = this.#state;
-        await this.refresh(signal);
-        if (!this.#isOnlySender(sender, at) || this.uploadedSize < end - size || this.uploadedSize > end) {
-          throw new CairnError('conflict', 'another sender has changed the upload', { cause: error });
-        }
+        await this.catchUp(error, { start: end - size, end }, signal);
         stalls = this.uploadedSize > at ? 0 : stalls + 1;
         if (stalls > clientLimits.fileStalledAttemptsCountMax) throw error;
         // A proxy may close the connection before its 413 is read, and a page cannot see one that lacks CORS headers.
@@ -199,6 +196,20 @@ export class UploadSession {
     }
     const milliseconds = Math.max(1, clock.monotonic() - begun);
     this.#pacedBytes = Math.max(pacedPartBytesMin, (size * progressMilliseconds) / milliseconds);
+  }
+
+  /** Fetches the state after the failure of a part. Throws `conflict` if another sender has written, or the offset is outside the part. */
+  protected async catchUp(cause: unknown, { start, end }: ByteRange, signal: AbortSignal | undefined): Promise<void> {
+    const { sender, uploaded_size: at } = this.#state;
+    await this.refresh(signal);
+    if (!this.#isOnlySender(sender, at) || this.uploadedSize < start || this.uploadedSize > end) {
+      throw new CairnError('conflict', 'another sender has changed the upload', { cause });
+    }
+  }
+
+  /** Call when the server has acknowledged the last byte on another route. */
+  protected markFull(): void {
+    this.#state = { ...this.#state, uploaded_size: this.fileSize, sender: this.#deps.sender };
   }
 
   /** True if no other sender has written since the upload was at offset `at` with last sender `before`. */

@@ -48,6 +48,19 @@ export interface ComparedBlob {
   readonly plan: PlannedUpload | undefined;
 }
 
+/** The delta of a file, as the sender of an upload session's remaining bytes. */
+export interface SessionDelta {
+  /** Whether the server checks all chunks of the session when `append` succeeds. */
+  readonly isVerified: boolean;
+  /** Makes one attempt. `onReached` gets the offset in the file up to which it has sent or named the bytes. */
+  append(
+    part: { readonly uploadId: string; readonly offset: number; readonly sender: string; readonly after?: string },
+    onReached: ((offset: number) => void) | undefined,
+  ): Promise<void>;
+  /** Throws `digest_mismatch` if the content has changed since the delta was planned. */
+  check(): Promise<void>;
+}
+
 export interface DeltaCalls {
   /** Hashes content while it compares it with its bases. Throws only `canceled`, and the errors of the content. */
   compareBlob(size: number, upload: DeltaUpload): Promise<ComparedBlob>;

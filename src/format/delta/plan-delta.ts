@@ -1,10 +1,10 @@
 // Plans how to build a target from a base, given only their chunk lists. Uploads and downloads use the same plan: the
 // receiver copies what its base has, and the rest is transferred. A plan always stays within the limits of Assemble.
 
-import type { Digest } from '../../base/digest.js';
 import { transferLimits } from '../../base/limits/transfer.js';
 import type { ByteRange } from '../../base/range.js';
 import { mib } from '../../base/units.js';
+import type { Chunk } from '../chunk/chunk.js';
 import type { ChunkList } from './chunk-list.js';
 
 /** Stored chunks are merged into steps of up to this size. Each step costs the server a walk of the manifest. */
@@ -24,7 +24,7 @@ export interface Step {
   /** The bytes are whole stored chunks of the base. */
   readonly reusesChunks?: true;
   /** For an upload without a base: the stored chunks that have the bytes. */
-  readonly chunks?: readonly Digest[];
+  readonly chunks?: readonly Chunk[];
 }
 
 /** Consecutive chunks of the target. */

@@ -27,6 +27,8 @@ export interface ChunkSink {
   spill(bytes: Uint8Array): Promise<void>;
   /** Ends that chunk, and resolves when it is durable. */
   endSpill(sha256: Uint8Array): Promise<void>;
+  /** Takes chunks that are stored already. Throws `conflict` if one is missing, or known to be damaged. */
+  reuse(chunks: readonly Chunk[]): Promise<void>;
   /** The last call, also after a failure. Chunks that no version or session references are left to GC. */
   close(): Promise<void>;
 }
@@ -62,7 +64,6 @@ export abstract class StoringSink implements ChunkSink {
     await this.builder.add({ digest: await spill.finish(), sha256 });
   }
 
-  /** Takes chunks that are stored already. Throws `conflict` if one is missing, or known to be damaged. */
   async reuse(chunks: readonly Chunk[]): Promise<void> {
     for (const chunk of chunks) await this.builder.add(chunk);
     const hashes = chunks.map(({ digest }) => digest.hash);

@@ -9,6 +9,7 @@ import { mib } from '../../base/units.js';
 import { type Chunk, digestChunk } from '../../format/chunk/chunk.js';
 import { type Chunking, createCutter } from '../../format/chunk/chunking.js';
 import { StreamCutter } from '../../format/chunk/cutter.js';
+import { sumOf } from '../../format/chunk/manifest-node.js';
 import { ChunkBuffer } from './chunk-buffer.js';
 import type { ChunkBatch, ChunkSink } from './chunk-sink.js';
 
@@ -26,6 +27,13 @@ export interface ChunkWriterDeps {
   readonly wholeHash?: Hash | undefined;
 }
 
+/** The next bytes of a file, or at least one stored chunk that has them. */
+export type FilePiece = Uint8Array | readonly Chunk[];
+
+export function sizeOfPiece(piece: FilePiece): number {
+  return piece instanceof Uint8Array ? piece.length : sumOf(piece, ({ digest }) => digest.size);
+}
+
 /** The bytes after the last complete chunk. */
 export interface Tail {
   readonly size: number;
@@ -37,7 +45,8 @@ export interface Tail {
 /** Calls must not overlap, and the last one must be `close`. After a failure, only `close` may be called. */
 export class ChunkWriter {
   readonly #sink: ChunkSink;
-  readonly #cutter: StreamCutter;
+  readonly #chunking: Chunking;
+  #cutter: StreamCutter;
   readonly #budget: ByteBudget;
   readonly #wholeHash: Hash | undefined;
   #isFirstChunk = true;
@@ -52,6 +61,7 @@ export class ChunkWriter {
   constructor({ sink, chunking, budget, wholeHash, expectedBytes = Infinity }: ChunkWriterDeps) {
     this.#wholeHash = wholeHash;
     this.#sink = sink;
+    this.#chunking = chunking;
     this.#cutter = new StreamCutter(createCutter(chunking));
     this.#filling = new ChunkBuffer(budget, expectedBytes);
     this.#budget = budget;
@@ -67,6 +77,15 @@ export class ChunkWriter {
       const { batch } = this.#filling;
       if (batch.bytes.length >= batchBytes || batch.chunks.length >= batchChunksCount) await this.#startWrite();
     }
+  }
+
+  /** Like `take`. Stored chunks end the open chunk, and go to the sink as they are, so `wholeHash` does not get them. */
+  async add(piece: FilePiece): Promise<void> {
+    if (piece instanceof Uint8Array) return this.take(piece);
+    if ((await this.finish()).chunks.length > 0) await this.#startWrite();
+    await this.#writing;
+    this.#cutter = new StreamCutter(createCutter(this.#chunking));
+    await this.#sink.reuse(piece);
   }
 
   /** Resolves when no call of the sink is in flight. */

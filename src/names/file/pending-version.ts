@@ -2,19 +2,17 @@
 // in the name's quotas.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import { type Digest, toDigest } from '../../base/digest.js';
+import type { Digest } from '../../base/digest.js';
 import { type QuotaReservation, rowCost, type WriteRules } from '../../base/names/namespace.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
-import { checkExpected } from '../../base/store/expected-blob.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
-import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
-import { sumOf } from '../../format/chunk/manifest-node.js';
-import { ManifestReader } from '../../format/chunk/manifest-reader.js';
-import { createHasher } from '../../lib/blake3/hasher.js';
+import { ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { Referrer } from '../../store/gc/root.js';
 import { type ChunkBatch, type ChunkSink, StoringSink } from './chunk-sink.js';
 import { type ChunkSpill, StoreSpill } from './chunk-spill.js';
+import { sizeOfPiece } from './chunk-writer.js';
+import { checkChunksDigest } from './chunks-digest.js';
 import type { FileCatalog } from './file-catalog.js';
 import type { FileInfo, StoredFile } from './file-info.js';
 import { builderReferrer } from './file-roots.js';
@@ -34,13 +32,13 @@ export interface UploadOptions extends VersionOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface VersionSink extends ChunkSink, Pick<StoringSink, 'reuse'> {
+export interface VersionSink extends ChunkSink {
   /**
    * Throws if maintenance, a precondition or a quota refuses a version of this size now. The first write includes this check.
    * Returns whether the name has a quota.
    */
   check(bytes: number): Promise<boolean>;
-  /** Stores the last chunks and the manifest, and then adds the version. For `chunksDigest`, see `uploadChanges`. */
+  /** Stores the last chunks and the manifest, and then adds the version. For `chunksDigest`, see `checkChunksDigest`. */
   commit(last: ChunkBatch, chunksDigest?: Digest): Promise<StoredFile>;
 }
 
@@ -111,15 +109,15 @@ export class PendingVersion extends StoringSink implements VersionSink {
   }
 
   override async reuse(chunks: readonly Chunk[]): Promise<void> {
-    const length = sumOf(chunks, ({ digest }) => digest.size);
-    await this.#admit({ length });
+    await this.#admit({ length: sizeOfPiece(chunks) });
     await super.reuse(chunks);
   }
 
   async commit(last: ChunkBatch, chunksDigest?: Digest): Promise<StoredFile> {
     await this.#admit(last.bytes);
     const manifest = await this.finish(last);
-    if (chunksDigest) checkExpected(chunksDigest, await chunksDigestOf(this.store, manifest, this.options.signal));
+    if (chunksDigest)
+      await checkChunksDigest(this.store, { stored: [manifest], open: [] }, chunksDigest, this.options.signal);
     // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
     const chunks = await firstChunksOfNew(this.store, manifest, this.builder);
     throwIfCanceled(this.options.signal);
@@ -154,18 +152,4 @@ export class PendingVersion extends StoringSink implements VersionSink {
     if (this.#retriedBytes !== undefined) return (await catalog.findRetried(added)) ?? catalog.add(added);
     return this.#reservation?.commit(() => catalog.addCharged(added)) ?? catalog.add(added);
   }
-}
-
-async function chunksDigestOf(store: BlobStore, manifest: Manifest, signal: AbortSignal | undefined): Promise<Digest> {
-  const hasher = createHasher();
-  try {
-    for await (const { digest } of new ManifestReader(store, manifest).chunksFrom(0)) {
-      throwIfCanceled(signal);
-      hasher.update(digest.hash);
-    }
-  } catch (error) {
-    hasher.discard();
-    throw error;
-  }
-  return toDigest(hasher.digest().hash, manifest.bytes);
 }

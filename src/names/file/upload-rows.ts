@@ -52,6 +52,8 @@ export interface UploadRow {
   readonly yieldsQuota?: true | undefined;
   /** The disk had no space for the file when the session began. It may still fit, if it shares chunks. */
   readonly exceedsDisk?: true | undefined;
+  /** The callers that have named stored chunks, whose SHA-256 hashes the server has not all checked. See `withClaimant`. */
+  readonly claimedBy?: readonly string[] | undefined;
   /** The encoded writer that created the session. */
   readonly by?: unknown;
   readonly chunking: Chunking;
@@ -91,9 +93,20 @@ export interface DoneRow {
 export type UploadInfo = Required<
   Omit<
     UploadRow,
-    'by' | 'chunking' | 'tail' | 'copy' | 'expectedSha256' | 'idempotencyKey' | 'yieldsQuota' | 'exceedsDisk'
+    | 'by'
+    | 'chunking'
+    | 'tail'
+    | 'copy'
+    | 'expectedSha256'
+    | 'idempotencyKey'
+    | 'yieldsQuota'
+    | 'exceedsDisk'
+    | 'claimedBy'
   >
->;
+> & {
+  /** A part has named stored chunks of any content. */
+  readonly namesChunks: boolean;
+};
 
 export const uploadIdCharacters = 34;
 

@@ -207,7 +207,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: deps.retentionCalls,
     scrub: withChunkedBlobs(deps),
-    delta: { files, edits: deps.retention.savings?.edits },
+    delta: { files, sessions: deps.files.sessions, edits: deps.retention.savings?.edits },
     keepPath: disk && ((hash: BlobHash) => disk.paths.keep(hash)),
     readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
     cluster: cluster.service,

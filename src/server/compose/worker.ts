@@ -209,7 +209,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
         ...tusRoutes({ files, uploads: fileUploads }),
       ],
       services: [
-        deltaService({ ...over, files, edits: fileUploads }),
+        deltaService({ ...over, files, sessions: fileUploads, edits: fileUploads }),
         cacheService({ ...keys, countLookup, countUnusable }, channel.proxy('entries')),
         tierWrites({ ...keys, authorizer, gateways: config.gateways }),
       ],

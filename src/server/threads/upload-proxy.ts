@@ -146,7 +146,7 @@ export function uploadService({ files, sessions, edits }: SharedUploads): Upload
     spill: (id, bytes) => call(id, (sink) => withBytes(bytes, (piece) => sink.spill(piece))),
     endSpill: (id, sha256) => call(id, (sink) => sink.endSpill(sha256)),
     check: (id, bytes) => call(id, (sink: VersionSink) => sink.check(bytes)),
-    reuse: (id, chunks) => call(id, (sink: VersionSink) => sink.reuse(chunks.map(receivedChunk))),
+    reuse: (id, chunks) => call(id, (sink) => sink.reuse(chunks.map(receivedChunk))),
     async commit(id, bytes, last, chunksDigest) {
       const committing = call(id, (sink: VersionSink) =>
         withBatch(bytes, last, (batch) => sink.commit(batch, chunksDigest)),

@@ -2,6 +2,7 @@ package files
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"slices"
 
@@ -17,8 +18,15 @@ func init() {
 		// A caller that may not list sessions cannot resume one.
 		sessions, _ := client.(*Client).listSessions(ctx, fileName, false)
 		return slices.ContainsFunc(sessions, func(session *UploadSession) bool {
-			return session.FileName == fileName && session.FileSize == size && session.UploadedSize > 0
+			return session.FileName == fileName && session.FileSize == size && session.UploadedSize > 0 &&
+				!session.state.NamesChunks
 		})
+	}
+	bridge.UploadDelta = func(
+		ctx context.Context, client any, fileName string, content *io.SectionReader, options any, delta *bridge.Delta,
+	) (string, error) {
+		whole := section{content: io.NewSectionReader(content, 0, content.Size()), size: content.Size()}
+		return client.(*Client).uploadInSession(ctx, fileName, whole, options.(UploadOptions), delta)
 	}
 	bridge.NamedError = func(code, message string) error { return namedError(code, message) }
 	bridge.HasLostServer = hasLostServer
@@ -46,7 +54,7 @@ func (c *calls) onceAt(address string) *calls {
 func (c *calls) doBridged(ctx context.Context, given bridge.Call) error {
 	_, err := c.do(ctx, call{
 		method: given.Method, path: given.Path, header: given.Header, open: given.Open, size: given.Size,
-		read: given.Read, servesDownload: given.IsBackground, isBridged: true, work: given.Work,
+		read: given.Read, servesDownload: given.IsBackground, isBridged: true, work: given.Work, isOnce: given.IsOnce,
 	})
 	return err
 }

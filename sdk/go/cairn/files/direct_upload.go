@@ -31,7 +31,7 @@ func (c *Client) uploadSmall(
 		fileID, err = c.uploadDirect(ctx, path, fileName, content, options)
 		return err
 	}, func() (err error) {
-		fileID, err = c.uploadInSession(ctx, fileName, sectionOf(content), options)
+		fileID, err = c.uploadInSession(ctx, fileName, sectionOf(content), options, nil)
 		return err
 	})
 	return fileID, err

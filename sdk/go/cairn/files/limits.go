@@ -40,6 +40,8 @@ const (
 	pauseMax = 10 * time.Second
 	// Consecutive transfer attempts without progress.
 	stallsMax = 5
+	// A delta that breaks this often without progress, while its session responds, probably meets a proxy that refuses it.
+	deltaBreaksMax = 3
 	// Attempts to resume an upload that another process is also resuming.
 	resumedUploadsMax = 3
 )

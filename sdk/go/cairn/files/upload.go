@@ -94,7 +94,7 @@ func (c *Client) uploadSection(
 	ctx context.Context, fileName string, whole section, options UploadOptions,
 ) (string, error) {
 	if options.Resume || whole.size > bridge.SmallFileBytesMax {
-		return c.uploadInSession(ctx, fileName, whole, options)
+		return c.uploadInSession(ctx, fileName, whole, options, nil)
 	}
 	content, err := whole.open(0, whole.size)
 	if err != nil {
@@ -104,8 +104,9 @@ func (c *Client) uploadSection(
 	return c.uploadSmall(ctx, fileName, content, options)
 }
 
+// uploadInSession sends the missing bytes as the delta, unless that is nil.
 func (c *Client) uploadInSession(
-	ctx context.Context, fileName string, whole section, options UploadOptions,
+	ctx context.Context, fileName string, whole section, options UploadOptions, delta *bridge.Delta,
 ) (string, error) {
 	resumes := options.Resume || whole.size > bridge.SmallFileBytesMax
 	mayHaveChanged := filestamp.Watch(whole.content)
@@ -124,7 +125,9 @@ func (c *Client) uploadInSession(
 		if err != nil {
 			return "", err
 		}
-		fileID, err := session.uploadMissing(whole, mayHaveChanged, options.IfMatch)
+		fileID, err := session.uploadMissing(whole, delta, mayHaveChanged, options.IfMatch)
+		// If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
+		delta = nil
 		// Another process may have resumed or ended the same session.
 		if err == nil || isLast || !isConflict(err) && !errors.Is(err, ErrFileNotFound) {
 			return fileID, err
@@ -164,8 +167,17 @@ func (o UploadOptions) acceptsType(ofSession optionalText) bool {
 }
 
 // uploadMissing uploads the rest of a file whose beginning has been compared, verifies it, and completes the session.
-func (s *UploadSession) uploadMissing(whole section, mayHaveChanged func() bool, ifMatch string) (string, error) {
+func (s *UploadSession) uploadMissing(
+	whole section, delta *bridge.Delta, mayHaveChanged func() bool, ifMatch string,
+) (string, error) {
 	s.confirmedBytes = s.UploadedSize
+	if delta != nil {
+		if isSent, err := s.sendDelta(delta); err != nil {
+			return "", err
+		} else if isSent && delta.IsVerified {
+			return s.finish(ifMatch)
+		}
+	}
 	most := whole.size
 	if s.compression {
 		most = partBytes

@@ -13,6 +13,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 )
 
 // UploadSession is an upload that this or another process can resume: the server keeps the received bytes and reports
@@ -51,6 +53,8 @@ type sessionState struct {
 	ContentType optionalText `json:"content_type"`
 	// CopiedFrom is omitted by servers before 0.7.0, which cannot copy sessions.
 	CopiedFrom optionalText `json:"copied_from"`
+	// NamesChunks means that a delta has named stored chunks, which a resumed upload looks up again.
+	NamesChunks bool `json:"names_chunks"`
 	// PartCRC32 is in the response to a part, since 0.7.0.
 	PartCRC32 *uint32 `json:"part_crc32"`
 }
@@ -363,13 +367,8 @@ func (s *UploadSession) send(part section, first int64) error {
 		if !hasLostServer(err) && !isConflict(err) || s.ctx.Err() != nil {
 			return err
 		}
-		// A request without a response may still have been applied, fully or partly.
-		before := s.state.Sender
-		if err := s.Refresh(); err != nil {
+		if err := s.catchUp(err, first, end); err != nil {
 			return err
-		}
-		if !s.isOnlySender(before, at) || s.UploadedSize < first || s.UploadedSize > end {
-			return errChanged("another sender has changed the upload").causedBy(err)
 		}
 		if s.UploadedSize > at {
 			stalls = 0
@@ -386,6 +385,60 @@ func (s *UploadSession) send(part section, first int64) error {
 		if err := s.calls.pause(s.ctx, stalls-1); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// sendDelta continues after a broken connection. Unless it reports true, the session keeps what has arrived.
+func (s *UploadSession) sendDelta(delta *bridge.Delta) (isSent bool, err error) {
+	// The failures since the last progress, and the broken connections among them.
+	for stalls, breaks := 0, 0; s.UploadedSize < s.FileSize && stalls <= stallsMax && breaks < deltaBreaksMax; {
+		part := bridge.Part{UploadID: s.UploadID, Sender: s.sender, Offset: s.UploadedSize}
+		if s.state.Sender != nil {
+			part.After = *s.state.Sender
+		}
+		// No checksum confirms the bytes of a delta one by one.
+		s.confirmedBytes = 0
+		failure := delta.Append(part)
+		if failure == nil {
+			s.state.Sender, s.UploadedSize = &s.sender, s.FileSize
+			return true, nil
+		}
+		if s.ctx.Err() != nil {
+			return false, failure
+		}
+		if !hasLostServer(failure) && !isConflict(failure) {
+			if err := delta.Check(); err != nil {
+				_ = s.Abort()
+				return false, err
+			}
+			return false, s.catchUp(failure, 0, s.FileSize)
+		}
+		// The server may still be saving what has arrived.
+		if err := s.calls.pause(s.ctx, stalls); err != nil {
+			return false, err
+		}
+		if err := s.catchUp(failure, 0, s.FileSize); err != nil {
+			return false, err
+		}
+		if stalls++; hasLostServer(failure) {
+			breaks++
+		}
+		if s.UploadedSize > part.Offset {
+			stalls, breaks = 0, 0
+		}
+	}
+	return false, nil
+}
+
+// catchUp fetches the state, because a part without a response may still have been applied, fully or partly.
+func (s *UploadSession) catchUp(failure error, first, end int64) error {
+	before, at := s.state.Sender, s.UploadedSize
+	if err := s.Refresh(); err != nil {
+		return err
+	}
+	if !s.isOnlySender(before, at) || s.UploadedSize < first || s.UploadedSize > end {
+		return errChanged("another sender has changed the upload").causedBy(failure)
 	}
 	return nil
 }

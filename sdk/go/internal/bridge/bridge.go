@@ -24,6 +24,8 @@ type Call struct {
 	Read func(*http.Response) error
 	// IsBackground selects the second connection pool, for a call that stays open while others run.
 	IsBackground bool
+	// IsOnce forbids retries, for a request that is not idempotent.
+	IsOnce bool
 	// Work is how much longer than the client's timeout the server may be silent.
 	Work time.Duration
 }
@@ -38,12 +40,30 @@ type Caller struct {
 	Compression bool
 }
 
+// Part says where and by whom a session's next bytes are appended. After is the last sender, or empty.
+type Part struct {
+	UploadID, Sender, After string
+	Offset                  int64
+}
+
+// Delta is the delta of a file, as the sender of a session's remaining bytes.
+type Delta struct {
+	// Append makes one attempt.
+	Append func(Part) error
+	// Check fails if the content has changed since the delta was planned.
+	Check func() error
+	// IsVerified means that the server checks all chunks of the session when Append succeeds.
+	IsVerified bool
+}
+
 // Package files sets these when it is initialized.
 var (
 	// CallerOf takes a *files.Client.
 	CallerOf func(client any) Caller
-	// HasSession reports whether a *files.Client finds an unfinished upload with this name and size.
+	// HasSession reports whether a *files.Client finds an unfinished upload of all bytes with this name and size.
 	HasSession func(ctx context.Context, client any, fileName string, size int64) bool
+	// UploadDelta uploads content in a session, and returns the file's id. It takes a *files.Client and its UploadOptions.
+	UploadDelta func(ctx context.Context, client any, fileName string, content *io.SectionReader, options any, delta *Delta) (string, error)
 	// NamedError returns the *files.Error for one of Cairn's or Connect's error codes.
 	NamedError func(code, message string) error
 	// HasLostServer reports whether a retry, on this or another server, may succeed.

@@ -13,8 +13,8 @@ from blake3 import blake3
 from . import limits
 from .blobs.chunk_lists import looks_unrelated
 from .blobs.delta import assemble
-from .blobs.plan import Step, list_stored, plan_delta, plan_from_stored, saved_bytes
-from .blobs.plan_from_store import has_sampled_chunks, plan_from_store, server_chunking
+from .blobs.plan import Step, chunking_of, list_stored, plan_delta, plan_from_stored, saved_bytes, steps_from
+from .blobs.plan_from_store import has_sampled_chunks, plan_from_store
 from .blobs.write import digest_of
 from .calls import Calls, path_of
 from .content import WholePart
@@ -23,7 +23,8 @@ from .errors import CairnError, FileNotFound, InvalidParameter, PermissionDenied
 from .formats.digest import Digest, encode_digest, hash_of
 from .formats.protobuf import Message, field
 from .named_files import find_file
-from .upload_session import list_sessions
+from .rpc import unary
+from .upload_session import SessionDelta, list_sessions
 
 
 class _FilePlan(NamedTuple):
@@ -31,10 +32,16 @@ class _FilePlan(NamedTuple):
     steps: list[Step]
     digest_field: bytes
     """The field of the header by which the server verifies the result."""
+    is_of_chunks: bool
+    """Whether that is `chunks_digest`, which the server can check in a session too."""
 
 
-async def upload_changes(calls: Calls, new: NewVersion, content: WholePart, resumes: bool) -> str | None:
-    """Adds a version from what the server has of it. Returns the id, or None if the caller must upload everything."""
+async def upload_changes(calls: Calls, new: NewVersion, content: WholePart, resumes: bool) -> str | SessionDelta | None:
+    """
+    Adds a version from what the server has of it. Returns the id, or None if the caller must upload everything.
+
+    For a delta that is worth resuming, it stores nothing, and returns the sender of a session's part.
+    """
     # A delta carries no other condition than `fail`, with which it has no base.
     must_be_new = new.if_exists == "fail" and content.size >= limits.LOOKED_UP_BYTES_MIN
     if (
@@ -56,45 +63,79 @@ async def upload_changes(calls: Calls, new: NewVersion, content: WholePart, resu
     result = await _try_delta(
         calls, content, base, target, partial(_may_resume, calls, new.name, content.size, resumes)
     )
-    if result is None:
-        content.rewind()
-        return None
-    return result.text(3)
+    if isinstance(result, Message):
+        return result.text(3)
+    content.rewind()
+    return result
 
 
 async def _try_delta(
     calls: Calls, content: WholePart, base: bytes | None, target: bytes, may_resume: Callable[[], Awaitable[bool]]
-) -> Message | None:
+) -> Message | SessionDelta | None:
     """
     Like `try_delta`, for a file whose base is a manifest. It looks in the whole store unless a base has half of the file.
 
     Raises if the content changes, because a whole upload would then store the new content at the old size.
     """
     watched = _WatchedPart(content)
-    best = _FilePlan(None, [], b"")
+    best = _FilePlan(None, [], b"", False)
+    server: Message | None = None
     with suppress(CairnError):
         if base is not None and not await looks_unrelated(calls, content, base):
             best = await _plan_from_base(calls, watched, base)
     with suppress(CairnError):
         if content.size >= limits.LOOKED_UP_BYTES_MIN and 2 * saved_bytes(best.steps) < content.size:
-            chunking = await server_chunking(calls)
-            if await has_sampled_chunks(calls, content, chunking) and not await may_resume():
+            server = await _describe_server(calls)
+            chunking = chunking_of(server)
+            if chunking is not None and await has_sampled_chunks(calls, content, chunking) and not await may_resume():
                 steps, digest = await plan_from_store(calls, watched, chunking)
                 if saved_bytes(steps) > saved_bytes(best.steps):
-                    best = _FilePlan(None, steps, field(7, encode_digest(digest)))
+                    best = _FilePlan(None, steps, field(7, encode_digest(digest)), True)
     with suppress(CairnError):
         if saved_bytes(best.steps) * limits.DELTA_RATIO_MAX >= content.size:
+            if _needs_session(best, content.size) and (server or await _describe_server(calls)).integer(7):
+                return SessionDelta(partial(_append, calls, content, best, watched), watched.check, best.is_of_chunks)
             header = target + best.digest_field
             return await assemble(calls, content, None, best.base, header, best.steps, 0, watched.check)
     await watched.check()
     return None
 
 
+async def _describe_server(calls: Calls) -> Message:
+    """An empty message if the server is too old to take stored chunks, or refuses the caller."""
+    try:
+        return await unary(calls, "DeltaService/ListChunks")
+    except CairnError:
+        return Message(b"")
+
+
+def _needs_session(plan: _FilePlan, size: int) -> bool:
+    """Like any upload, a delta that sends little is one call. The chunks of one without a base may be a session's."""
+    return plan.base is None or size - saved_bytes(plan.steps) > limits.SMALL_FILE_BYTES_MAX
+
+
+async def _append(
+    calls: Calls,
+    content: WholePart,
+    plan: _FilePlan,
+    watched: _WatchedPart,
+    upload_id: str,
+    offset: int,
+    sender: str,
+    after: str | None,
+) -> None:
+    start, steps = steps_from(plan.steps, offset)
+    session = field(1, upload_id) + field(2, offset) + field(3, sender) + field(4, after)
+    header = field(9, session) + field(6, start) + (plan.digest_field if plan.is_of_chunks else b"")
+    await assemble(calls, content, None, plan.base, header, steps, start, watched.check, is_repeatable=False)
+
+
 async def _may_resume(calls: Calls, name: str, size: int, resumes: bool) -> bool:
-    """Whether an interrupted upload may have stored the chunks. The client then resumes that."""
+    """Whether an interrupted upload of all bytes may have stored the chunks. The client then resumes that."""
     with suppress(PermissionDenied):
         sessions = await list_sessions(calls, file_name=name) if resumes else []
-        return any((one.file_name, one.file_size) == (name, size) and one.uploaded_size > 0 for one in sessions)
+        alike = (one for one in sessions if (one.file_name, one.file_size) == (name, size))
+        return any(one.uploaded_size > 0 and not one.names_chunks for one in alike)
     return False
 
 
@@ -140,6 +181,6 @@ async def _plan_from_base(calls: Calls, content: _WatchedPart, base: bytes) -> _
     except InvalidParameter:
         # The server is too old to list stored chunks, or their sizes do not allow it.
         plan = await plan_delta(calls, content, base)
-        return _FilePlan(base, plan.steps, field(1, encode_digest(content.digest())))
+        return _FilePlan(base, plan.steps, field(1, encode_digest(content.digest())), False)
     plan, digest = await plan_from_stored(calls, content, base, stored, chunking)
-    return _FilePlan(base, plan.steps, field(7, encode_digest(digest)))
+    return _FilePlan(base, plan.steps, field(7, encode_digest(digest)), True)

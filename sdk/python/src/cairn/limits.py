@@ -60,6 +60,8 @@ PAUSE_SECONDS_MAX = 10.0
 
 STANDSTILLS_MAX = 5
 """Consecutive transfer attempts without progress."""
+DELTA_BREAKS_MAX = 3
+"""A delta that breaks this often without progress, while its session responds, probably meets a proxy that refuses it."""
 
 RESUMED_UPLOADS_MAX = 3
 """Attempts to resume an upload that another process is also resuming."""

@@ -49,7 +49,11 @@ async def paged(calls: Calls, method: str, token_field: int, *fields: bytes) -> 
 
 
 async def send_stream(
-    calls: Calls, method: str, messages: Callable[[], AsyncGenerator[bytes, None]], work_seconds: float
+    calls: Calls,
+    method: str,
+    messages: Callable[[], AsyncGenerator[bytes, None]],
+    work_seconds: float,
+    is_repeatable: bool = True,
 ) -> Message:
     """Returns the last response message."""
 
@@ -63,7 +67,8 @@ async def send_stream(
     if calls.config.compression:
         headers |= {"connect-content-encoding": "zstd", "connect-accept-encoding": "identity"}
     body = Body(None, envelopes, is_replayable=True, work_seconds=work_seconds)
-    return await calls.exchange("POST", f"/cairn.v1.{method}", _read_last, headers=headers, body=body)
+    path = f"/cairn.v1.{method}"
+    return await calls.exchange("POST", path, _read_last, headers=headers, body=body, is_repeatable=is_repeatable)
 
 
 @asynccontextmanager

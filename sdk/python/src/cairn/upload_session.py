@@ -11,15 +11,16 @@ import hashlib
 import time
 import uuid
 import zlib
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, WholePart, gathered, pieces_of, whole_part
 from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
 from .if_match import cannot_match, match_header
 from .limits import (
+    DELTA_BREAKS_MAX,
     FAST_PART_SECONDS,
     PART_BYTES,
     PART_BYTES_MAX,
@@ -30,6 +31,17 @@ from .limits import (
 )
 from .per_process import PerProcess
 from .wire import Body
+
+
+class SessionDelta(NamedTuple):
+    """The delta of a file, as the sender of a session's remaining bytes."""
+
+    append: Callable[[str, int, str, str | None], Awaitable[None]]
+    """Makes one attempt, given the session's id and offset, the sender, and the last sender."""
+    check: Callable[[], Awaitable[None]]
+    """Raises if the content has changed since the delta was planned."""
+    is_verified: bool
+    """Whether the server checks all chunks of the session when `append` succeeds."""
 
 
 class AsyncUploadSession:
@@ -71,6 +83,11 @@ class AsyncUploadSession:
         """The policy for an existing name: `version` or `fail`."""
         return str(self._state.get("if_exists", "version"))
 
+    @property
+    def names_chunks(self) -> bool:
+        """Whether a delta has named stored chunks. An upload that resumes such a session looks up its chunks again."""
+        return bool(self._state.get("names_chunks"))
+
     def has_content_type(self, content_type: str | None, if_unknown: bool) -> bool:
         """Servers before 0.6.0 do not report the type."""
         return bool(self._state["content_type"] == content_type) if "content_type" in self._state else if_unknown
@@ -98,14 +115,51 @@ class AsyncUploadSession:
         async for part in gathered(pieces_of(content, self._calls.wire)):
             await self._send(part, self.uploaded_size)
 
-    async def upload_missing(self, whole: Part) -> None:
-        """Uploads the remaining bytes, given the whole file. The caller has compared the earlier ones."""
+    async def upload_missing(self, whole: Part, delta: SessionDelta | None = None) -> bool:
+        """
+        Uploads the remaining bytes, given the whole file. The caller has compared the earlier ones.
+
+        Returns whether the server has verified the whole content.
+        """
         self._confirmed_bytes = self.uploaded_size
+        if delta is not None and await self._send_delta(delta):
+            return delta.is_verified
         if not self._compression:
             await self._send(whole, 0)
-            return
-        async for part in gathered(whole.pieces(self.uploaded_size, whole.size)):
-            await self._send(part, self.uploaded_size)
+        else:
+            async for part in gathered(whole.pieces(self.uploaded_size, whole.size)):
+                await self._send(part, self.uploaded_size)
+        return False
+
+    async def _send_delta(self, delta: SessionDelta) -> bool:
+        """Continues after a broken connection. If it returns False, the session keeps what has arrived."""
+        # The failures since the last progress, and the broken connections among them.
+        stalls = breaks = 0
+        while self.uploaded_size < self.file_size and stalls <= STANDSTILLS_MAX and breaks < DELTA_BREAKS_MAX:
+            at, sender = self.uploaded_size, self._sender.get()
+            # No checksum confirms the bytes of a delta one by one.
+            self._confirmed_bytes = 0
+            try:
+                await delta.append(self.upload_id, at, sender, self._state.get("sender"))
+                self._state = {**self._state, "uploaded_size": self.file_size, "sender": sender}
+                return True
+            except CairnError as error:
+                may_retry = has_lost_server(error) or is_conflict(error)
+                # The server may still be saving what has arrived.
+                await (self._calls.pause(stalls) if may_retry else self._abort_unless(delta.check))
+                await self._catch_up(error, 0, self.file_size)
+                if not may_retry:
+                    break
+                stalls, breaks = (0, 0) if self.uploaded_size > at else (stalls + 1, breaks + has_lost_server(error))
+        return False
+
+    async def _abort_unless(self, check: Callable[[], Awaitable[None]]) -> None:
+        try:
+            await check()
+        except CairnError:
+            with suppress(CairnError):
+                await self.abort()
+            raise
 
     async def refresh(self) -> None:
         """Fetches the session's state from the server."""
@@ -213,11 +267,7 @@ class AsyncUploadSession:
                         await self.abort()
                 if not (has_lost_server(error) or is_conflict(error)):
                     raise
-                # A request without a response may still have been applied, fully or partly.
-                before = self._state.get("sender")
-                await self.refresh()
-                if not self._is_only_sender(before, at) or not first <= self.uploaded_size <= end:
-                    raise NetworkError("another sender has changed the upload", 409) from error
+                await self._catch_up(error, first, end)
                 stalls = 0 if self.uploaded_size > at else stalls + 1
                 if stalls > STANDSTILLS_MAX:
                     raise
@@ -226,6 +276,13 @@ class AsyncUploadSession:
                     self._part_bytes_max = min(self._part_bytes_max, max(self._accepted_bytes, PROXIED_PART_BYTES))
                 if stalls > 0:
                     await self._calls.pause(stalls - 1)
+
+    async def _catch_up(self, error: CairnError, first: int, end: int) -> None:
+        """Fetches the state, because a part without a response may still have been applied, fully or partly."""
+        before, at = self._state.get("sender"), self.uploaded_size
+        await self.refresh()
+        if not self._is_only_sender(before, at) or not first <= self.uploaded_size <= end:
+            raise NetworkError("another sender has changed the upload", 409) from error
 
     def _is_only_sender(self, before: str | None, at: int) -> bool:
         """Whether no other sender has written since the upload was at offset `at` with last sender `before`."""

@@ -1,4 +1,4 @@
-"""The upload of a file. The size selects the route: one request, or else a delta or a session."""
+"""The upload of a file. The size selects the route: one request, or else a session. A delta is either too."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from .direct_upload import NewVersion, upload_direct
 from .errors import CairnError, FileNotFound, PermissionDenied
 from .file_delta import upload_changes
 from .limits import RESUMED_UPLOADS_MAX, SMALL_FILE_BYTES_MAX
-from .upload_session import AsyncUploadSession, create_session, list_sessions
+from .upload_session import AsyncUploadSession, SessionDelta, create_session, list_sessions
 
 
 class Uploads:
@@ -52,9 +52,9 @@ class Uploads:
         if is_large:
             await whole.watch()
         if is_large if delta is None else delta:
-            file_id = await upload_changes(self._calls, new, whole, resumes=resume is not False)
-            if file_id is not None:
-                return file_id
+            tried = await upload_changes(self._calls, new, whole, resumes=resume is not False)
+            if tried is not None:
+                return tried if isinstance(tried, str) else await self._upload_in_session(new, whole, resume, tried)
         if is_large or resume:
             return await self._upload_in_session(new, whole, resume)
         return await self._upload_small(new, whole.pieces(0, whole.size), whole.size)
@@ -88,7 +88,9 @@ class Uploads:
             lambda: self._upload_in_session(new, BytesPart(content), resume=False),
         )
 
-    async def _upload_in_session(self, new: NewVersion, whole: WholePart, resume: bool | None) -> str:
+    async def _upload_in_session(
+        self, new: NewVersion, whole: WholePart, resume: bool | None, delta: SessionDelta | None = None
+    ) -> str:
         attempt = 1
         while True:
             # The last attempt uses a new session, to avoid racing with other processes.
@@ -99,8 +101,10 @@ class Uploads:
                 copy_of = None if session is None or resume else session.as_copy()
                 if session is None or copy_of is not None:
                     session = await self._create_session(new, whole.size, copy_of)
-                await session.upload_missing(whole)
-                await session.verify(whole)
+                # If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
+                once, delta = delta, None
+                if not await session.upload_missing(whole, once):
+                    await session.verify(whole)
                 return await _finish(session, new.if_match)
             except CairnError as error:
                 # Another process may have resumed or ended the same session.

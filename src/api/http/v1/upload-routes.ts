@@ -3,6 +3,7 @@
 
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
+import { fileLimits } from '../../../base/limits/file.js';
 import { crc32 } from '../../../base/node/crc32.js';
 import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
@@ -17,6 +18,7 @@ import {
   sessionRights,
   visibleUpload,
 } from '../../auth/upload-access.js';
+import { writerOf } from '../../auth/writers.js';
 import { hasBodyDigest } from '../body-digest.js';
 import { checkOf, type Preconditions } from '../conditions.js';
 import { isEncoded } from '../decoded-body.js';
@@ -29,9 +31,6 @@ import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, time } f
 import { timedPart } from './timed-part.js';
 import { sessionOptions, uploadHeaders, uploadOptions } from './upload-options.js';
 
-/** Longest name by which a client identifies itself to an upload session. */
-const uploadSenderCharactersMax = 64;
-
 export interface UploadRoutesDeps {
   readonly uploads: UploadSessions;
   readonly files: Pick<NamedFiles, 'expiring'>;
@@ -42,7 +41,7 @@ export interface UploadPartDeps {
 }
 
 const ifExists = oneOf(['version', 'fail']);
-export const sender = Type.String({ minLength: 1, maxLength: uploadSenderCharactersMax });
+export const sender = Type.String({ minLength: 1, maxLength: fileLimits.uploadSenderCharactersMax });
 
 const restored = Type.Literal('true', {
   description: 'For a day, a keep rule spares the versions that this one displaces',
@@ -90,6 +89,9 @@ export const uploadSession = Type.Object(
     }),
     copied_from: Type.Union([Type.String(), Type.Null()], {
       description: 'The upload with whose bytes this one began',
+    }),
+    names_chunks: Type.Boolean({
+      description: 'A delta has named stored chunks. Only its caller then gets the checksums of the received bytes',
     }),
     part_crc32: Type.Optional(
       Type.Integer({ minimum: 0, description: 'In the response to a part: the CRC-32 of its bytes, after decoding' }),
@@ -215,8 +217,8 @@ function partRoutes({ files, uploads }: UploadRoutesDeps): ApiRoute[] {
       summary: 'List the sizes and checksums of the chunks received so far, in order',
       query: Type.Object(chunksQuery),
       data: Type.Object({ ...pageData, chunks: Type.Array(receivedChunk) }),
-      async handle({ path, query: { page, page_size: pageSize } }) {
-        const found = await uploads.chunks(path('upload_id'), { page, pageSize });
+      async handle({ exchange, path, query: { page, page_size: pageSize } }) {
+        const found = await uploads.chunks(path('upload_id'), { page, pageSize }, writerOf(exchange.principal));
         const chunks = found.items.map((chunk) => ({ size: chunk.size, checksum: formatChecksum(chunk) }));
         return { ...pageOf(found), chunks };
       },
@@ -317,5 +319,6 @@ export function sessionData(info: UploadInfo): Static<typeof uploadSession> {
     sender: info.sender ?? null,
     copies: info.copiesMin ?? null,
     copied_from: info.copiedFrom ?? null,
+    names_chunks: info.namesChunks,
   };
 }

@@ -166,6 +166,6 @@ export function chunkOf({ payload }: UploadRequest): Uint8Array {
   throw new CairnError('invalid_argument', `expected a chunk, got ${what}`);
 }
 
-export function refuseExcess({ size }: Digest, receivedBytes: number): void {
+export function refuseExcess({ size }: Pick<Digest, 'size'>, receivedBytes: number): void {
   if (receivedBytes > size) throw new CairnError('digest_mismatch', `more bytes than the ${size} declared`);
 }

@@ -1,7 +1,7 @@
 // DeltaService.Assemble: builds a blob or a file version from ranges of a base and bytes from the client, and stores it
 // like any other upload. Each message is validated before any of its steps runs. The size of the base bounds how much
 // a request can make the server read and write beyond what the client sends. A file without a base names stored chunks
-// instead, which the server reads but does not write.
+// instead, which the server does not write.
 
 import type { Message } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
@@ -17,10 +17,11 @@ import type {
   AssembleResponse_Result,
 } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { verified } from '../../../lib/blake3/verified.js';
+import type { FilePiece } from '../../../names/file/chunk-writer.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
 import type { OpenFileDeps } from '../../../names/file/open-file.js';
 import type { UploadOptions } from '../../../names/file/pending-version.js';
-import { type FilePiece, uploadChanges } from '../../../names/file/upload-changes.js';
+import { uploadChanges } from '../../../names/file/upload-changes.js';
 import { BasePiece } from '../../../savings/stored-piece.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
 import { quotaOfCaller } from '../../auth/write-quota.js';
@@ -31,10 +32,15 @@ import { refuseTooMany } from '../blobs/missing-digests.js';
 import { refuseExcess, refuseOversized, type UploadDeps, writeUpload } from '../blobs/upload.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { chunkPieces, storeForEdit } from './edited-blob.js';
-import { namedChunks, reusableChunks } from './stored-chunks.js';
+import { openSessionPart, type SessionPartDeps } from './session-part.js';
+import { namedChunks, reusableChunks, sha256Bytes, spotChecked } from './stored-chunks.js';
 import { appendRange, type ContentDeps, findContent, type StoredContent } from './stored-content.js';
 
-export interface AssembleDeps extends ContentDeps, UploadDeps, Pick<BlobDeps, 'outboards'> {
+export interface AssembleDeps
+  extends ContentDeps,
+    UploadDeps,
+    Pick<BlobDeps, 'outboards'>,
+    Pick<SessionPartDeps, 'sessions'> {
   readonly files: Pick<NamedFiles, 'upload' | 'beginVersion' | 'chunking'> & Pick<OpenFileDeps, 'hold'>;
 }
 
@@ -50,6 +56,14 @@ export async function assemble(
 ): Promise<Assembled> {
   const messages = untilAborted(requests, signal);
   const header = headerOf((await messages.next()).value);
+  if (header.session !== undefined) {
+    const part = await openSessionPart(deps, header, header.session, { principal, signal });
+    const base = header.base === undefined ? noBase : await findContent(deps, header.base, signal);
+    const check = new StepCheck(base, part, Number(header.resumeOffset ?? 0));
+    const endHold = base.manifest && deps.files.hold(base.manifest.root);
+    await part.append(filePieces(deps, messages, base, check, signal)).finally(endHold);
+    return {};
+  }
   if (header.file !== undefined) authorizeName(principal, 'write', header.file.name);
   const { chunksDigest } = header;
   if (chunksDigest !== undefined && (header.file === undefined || header.digest !== undefined)) {
@@ -92,14 +106,26 @@ export async function assemble(
     when: undefined,
     expectedSha256: undefined,
   } satisfies Required<UploadOptions>;
-  const reuse = manifest ? reusableChunks(deps.store, manifest, signal) : refuseReuse;
-  const named = (digests: readonly Digest[]) => namedChunks(deps.store, digests, signal);
   const storing = chunksDigest
-    ? uploadChanges(deps, file.name, assembled<FilePiece>(messages, base, check, reuse, named), digest, options)
+    ? uploadChanges(deps, file.name, filePieces(deps, messages, base, check, signal), digest, options)
     : deps.files.upload(file.name, verified(assembled<never>(messages, base, check, refuseReuse), digest), options);
   const { fileId, version, createdAt, modifiedAt, chunkCount } = await storing.finally(endHold);
   const times = { createdMs: BigInt(createdAt), modifiedMs: BigInt(modifiedAt) };
   return { fileId, version: BigInt(version), chunkCount: BigInt(chunkCount), ...times };
+}
+
+/** Runs the steps of a file that may keep stored chunks. */
+function filePieces(
+  { store }: AssembleDeps,
+  messages: AsyncIterable<AssembleRequest>,
+  base: StoredContent,
+  check: StepCheck,
+  signal: AbortSignal,
+): AsyncGenerator<FilePiece> {
+  const reuse = base.manifest ? reusableChunks(store, base.manifest, signal) : refuseReuse;
+  const named = ({ chunks, chunkSha256s }: AssembleRequest_Step) =>
+    namedChunks(store, chunks.map(fromDigestMessage), chunkSha256s, signal);
+  return spotChecked(store, assembled<FilePiece>(messages, base, check, reuse, named));
 }
 
 function refuseReuse(): never {
@@ -121,14 +147,15 @@ async function* assembled<Reused>(
   base: StoredContent,
   check: StepCheck,
   reuse: (range: ByteRange) => AsyncIterable<Reused>,
-  named: (digests: readonly Digest[]) => Promise<Reused> = refuseChunks,
+  named: (step: AssembleRequest_Step) => Promise<Reused> = refuseChunks,
 ): AsyncGenerator<Uint8Array | Reused> {
   for await (const message of messages) {
     const copied = new PieceReader(base.read(check.copiesOf(message)));
     try {
       let dataAt = 0;
-      for (const { length, baseStart, reusesChunks, chunks } of message.steps) {
-        if (chunks.length > 0) yield await named(chunks.map(fromDigestMessage));
+      for (const step of message.steps) {
+        const { length, baseStart, reusesChunks, chunks } = step;
+        if (chunks.length > 0) yield await named(step);
         else if (reusesChunks) yield* reuse(resolveRange(base.size, baseStart!, length));
         else if (baseStart !== undefined) yield* withOffsets(copied.take(Number(length)), Number(baseStart));
         else {
@@ -161,7 +188,7 @@ class StepCheck {
 
   constructor(
     private readonly base: StoredContent,
-    private readonly digest: Digest,
+    private readonly digest: Pick<Digest, 'size'>,
     start: number,
   ) {
     this.#contentBytes = start;
@@ -195,10 +222,12 @@ class StepCheck {
     return copies;
   }
 
-  #checkChunks({ chunks, length, baseStart }: AssembleRequest_Step): void {
+  #checkChunks({ chunks, chunkSha256s, length, baseStart }: AssembleRequest_Step): void {
     const { deltaCopyBytesMin, listedChunkBytesMax, deltaStepsCountMax, storedChunksCountMax } = transferLimits;
     if (this.base !== noBase || baseStart !== undefined) refuseChunks();
     refuseTooMany(chunks.length, deltaStepsCountMax, 'chunks of one step');
+    if (chunkSha256s.length !== 0 && chunkSha256s.length !== sha256Bytes * chunks.length)
+      throw invalid(`chunk_sha256s must have ${sha256Bytes} bytes for each chunk`);
     this.#chunksCount += chunks.length;
     refuseTooMany(this.#chunksCount, storedChunksCountMax, 'chunks');
     this.#readBytes += Number(length);

@@ -31,7 +31,8 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): RpcService {
       if (ranges.length > 0 && (first !== 0n || strideBytes !== 0n)) {
         throw new CairnError('invalid_argument', 'ranges are not allowed with start or stride_bytes');
       }
-      if (isStored && message === undefined) return { chunking: encodeChunking(deps.files.chunking, false) };
+      if (isStored && message === undefined)
+        return { chunking: encodeChunking(deps.files.chunking, true), appendsToSessions: true };
       const content = await findContent(deps, message, signal);
       const { start } = resolveRange(content.size, first, undefined);
       const [request, sizeBytes] = [{ content, averageBytes, start, signal }, BigInt(content.size)];

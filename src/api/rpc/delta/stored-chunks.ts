@@ -1,33 +1,37 @@
 // The chunks in which a file or a blob is stored, as a delta lists and reuses them.
 
+import { createHash } from 'node:crypto';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled, yieldTurn } from '../../../base/async/interruptible.js';
 import { concatBytes } from '../../../base/bytes.js';
-import { type Digest, digestKey, hashLength, toHash } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { type Digest, digestKey, formatHash, hashLength, toHash } from '../../../base/digest.js';
+import { CairnError, damagedContent } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import type { ByteRange } from '../../../base/range.js';
-import type { BlobStore } from '../../../base/store/blob-store.js';
-import type { Chunk } from '../../../format/chunk/chunk.js';
+import { blobPieces } from '../../../base/store/blob-pieces.js';
+import type { BlobHandle, BlobStore } from '../../../base/store/blob-store.js';
+import { type Chunk, formatChunkId } from '../../../format/chunk/chunk.js';
 import type { Chunking } from '../../../format/chunk/chunking.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../../format/chunk/manifest-reader.js';
+import { openChunk } from '../../../format/chunk/read-chunks.js';
 import { encodeRow } from '../../../format/delta/chunk-list.js';
 import type { ListChunksResponse } from '../../../gen/cairn/v1/delta_service_pb.js';
-import { sha256Of } from '../../../names/file/upload-changes.js';
+import type { FilePiece } from '../../../names/file/chunk-writer.js';
 import { openRange } from '../blobs/download.js';
 
 const storedPageChunksCountMax = 4096;
 /** Chunks that one call reads concurrently, which hides the latency of a bucket or of another node. */
 const chunkReadsConcurrencyMax = 4;
+export const sha256Bytes = 32;
 const noHash = toHash(new Uint8Array(hashLength));
 
-/** Throws `failed_precondition` for chunks that a delta cannot compare, unless it has those of a blob. */
-export function encodeChunking(chunking: Chunking, isChunkedBlob: boolean): ListChunksResponse['chunking'] {
+/** Throws `failed_precondition` for chunks that a delta cannot compare, unless the response can do without. */
+export function encodeChunking(chunking: Chunking, isOptional: boolean): ListChunksResponse['chunking'] {
   const value = chunking.kind === 'fixed' ? chunking.chunkBytes : chunking.averageBytes;
   if (value < transferLimits.deltaChunkBytesMin || value > transferLimits.listedChunkBytesMax) {
-    if (isChunkedBlob) return { case: undefined };
+    if (isOptional) return { case: undefined };
     throw unlistable(`the server cuts chunks of ${value} bytes`);
   }
   return { case: chunking.kind === 'fixed' ? 'fixedBytes' : 'averageBytes', value };
@@ -74,11 +78,27 @@ export function reusableChunks(
 }
 
 /**
- * Makes chunks of blobs that a client names. No index has their SHA-256 hashes, so it reads each distinct one, which also finds
- * damage before a new file depends on it.
+ * Makes chunks of blobs that a client names. No index has their SHA-256 hashes, so it reads each distinct one, unless the client
+ * has `claimed` the hashes. Either way, a disk finds damage before a new file depends on it, as for an upload of the bytes.
  */
-export async function namedChunks(store: BlobStore, digests: readonly Digest[], signal: AbortSignal): Promise<Chunk[]> {
+export async function namedChunks(
+  store: BlobStore,
+  digests: readonly Digest[],
+  claimed: Uint8Array,
+  signal: AbortSignal,
+): Promise<Chunk[]> {
   const distinct = [...new Map(digests.map((digest) => [digestKey(digest), digest]))];
+  if (claimed.length > 0) {
+    const hashes = distinct.map(([, { hash }]) => hash);
+    const missing = (await store.stat(hashes, { intent: 'hold', precedesWrite: true, verifies: true })).indexOf(
+      undefined,
+    );
+    if (missing >= 0) throw new CairnError('not_found', `chunk ${formatHash(hashes[missing]!)} is missing or damaged`);
+    return digests.map((digest, i) => ({
+      digest,
+      sha256: Uint8Array.from(claimed.subarray(sha256Bytes * i, sha256Bytes * (i + 1))),
+    }));
+  }
   const checksums = new Map(
     await concurrently(distinct, chunkReadsConcurrencyMax, signal, async ([key, digest]) => {
       // A store that serves from memory would otherwise never let other calls run.
@@ -88,6 +108,34 @@ export async function namedChunks(store: BlobStore, digests: readonly Digest[], 
     }),
   );
   return digests.map((digest) => ({ digest, sha256: checksums.get(digestKey(digest))! }));
+}
+
+/**
+ * Checks the SHA-256 of the first stored chunk. A client that claims them, or that has built the manifest of a base, may get
+ * all of them wrong, which later versions would inherit.
+ */
+export async function* spotChecked(store: BlobStore, pieces: AsyncIterable<FilePiece>): AsyncGenerator<FilePiece> {
+  let isChecked = false;
+  for await (const piece of pieces) {
+    if (!isChecked && !(piece instanceof Uint8Array)) {
+      const chunk = piece[0]!;
+      if (!(await sha256Of(await openChunk(store, chunk))).equals(chunk.sha256))
+        throw damagedContent(`chunk ${formatChunkId(chunk.digest)} does not have its listed SHA-256`);
+      isChecked = true;
+    }
+    yield piece;
+  }
+}
+
+/** Closes the handle. */
+async function sha256Of(handle: BlobHandle): Promise<Buffer> {
+  const sha256 = createHash('sha256');
+  try {
+    for await (const piece of blobPieces(handle)) sha256.update(piece);
+  } finally {
+    await handle.close();
+  }
+  return sha256.digest();
 }
 
 /** Yields the chunks of a range in batches. Throws `invalid_argument` if the range splits a chunk. */

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/delta_service.proto.
  */
 export const file_cairn_v1_delta_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9kZWx0YV9zZXJ2aWNlLnByb3RvEghjYWlybi52MSI7Cg1TdG9yZWRDb250ZW50Eg4KBGJsb2IYASABKAxIABISCghtYW5pZmVzdBgCIAEoDEgAQgYKBGtpbmQirAEKEUxpc3RDaHVua3NSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EhUKDWF2ZXJhZ2VfYnl0ZXMYAiABKA0SDQoFc3RhcnQYAyABKAQSFAoMc3RyaWRlX2J5dGVzGAQgASgEEjEKBnJhbmdlcxgFIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlIqQBChJMaXN0Q2h1bmtzUmVzcG9uc2USDgoGY2h1bmtzGAEgASgMEhIKCnNpemVfYnl0ZXMYAiABKAQSEgoKbmV4dF9zdGFydBgDIAEoBBIXCg1hdmVyYWdlX2J5dGVzGAQgASgNSAASFQoLZml4ZWRfYnl0ZXMYBSABKA1IABIaChJibG9iX2F2ZXJhZ2VfYnl0ZXMYBiABKA1CCgoIY2h1bmtpbmcimAEKEVJlYWRSYW5nZXNSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EjEKBnJhbmdlcxgCIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlGiYKBVJhbmdlEg0KBXN0YXJ0GAEgASgEEg4KBmxlbmd0aBgCIAEoBCIiChJSZWFkUmFuZ2VzUmVzcG9uc2USDAoEZGF0YRgBIAEoDCKqBQoPQXNzZW1ibGVSZXF1ZXN0EjAKBmhlYWRlchgBIAEoCzIgLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdC5IZWFkZXISLQoFc3RlcHMYAiADKAsyHi5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QuU3RlcBIMCgRkYXRhGAMgASgMGp0CCgZIZWFkZXISJgoGZGlnZXN0GAEgASgLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EiUKBGJhc2UYAiABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50Eg8KB2FzX3BhcnQYAyABKAgSEgoKY29waWVzX21pbhgEIAEoDRIsCgRmaWxlGAUgASgLMh4uY2Fpcm4udjEuQXNzZW1ibGVSZXF1ZXN0LkZpbGUSGgoNcmVzdW1lX29mZnNldBgGIAEoBEgAiAEBEi0KDWNodW5rc19kaWdlc3QYByABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSFAoMc2hhcmVkX2J5dGVzGAggASgEQhAKDl9yZXN1bWVfb2Zmc2V0GogBCgRGaWxlEgwKBG5hbWUYASABKAkSGQoMY29udGVudF90eXBlGAIgASgJSACIAQESFgoOZmFpbF9pZl9leGlzdHMYAyABKAgSFQoNa25vd25fdmVyc2lvbhgEIAEoBBIXCg9pZGVtcG90ZW5jeV9rZXkYBSABKAlCDwoNX2NvbnRlbnRfdHlwZRp9CgRTdGVwEg4KBmxlbmd0aBgBIAEoBBIXCgpiYXNlX3N0YXJ0GAIgASgESACIAQESFQoNcmV1c2VzX2NodW5rcxgDIAEoCBImCgZjaHVua3MYBCADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3RCDQoLX2Jhc2Vfc3RhcnQi1wEKEEFzc2VtYmxlUmVzcG9uc2USMQoGcmVzdWx0GAEgASgLMiEuY2Fpcm4udjEuQXNzZW1ibGVSZXNwb25zZS5SZXN1bHQajwEKBlJlc3VsdBIVCg1rZXB0X3VudGlsX21zGAEgASgDEg4KBmNvcGllcxgCIAEoDRIPCgdmaWxlX2lkGAMgASgJEg8KB3ZlcnNpb24YBCABKAQSEgoKY3JlYXRlZF9tcxgFIAEoAxITCgttb2RpZmllZF9tcxgGIAEoAxITCgtjaHVua19jb3VudBgHIAEoBCJNCg5Qcm9tb3RlUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhIKCmNvcGllc19taW4YAiABKA0idgoPUHJvbW90ZVJlc3BvbnNlEjAKBnJlc3VsdBgBIAEoCzIgLmNhaXJuLnYxLlByb21vdGVSZXNwb25zZS5SZXN1bHQaMQoGUmVzdWx0EicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QyqwIKDERlbHRhU2VydmljZRJHCgpMaXN0Q2h1bmtzEhsuY2Fpcm4udjEuTGlzdENodW5rc1JlcXVlc3QaHC5jYWlybi52MS5MaXN0Q2h1bmtzUmVzcG9uc2USSQoKUmVhZFJhbmdlcxIbLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVhZFJhbmdlc1Jlc3BvbnNlMAESRQoIQXNzZW1ibGUSGS5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QaGi5jYWlybi52MS5Bc3NlbWJsZVJlc3BvbnNlKAEwARJACgdQcm9tb3RlEhguY2Fpcm4udjEuUHJvbW90ZVJlcXVlc3QaGS5jYWlybi52MS5Qcm9tb3RlUmVzcG9uc2UwAUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
+  fileDesc("ChxjYWlybi92MS9kZWx0YV9zZXJ2aWNlLnByb3RvEghjYWlybi52MSI7Cg1TdG9yZWRDb250ZW50Eg4KBGJsb2IYASABKAxIABISCghtYW5pZmVzdBgCIAEoDEgAQgYKBGtpbmQirAEKEUxpc3RDaHVua3NSZXF1ZXN0EigKB2NvbnRlbnQYASABKAsyFy5jYWlybi52MS5TdG9yZWRDb250ZW50EhUKDWF2ZXJhZ2VfYnl0ZXMYAiABKA0SDQoFc3RhcnQYAyABKAQSFAoMc3RyaWRlX2J5dGVzGAQgASgEEjEKBnJhbmdlcxgFIAMoCzIhLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0LlJhbmdlIsEBChJMaXN0Q2h1bmtzUmVzcG9uc2USDgoGY2h1bmtzGAEgASgMEhIKCnNpemVfYnl0ZXMYAiABKAQSEgoKbmV4dF9zdGFydBgDIAEoBBIXCg1hdmVyYWdlX2J5dGVzGAQgASgNSAASFQoLZml4ZWRfYnl0ZXMYBSABKA1IABIaChJibG9iX2F2ZXJhZ2VfYnl0ZXMYBiABKA0SGwoTYXBwZW5kc190b19zZXNzaW9ucxgHIAEoCEIKCghjaHVua2luZyKYAQoRUmVhZFJhbmdlc1JlcXVlc3QSKAoHY29udGVudBgBIAEoCzIXLmNhaXJuLnYxLlN0b3JlZENvbnRlbnQSMQoGcmFuZ2VzGAIgAygLMiEuY2Fpcm4udjEuUmVhZFJhbmdlc1JlcXVlc3QuUmFuZ2UaJgoFUmFuZ2USDQoFc3RhcnQYASABKAQSDgoGbGVuZ3RoGAIgASgEIiIKElJlYWRSYW5nZXNSZXNwb25zZRIMCgRkYXRhGAEgASgMIuIGCg9Bc3NlbWJsZVJlcXVlc3QSMAoGaGVhZGVyGAEgASgLMiAuY2Fpcm4udjEuQXNzZW1ibGVSZXF1ZXN0LkhlYWRlchItCgVzdGVwcxgCIAMoCzIeLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdC5TdGVwEgwKBGRhdGEYAyABKAwa0QIKBkhlYWRlchImCgZkaWdlc3QYASABKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QSJQoEYmFzZRgCIAEoCzIXLmNhaXJuLnYxLlN0b3JlZENvbnRlbnQSDwoHYXNfcGFydBgDIAEoCBISCgpjb3BpZXNfbWluGAQgASgNEiwKBGZpbGUYBSABKAsyHi5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QuRmlsZRIaCg1yZXN1bWVfb2Zmc2V0GAYgASgESACIAQESLQoNY2h1bmtzX2RpZ2VzdBgHIAEoCzIWLnpha28udjEuZGlnZXN0LkRpZ2VzdBIUCgxzaGFyZWRfYnl0ZXMYCCABKAQSMgoHc2Vzc2lvbhgJIAEoCzIhLmNhaXJuLnYxLkFzc2VtYmxlUmVxdWVzdC5TZXNzaW9uQhAKDl9yZXN1bWVfb2Zmc2V0GmoKB1Nlc3Npb24SEQoJdXBsb2FkX2lkGAEgASgJEg4KBm9mZnNldBgCIAEoBBITCgZzZW5kZXIYAyABKAlIAIgBARISCgVhZnRlchgEIAEoCUgBiAEBQgkKB19zZW5kZXJCCAoGX2FmdGVyGogBCgRGaWxlEgwKBG5hbWUYASABKAkSGQoMY29udGVudF90eXBlGAIgASgJSACIAQESFgoOZmFpbF9pZl9leGlzdHMYAyABKAgSFQoNa25vd25fdmVyc2lvbhgEIAEoBBIXCg9pZGVtcG90ZW5jeV9rZXkYBSABKAlCDwoNX2NvbnRlbnRfdHlwZRqUAQoEU3RlcBIOCgZsZW5ndGgYASABKAQSFwoKYmFzZV9zdGFydBgCIAEoBEgAiAEBEhUKDXJldXNlc19jaHVua3MYAyABKAgSJgoGY2h1bmtzGAQgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWNodW5rX3NoYTI1NnMYBSABKAxCDQoLX2Jhc2Vfc3RhcnQi1wEKEEFzc2VtYmxlUmVzcG9uc2USMQoGcmVzdWx0GAEgASgLMiEuY2Fpcm4udjEuQXNzZW1ibGVSZXNwb25zZS5SZXN1bHQajwEKBlJlc3VsdBIVCg1rZXB0X3VudGlsX21zGAEgASgDEg4KBmNvcGllcxgCIAEoDRIPCgdmaWxlX2lkGAMgASgJEg8KB3ZlcnNpb24YBCABKAQSEgoKY3JlYXRlZF9tcxgFIAEoAxITCgttb2RpZmllZF9tcxgGIAEoAxITCgtjaHVua19jb3VudBgHIAEoBCJNCg5Qcm9tb3RlUmVxdWVzdBInCgdkaWdlc3RzGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhIKCmNvcGllc19taW4YAiABKA0idgoPUHJvbW90ZVJlc3BvbnNlEjAKBnJlc3VsdBgBIAEoCzIgLmNhaXJuLnYxLlByb21vdGVSZXNwb25zZS5SZXN1bHQaMQoGUmVzdWx0EicKB21pc3NpbmcYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QyqwIKDERlbHRhU2VydmljZRJHCgpMaXN0Q2h1bmtzEhsuY2Fpcm4udjEuTGlzdENodW5rc1JlcXVlc3QaHC5jYWlybi52MS5MaXN0Q2h1bmtzUmVzcG9uc2USSQoKUmVhZFJhbmdlcxIbLmNhaXJuLnYxLlJlYWRSYW5nZXNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVhZFJhbmdlc1Jlc3BvbnNlMAESRQoIQXNzZW1ibGUSGS5jYWlybi52MS5Bc3NlbWJsZVJlcXVlc3QaGi5jYWlybi52MS5Bc3NlbWJsZVJlc3BvbnNlKAEwARJACgdQcm9tb3RlEhguY2Fpcm4udjEuUHJvbW90ZVJlcXVlc3QaGS5jYWlybi52MS5Qcm9tb3RlUmVzcG9uc2UwAUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
 
 /**
  * Bytes that the server stores.
@@ -54,8 +54,8 @@ export const StoredContentSchema: GenMessage<StoredContent> = /*@__PURE__*/
  */
 export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
   /**
-   * If this and all other fields are unset, the response has only `chunking`. Servers before 0.10.0 fail with
-   * INVALID_ARGUMENT.
+   * If this and all other fields are unset, the response has only `appends_to_sessions`, and `chunking` if that allows a
+   * list. Servers before 0.10.0 fail with INVALID_ARGUMENT.
    *
    * @generated from field: cairn.v1.StoredContent content = 1;
    */
@@ -162,6 +162,13 @@ export type ListChunksResponse = Message<"cairn.v1.ListChunksResponse"> & {
    * @generated from field: uint32 blob_average_bytes = 6;
    */
   blobAverageBytes: number;
+
+  /**
+   * For an empty request: Assemble takes a `session`. Since 0.11.0.
+   *
+   * @generated from field: bool appends_to_sessions = 7;
+   */
+  appendsToSessions: boolean;
 };
 
 /**
@@ -311,7 +318,8 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
 
   /**
    * Makes the upload of a blob resumable. The steps start at this offset of the content: 0, or what
-   * BlobService.GetUploadOffset returns. OUT_OF_RANGE if the server lacks the bytes before it. Not allowed for a file.
+   * BlobService.GetUploadOffset returns. OUT_OF_RANGE if the server lacks the bytes before it. Not allowed with `file`.
+   * With `session`, the steps start here, and the server skips their bytes before the session's offset.
    *
    * @generated from field: optional uint64 resume_offset = 6;
    */
@@ -333,6 +341,15 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
    * @generated from field: uint64 shared_bytes = 8;
    */
   sharedBytes: bigint;
+
+  /**
+   * In place of `file` and `digest`: appends the content to an upload session, as one of its parts. The session keeps
+   * what has arrived if the call breaks, and the result is empty. `chunks_digest` is optional, and covers the whole
+   * file: if the last byte arrives and it does not match, the server deletes the session. Since 0.11.0.
+   *
+   * @generated from field: cairn.v1.AssembleRequest.Session session = 9;
+   */
+  session?: AssembleRequest_Session | undefined;
 };
 
 /**
@@ -341,6 +358,40 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
  */
 export const AssembleRequest_HeaderSchema: GenMessage<AssembleRequest_Header> = /*@__PURE__*/
   messageDesc(file_cairn_v1_delta_service, 5, 0);
+
+/**
+ * The fields are those of `PUT /api/v1/uploads/{upload_id}`. ABORTED if the session has another offset or sender.
+ *
+ * @generated from message cairn.v1.AssembleRequest.Session
+ */
+export type AssembleRequest_Session = Message<"cairn.v1.AssembleRequest.Session"> & {
+  /**
+   * @generated from field: string upload_id = 1;
+   */
+  uploadId: string;
+
+  /**
+   * @generated from field: uint64 offset = 2;
+   */
+  offset: bigint;
+
+  /**
+   * @generated from field: optional string sender = 3;
+   */
+  sender?: string | undefined;
+
+  /**
+   * @generated from field: optional string after = 4;
+   */
+  after?: string | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.AssembleRequest.Session.
+ * Use `create(AssembleRequest_SessionSchema)` to create a new message.
+ */
+export const AssembleRequest_SessionSchema: GenMessage<AssembleRequest_Session> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_delta_service, 5, 1);
 
 /**
  * @generated from message cairn.v1.AssembleRequest.File
@@ -385,7 +436,7 @@ export type AssembleRequest_File = Message<"cairn.v1.AssembleRequest.File"> & {
  * Use `create(AssembleRequest_FileSchema)` to create a new message.
  */
 export const AssembleRequest_FileSchema: GenMessage<AssembleRequest_File> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_delta_service, 5, 1);
+  messageDesc(file_cairn_v1_delta_service, 5, 2);
 
 /**
  * The next bytes of the content.
@@ -419,12 +470,20 @@ export type AssembleRequest_Step = Message<"cairn.v1.AssembleRequest.Step"> & {
 
   /**
    * Only without a base: up to 1,024 stored blobs that become the next chunks of the file. Their sizes add up to
-   * `length`. Each has at most 4 MiB, and at least 4 KiB unless it ends the file. The server reads them for their
-   * SHA-256 hashes, and fails with NOT_FOUND or DATA_LOSS if one is missing or damaged.
+   * `length`. Each has at most 4 MiB, and at least 4 KiB unless it ends the file. NOT_FOUND or DATA_LOSS if one is
+   * missing or damaged.
    *
    * @generated from field: repeated zako.v1.digest.Digest chunks = 4;
    */
   chunks: Digest[];
+
+  /**
+   * The concatenated SHA-256 hashes of `chunks`, for the file's manifest. The server checks only a sample, and a wrong
+   * one harms only this file. Without them, and before 0.11.0, the server reads every chunk, also from a bucket.
+   *
+   * @generated from field: bytes chunk_sha256s = 5;
+   */
+  chunkSha256s: Uint8Array;
 };
 
 /**
@@ -432,7 +491,7 @@ export type AssembleRequest_Step = Message<"cairn.v1.AssembleRequest.Step"> & {
  * Use `create(AssembleRequest_StepSchema)` to create a new message.
  */
 export const AssembleRequest_StepSchema: GenMessage<AssembleRequest_Step> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_delta_service, 5, 2);
+  messageDesc(file_cairn_v1_delta_service, 5, 3);
 
 /**
  * @generated from message cairn.v1.AssembleResponse
@@ -584,6 +643,9 @@ export const PromoteResponse_ResultSchema: GenMessage<PromoteResponse_Result> = 
  *
  * A file needs no base. Its client cuts it as the server does, asks BlobService.FindMissing for the chunks, and names
  * those that the server has in the steps of Assemble.
+ *
+ * To make the upload of a file resumable, a client creates an upload session over HTTP, calls Assemble with that
+ * session, and then completes the session.
  *
  * @generated from service cairn.v1.DeltaService
  */

@@ -7,7 +7,7 @@ import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { mib } from '../../../base/units.js';
 import type { ChunkBatch, ChunkSink } from '../chunk-sink.js';
-import { ChunkWriter, type Tail } from '../chunk-writer.js';
+import { ChunkWriter, type FilePiece, sizeOfPiece, type Tail } from '../chunk-writer.js';
 import type { UploadInfo, UploadRow } from '../upload-rows.js';
 import type { UploadLease } from './upload-leases.js';
 import { quietMilliseconds } from './upload-quota.js';
@@ -45,7 +45,7 @@ export interface ReceivePartDeps {
 export async function receivePart(
   { budget, clock }: ReceivePartDeps,
   sink: PartSink,
-  source: AsyncIterable<Uint8Array>,
+  source: AsyncIterable<FilePiece>,
   { signal, isAtomic = false }: PartOptions,
 ): Promise<UploadInfo> {
   const pieces = new Interruptible(source);
@@ -87,7 +87,7 @@ async function takeAll(
   clock: Clock,
   sink: PartSink,
   writer: ChunkWriter,
-  pieces: Interruptible,
+  pieces: Interruptible<FilePiece>,
   isAtomic: boolean,
 ): Promise<UploadInfo> {
   const save = () => writer.flush((last, tail) => sink.save(last, tail));
@@ -103,9 +103,9 @@ async function takeAll(
     // At the end of the file, a tail would only be staged for the completion to hash it again.
     if (piece === undefined) return partBytes === restBytes ? sink.save(await writer.finish(), undefined) : save();
     sink.moved();
-    partBytes += piece.length;
+    partBytes += sizeOfPiece(piece);
     refuseLongPart(sink.row, partBytes);
-    await writer.take(piece);
+    await writer.add(piece);
     const interval = partBytes - savedBytes >= uploadSaveBytes ? uploadSaveMilliseconds : heartbeat;
     if (!isAtomic && clock.monotonic() - savedAt >= interval) {
       await save();

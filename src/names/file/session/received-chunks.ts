@@ -1,6 +1,7 @@
 // Lists the sizes and checksums of the bytes that an upload session has received. A client compares them with its file
-// before it resumes the session.
+// before it resumes the session. So the checksums that one caller has only claimed are hidden from all others.
 
+import type { Writer } from '../../../base/names/writer.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import { ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
@@ -8,7 +9,7 @@ import type { KvStore, OperationResult } from '../../../meta/kv.js';
 import type { PageOf, PageRequest } from '../file-info.js';
 import { chunksPage } from '../list-chunks.js';
 import { hasAllChunks } from '../missing-chunks.js';
-import { decodeUploadRow, uploadKeys } from '../upload-rows.js';
+import { decodeUploadRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import { readUpload } from './upload-writer.js';
 
 export interface ReceivedChunk {
@@ -17,11 +18,24 @@ export interface ReceivedChunk {
   readonly sha256: Uint8Array;
 }
 
-/** Lists the complete chunks, then the tail: together, all bytes up to the session's offset. Throws `not_found`. */
+/** Two claimants hide the checksums from every caller, so the row keeps no more. `writer` is undefined without accounts. */
+export function withClaimant(row: UploadRow, writer: Writer | undefined): UploadRow {
+  return { ...row, claimedBy: [...new Set(row.claimedBy).add(claimantOf(writer))].slice(0, 2) };
+}
+
+function claimantOf(writer: Writer | undefined): string {
+  return writer === undefined ? '' : `${writer.account} ${writer.credential}`;
+}
+
+/**
+ * Lists the complete chunks, then the tail: together, all bytes up to the session's offset. Lists nothing if another
+ * caller than `reader` has claimed checksums. Throws `not_found`.
+ */
 export async function receivedChunks(
   { kv, store }: { readonly kv: KvStore; readonly store: BlobStore },
   uploadId: string,
   request: PageRequest,
+  reader: Writer | undefined,
 ): Promise<PageOf<ReceivedChunk>> {
   const { page, pageSize, skip } = chunksPage(request);
   await readUpload(kv, uploadId);
@@ -29,9 +43,10 @@ export async function receivedChunks(
   const reads = [uploadKeys.session(uploadId), uploadKeys.chunks(uploadId)];
   const { results } = await kv.txn({ success: reads.map((start) => ({ kind: 'range', range: { start } })) });
   const [session, saved] = results.map(firstValue);
-  if (session === undefined) return receivedChunks({ kv, store }, uploadId, request);
+  if (session === undefined) return receivedChunks({ kv, store }, uploadId, request, reader);
+  const { tail, claimedBy = [] } = decodeUploadRow(session);
+  if (claimedBy.some((claimant) => claimant !== claimantOf(reader))) return { items: [], total: 0, page, pageSize };
   const { stored, open } = saved === undefined ? nothing : ManifestBuilder.restore(store, saved).soFar;
-  const { tail } = decodeUploadRow(session);
   const rest: ReceivedChunk[] = open.map(({ digest, sha256 }) => ({ size: digest.size, sha256 }));
   if (tail?.sha256 !== undefined) rest.push({ size: tail.size, sha256: Buffer.from(tail.sha256, 'hex') });
 

@@ -272,11 +272,15 @@ export class UploadCreator {
   }
 }
 
-function withChunksOf({ uploadId, chunking, offset, tail, exceedsDisk }: UploadRow, empty: UploadRow): UploadRow {
+function withChunksOf(
+  { uploadId, chunking, offset, tail, exceedsDisk, claimedBy }: UploadRow,
+  empty: UploadRow,
+): UploadRow {
   return {
     ...empty,
     copiedFrom: uploadId,
     chunking,
+    claimedBy,
     exceedsDisk: exceedsDisk && empty.exceedsDisk,
     offset: offset - (tail?.size ?? 0),
   };

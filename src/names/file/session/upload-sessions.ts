@@ -6,7 +6,7 @@
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { agreedTime } from '../../../base/clock.js';
-import { emptyDigest } from '../../../base/digest.js';
+import { type Digest, emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode, quotaRefusal, rethrowWithoutDigests } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
@@ -17,6 +17,7 @@ import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { mib } from '../../../base/units.js';
 import { prefixRange } from '../../../meta/keys.js';
 import { checkSha256 } from '../check-sha256.js';
+import type { FilePiece } from '../chunk-writer.js';
 import { FileCatalog } from '../file-catalog.js';
 import type { PageOf, PageRequest, StoredFile } from '../file-info.js';
 import { checkContentType, checkFileName } from '../file-name.js';
@@ -38,7 +39,7 @@ import {
 import type { VersionAttributes } from '../version-attributes.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
 import { type PartOptions, type PartSink, receivePart, withResumedWriter } from './receive-part.js';
-import { type ReceivedChunk, receivedChunks } from './received-chunks.js';
+import { type ReceivedChunk, receivedChunks, withClaimant } from './received-chunks.js';
 import { ignoreNotFound, isOverQuota, UploadCreator, type UploadPlacement } from './upload-creator.js';
 import { type FoundUploads, findUploads, scanUploads, UploadIndex } from './upload-index.js';
 import { type UploadLease, UploadLeases } from './upload-leases.js';
@@ -121,6 +122,10 @@ export interface AppendOptions extends PartOptions {
   readonly after?: string | undefined;
   /** A precondition on the current session. If it throws, nothing is changed. */
   readonly when?: ((current: UploadInfo) => void) | undefined;
+  /** Set if the part may name stored chunks with checksums that its caller only claims. */
+  readonly claimant?: { readonly writer: Writer | undefined } | undefined;
+  /** If the part ends the file, the session is deleted unless all its chunks have this digest. See `checkChunksDigest`. */
+  readonly chunksDigest?: Digest | undefined;
 }
 
 export class UploadSessions {
@@ -295,9 +300,9 @@ export class UploadSessions {
     return { sessions: scanUploads(kv, ''), count: () => kv.count(prefixRange(uploadKeys.sessions())) };
   }
 
-  /** Checksums of all bytes that are durable, in order. Throws `not_found` if there is no such session. */
-  chunks(uploadId: string, request: PageRequest = {}): Promise<PageOf<ReceivedChunk>> {
-    return receivedChunks(this.deps, uploadId, request);
+  /** See `receivedChunks`. */
+  chunks(uploadId: string, request: PageRequest = {}, reader?: Writer): Promise<PageOf<ReceivedChunk>> {
+    return receivedChunks(this.deps, uploadId, request, reader);
   }
 
   /**
@@ -309,14 +314,16 @@ export class UploadSessions {
   async append(
     uploadId: string,
     offset: number,
-    source: AsyncIterable<Uint8Array>,
+    source: AsyncIterable<FilePiece>,
     options: AppendOptions = {},
   ): Promise<UploadInfo> {
     return receivePart(this.deps, await this.beginPart(uploadId, offset, options), source, options);
   }
 
   /** The first step of `append`, for `receivePart` in another thread. */
-  async beginPart(uploadId: string, offset: number, { when, sender, after }: AppendOptions): Promise<PartSink> {
+  async beginPart(uploadId: string, offset: number, options: AppendOptions): Promise<PartSink> {
+    const { when, sender, after, claimant, chunksDigest } = options;
+    this.deps.refuseWrites();
     const { release, ...lease } = await this.#takeLease(uploadId);
     try {
       const held = await readUpload(this.deps.kv, uploadId);
@@ -325,15 +332,20 @@ export class UploadSessions {
       if (after !== undefined && held.row.sender !== after) throw changedByAnother(uploadId);
       const neededBytes = await unreservedBytes(this.deps, held.row);
       if (neededBytes > 0) await this.deps.rules.checkQuota(held.row.name, neededBytes);
-      const writer = await this.#openWriter({ ...held, row: { ...held.row, sender } });
-      const failed = (error: unknown) => this.#dropIfBlocking(writer, error);
+      const row = claimant === undefined ? held.row : withClaimant(held.row, claimant.writer);
+      const writer = await this.#openWriter({ ...held, row: { ...row, sender } });
+      const failed = async (error: unknown) => {
+        if (chunksDigest !== undefined && errorCode(error) === 'digest_mismatch') await this.#dropWrong(writer);
+        return this.#dropIfBlocking(writer, error);
+      };
       return {
         row: writer.row,
         readTail: (position) => writer.readTail(position),
         write: (batch) => writer.write(batch).catch(failed),
         spill: (bytes) => writer.spill(bytes).catch(failed),
         endSpill: (sha256) => writer.endSpill(sha256).catch(failed),
-        save: async (last, tail) => this.#info(await writer.save(last, tail).catch(failed)),
+        reuse: (chunks) => writer.reuse(chunks).catch(failed),
+        save: async (last, tail) => this.#info(await writer.save(last, tail, chunksDigest).catch(failed)),
         renew: () => writer.renew(),
         close: () => writer.close().finally(release),
         ...lease,
@@ -344,7 +356,17 @@ export class UploadSessions {
     }
   }
 
-  /** Rethrows the error of a part. A session that has never fitted the disk loses its bytes, or they would block all writers for a day. */
+  /** Clients would otherwise keep resuming a session that has wrong bytes. */
+  async #dropWrong(writer: UploadWriter): Promise<void> {
+    writer.releaseChunks();
+    await dropUpload(this.deps, await readUpload(this.deps.kv, writer.row.uploadId));
+    this.deps.rules.onFreed?.(writer.row.name);
+  }
+
+  /**
+   * Rethrows the error of a part. On a full disk, discards an upload that was larger than the free space from its start.
+   * Otherwise its bytes would keep the disk full until it expires.
+   */
   async #dropIfBlocking(writer: UploadWriter, error: unknown): Promise<never> {
     const isDiskFull = error instanceof CairnError && error.code === 'no_space' && error.subject?.kind !== 'namespace';
     const { disk, kv, rules } = this.deps;
@@ -601,6 +623,7 @@ export class UploadSessions {
       metadata,
       copiesMin,
       copiedFrom,
+      namesChunks: row.claimedBy !== undefined,
     };
   }
 }

@@ -5,7 +5,7 @@
 
 import { allDone } from '../../../base/async/all-done.js';
 import { agreedTime } from '../../../base/clock.js';
-import { type BlobHash, formatHash } from '../../../base/digest.js';
+import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import type { StagingArea } from '../../../base/store/staging.js';
@@ -15,6 +15,7 @@ import type { Compare, KvStore, Operation } from '../../../meta/kv.js';
 import { type ChunkBatch, StoringSink } from '../chunk-sink.js';
 import type { ChunkSpill } from '../chunk-spill.js';
 import type { Tail } from '../chunk-writer.js';
+import { checkChunksDigest } from '../chunks-digest.js';
 import { builderReferrer } from '../file-roots.js';
 import type { NamedFilesDeps } from '../named-files.js';
 import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadKeys } from '../upload-rows.js';
@@ -123,12 +124,17 @@ export class UploadWriter extends StoringSink {
     return this.#tail!.staged.readAt(position);
   }
 
-  /** Makes the bytes durable and updates the row. Throws `conflict` if another process has changed the row, and `no_space`. */
-  async save(last: ChunkBatch, rest: Tail | undefined): Promise<UploadRow> {
+  /**
+   * Makes the bytes durable and updates the row. Throws `conflict` if another process has changed the row, and `no_space`. If
+   * the chunks reach the end of the file, throws `digest_mismatch` unless they have `chunksDigest`.
+   */
+  async save(last: ChunkBatch, rest: Tail | undefined, chunksDigest?: Digest): Promise<UploadRow> {
     const { staging } = this.deps;
     const tail = await this.writeWith(last, () => this.#saveTail(rest));
     const { builder } = this;
-    const { uploadId } = this.#held.row;
+    const { uploadId, size } = this.#held.row;
+    if (chunksDigest !== undefined && builder.bytes === size)
+      await checkChunksDigest(this.store, builder.soFar, chunksDigest);
     const puts: Operation[] = [];
     if (builder.bytes !== this.#storedCut) {
       puts.push({ kind: 'put', key: uploadKeys.chunks(uploadId), value: builder.save() });

@@ -35,6 +35,7 @@ describe('an upload session', () => {
       created_at: time,
       expires_at: time,
       if_exists: 'version',
+      names_chunks: false,
       sender: null,
       copies: null,
       copied_from: null,

@@ -144,7 +144,8 @@ describe('Assemble', () => {
     const clock = new ManualClock();
     const unused = () => expect.unreachable();
     const noFiles = { upload: unused, beginVersion: unused, hold: unused, chunking: defaultChunking };
-    const server = await startRpcServer({ store, clock, delta: { files: noFiles } });
+    const sessions = { originOf: unused, info: unused, append: unused };
+    const server = await startRpcServer({ store, clock, delta: { files: noFiles, sessions } });
     const connection = grpc.connect(server.baseUrl);
     onTestFinished(() => server.stop().then(connection.close));
     async function* stalled() {

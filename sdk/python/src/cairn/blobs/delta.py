@@ -54,6 +54,7 @@ async def assemble(
     steps: Sequence[Step],
     offset: int = 0,
     check: Callable[[], Awaitable[None]] | None = None,
+    is_repeatable: bool = True,
 ) -> Message:
     """
     `base` is an encoded StoredContent, or None if the steps name stored chunks. `target` has the header's further fields.
@@ -73,7 +74,8 @@ async def assemble(
             if not step.is_sent:
                 await check_if_last(end)
                 copy = field(2, step.base_start) + field(3, step.reuses_chunks or None)
-                chunks = b"".join(field(4, encode_digest(chunk)) for chunk in step.chunks)
+                chunks = b"".join(field(4, encode_digest(chunk)) for chunk, _ in step.chunks)
+                chunks += field(5, b"".join(sha256 for _, sha256 in step.chunks) or None)
                 yield field(2, field(1, step.length) + copy + chunks)
                 continue
             for at in range(start, end, limits.DELTA_DATA_BYTES_MAX):
@@ -83,7 +85,7 @@ async def assemble(
                 yield field(2, field(1, len(data))) + field(3, data)
 
     copy_seconds = saved_bytes(steps) / limits.COPY_BYTES_PER_SECOND_MIN
-    response = await send_stream(calls, "DeltaService/Assemble", messages, copy_seconds)
+    response = await send_stream(calls, "DeltaService/Assemble", messages, copy_seconds, is_repeatable)
     if not response.has(1):
         raise StorageError("the server did not confirm the upload")
     return response.message(1)

@@ -36,7 +36,8 @@ class Step:
     length: int
     base_start: int | None = None
     reuses_chunks: bool = False
-    chunks: list[Digest] = attribute(default_factory=list)
+    chunks: list[tuple[Digest, bytes]] = attribute(default_factory=list)
+    """Each with its SHA-256 hash, which saves the server from reading the chunk."""
 
     @property
     def is_sent(self) -> bool:
@@ -45,6 +46,19 @@ class Step:
 
 def saved_bytes(steps: Iterable[Step]) -> int:
     return sum(step.length for step in steps if not step.is_sent)
+
+
+def steps_from(steps: Iterable[Step], offset: int) -> tuple[int, list[Step]]:
+    """The steps that end after the offset, and where they start. The server skips what it has of the first."""
+    start, rest = 0, list(steps)
+    for index, step in enumerate(rest):
+        if start + step.length <= offset:
+            start += step.length
+        elif step.is_sent:
+            return offset, [Step(start + step.length - offset), *rest[index + 1 :]]
+        else:
+            return start, rest[index:]
+    return start, []
 
 
 class Plan:

@@ -6,25 +6,16 @@ A sample comes first, so that unrelated content costs two small calls and no pas
 
 from __future__ import annotations
 
+import hashlib
 import math
 
 from .. import limits
 from ..calls import Calls
 from ..content import Part
-from ..errors import StorageError
 from ..formats.chunks import Chunking
 from ..formats.digest import Digest
-from ..rpc import unary
 from .lookup import find_missing
-from .plan import Step, chunking_of, hash_chunks
-
-
-async def server_chunking(calls: Calls) -> Chunking:
-    """Raises if the server is too old to take stored chunks, or refuses the caller."""
-    chunking = chunking_of(await unary(calls, "DeltaService/ListChunks"))
-    if chunking is None:
-        raise StorageError("the server's chunks allow no delta")
-    return chunking
+from .plan import Step, hash_chunks
 
 
 async def has_sampled_chunks(calls: Calls, content: Part, chunking: Chunking) -> bool:
@@ -40,18 +31,23 @@ async def has_sampled_chunks(calls: Calls, content: Part, chunking: Chunking) ->
 
 async def plan_from_store(calls: Calls, content: Part, chunking: Chunking) -> tuple[list[Step], Digest]:
     """Also returns the content's size, with the hash of its chunks' hashes."""
-    chunks: list[Digest] = []
-    digest = await hash_chunks(calls, content.pieces(0, content.size), chunking, lambda _, chunk: chunks.append(chunk))
-    missing = set(await find_missing(calls, chunks, collectable=True))
+    chunks: list[tuple[Digest, bytes]] = []
+
+    def add(data: memoryview, chunk: Digest) -> None:
+        # Empty space is a run of equal chunks, and SHA-256 is the slowest step.
+        chunks.append(chunks[-1] if chunks and chunks[-1][0] == chunk else (chunk, hashlib.sha256(data).digest()))
+
+    digest = await hash_chunks(calls, content.pieces(0, content.size), chunking, add)
+    missing = set(await find_missing(calls, [chunk for chunk, _ in chunks], collectable=True))
     steps: list[Step] = []
-    for chunk in chunks:
+    for chunk, sha256 in chunks:
         if chunk in missing:
             steps.append(Step(chunk.size))
             continue
         if not steps or not _has_room(steps[-1]):
             steps.append(Step(0))
         steps[-1].length += chunk.size
-        steps[-1].chunks.append(chunk)
+        steps[-1].chunks.append((chunk, sha256))
     return steps, digest
 
 
