@@ -78,9 +78,8 @@ export function allTakeChunked(backend: Pick<SavingsBackend, 'replicas'>): boole
   return backend.replicas()?.others.every(({ takesChunked }) => takesChunked) ?? true;
 }
 
-/** The steps of `cairn gc`. In a cluster every node finishes one before any begins the next. */
-export const savingSteps = ['check-claims', 'release-claims', 'finish-deletes', 'erase', 'share', 'compress'] as const;
-export type SavingStep = (typeof savingSteps)[number];
+/** The work that `cairn gc` asks of `Savings`. */
+export type SavingStep = 'check-claims' | 'release-claims' | 'share' | 'compress';
 
 export interface StepOptions {
   /** Also converts the blobs whose paths programs may know. */
@@ -115,7 +114,6 @@ export interface ShareOptions {
 
 /** The calls that act on one node's store. */
 export interface NodeSavings {
-  runStep(step: SavingStep, options: StepOptions): Promise<StepResult>;
   /** Stores a blob as chunks now, if the node has it and may. `isDeferred` says that it has met an obstacle that may pass. */
   shareBlob(hash: BlobHash, options: ShareOptions): Promise<{ readonly isDeferred: boolean }>;
   /** Stores a new blob. The caller has verified that the chunks form it, and holds them. */

@@ -1,5 +1,5 @@
-// The entry point of compression at rest and chunk sharing on one server. It owns the background tasks, runs this node's
-// steps of `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
+// The entry point of compression at rest and chunk sharing on one server. It owns the background tasks, hurries them
+// for `cairn gc`, and splits and splices blobs for build tools. docs/internals/savings.md has the design.
 
 import { unlessCanceled, yieldTurn } from '../base/async/interruptible.js';
 import type { Clock } from '../base/clock.js';
@@ -154,11 +154,8 @@ export class Savings implements NodeSavings {
     return this.deps.config.chunkSharing && (await this.#obstacleTo('share')) === undefined;
   }
 
-  async runStep(step: SavingStep, { forgetPaths, signal }: StepOptions): Promise<StepResult> {
-    const { untilVerified } = this.deps.backend;
-    if (untilVerified !== undefined) await unlessCanceled(untilVerified(), signal);
-    const pause = this.#saver.task.pacer('now', signal);
-    const run = async () => {
+  runStep(step: SavingStep, { forgetPaths, signal }: StepOptions): Promise<StepResult> {
+    return this.whileHurried(signal, async (pause) => {
       if (step === 'check-claims') await this.tracker.checkAll(pause);
       if (step === 'release-claims') await this.tracker.releasePending();
       // Sharing may have brought back chunks that other blobs lacked.
@@ -169,34 +166,20 @@ export class Savings implements NodeSavings {
         : undefined;
       const { store } = this.deps.backend;
       const obstacles = pass?.obstacle === undefined ? [] : [pass.obstacle];
-      if (step === 'finish-deletes') obstacles.push(...(await this.#finishDeletes()));
-      if (step === 'erase') obstacles.push(...(await this.#erase(pause)));
       if (step === 'compress' && store.logCompression) {
         await unlessCanceled(store.reclaim(true), signal);
         obstacles.push(...(await store.logCompression.obstacles()));
       }
       return { ...store.space, keptPathBytes: pass?.keptPathBytes ?? 0, obstacle: obstacles.join('; ') || undefined };
-    };
-    return this.#saver.task.hurry(() => this.tracker.hurry(run));
+    });
   }
 
-  /** Returns why the chunks of a deleted blob may still count as referenced, or the blob itself may still be here. */
-  async #finishDeletes(): Promise<string[]> {
-    const missed = this.#missedDeletes();
-    await this.tracker.releasePending();
-    return (await this.tracker.hasPending()) ? [...missed, 'a deleted blob is still being read'] : missed;
-  }
-
-  async #erase(pause: Pause): Promise<string[]> {
-    const { store } = this.deps.backend;
-    if (store.erase === undefined) return ['the blobs are in a bucket: use `cairn rebuild --purge`'];
-    // The mark of a missed delete may end during the rewrite, or only then reach this node.
-    const before = this.#missedDeletes();
-    return [...new Set([...before, ...(await store.erase(pause)), ...this.#missedDeletes()])];
-  }
-
-  #missedDeletes(): string[] {
-    return this.deps.backend.mayHaveMissedDeletes?.() ? ['its replicas are stale or being moved'] : [];
+  /** Runs work for which a caller waits. Meanwhile the background tasks, which it may have to wait for, do not rest. */
+  async whileHurried<T>(signal: AbortSignal | undefined, work: (pause: Pause) => Promise<T>): Promise<T> {
+    const { untilVerified } = this.deps.backend;
+    if (untilVerified !== undefined) await unlessCanceled(untilVerified(), signal);
+    const pause = this.#saver.task.pacer('now', signal);
+    return this.#saver.task.hurry(() => this.tracker.hurry(() => work(pause)));
   }
 
   async shareBlob(hash: BlobHash, { lengths, relative, signal }: ShareOptions) {

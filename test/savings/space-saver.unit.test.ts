@@ -3,8 +3,10 @@
 import { expect, it, vi } from 'vitest';
 import { concatBytes } from '../../src/base/bytes.js';
 import { CairnError } from '../../src/base/errors.js';
-import { collectAndSave } from '../../src/savings/collect-and-save.js';
+import { collectAndSave } from '../../src/collect/collect-and-save.js';
+import type { OtherNodeSteps } from '../../src/collect/steps.js';
 import type { OtherNode, SavingsBackend } from '../../src/savings/savings-backend.js';
+import { collectDeps } from '../collect/collect-deps.js';
 import { compressibleBytes, named, readBlob } from '../support/content/converted-blobs.js';
 import { noEdits, type SavingServerOptions, savingsSettings } from '../support/servers/saving-server.js';
 import { seededRandom } from '../support/simulation/random.js';
@@ -15,7 +17,8 @@ const random = seededRandom(1);
 const [small, other] = [named(compressibleBytes(random, 5000)), named(compressibleBytes(random, 5000))];
 const large = named(compressibleBytes(random, 2 ** 20));
 
-const idleNode = { nodeId: 'b', isOnline: true, runStep: async () => ({ obstacles: [] }) } as unknown as OtherNode;
+type FakeNode = OtherNode & OtherNodeSteps;
+const idleNode = { nodeId: 'b', isOnline: true, runStep: async () => ({ obstacles: [] }) } as unknown as FakeNode;
 
 const withReplicas = (backend: SavingsBackend, required: number | undefined, others: OtherNode[]): SavingsBackend => ({
   ...backend,
@@ -28,8 +31,8 @@ async function serverWithBlobs(options?: Partial<SavingServerOptions>) {
   return { ...server, forms: () => [small, large].map(server.formOf) };
 }
 
-async function gc({ savings, collector, backend }: RunningServer, forgetPaths = false) {
-  const deps = { collector, backend, self: savings, hasClaims: () => savings.claims.count > 0 };
+async function gc(server: RunningServer, forgetPaths = false) {
+  const deps = collectDeps(server, server.backend.replicas()?.others as FakeNode[] | undefined);
   return (await collectAndSave(deps, { saveSpace: true, forgetPaths })).space!;
 }
 

@@ -62,7 +62,6 @@ export function replicatedSavings(
           isOnline,
           takesChunked: capabilities.includes(takesChunked),
           takeChunked: (...blob) => replication.agentOf(nodeId).takeChunked(...blob),
-          runStep: (...step) => replication.agentOf(nodeId).runStep(...step),
           shareBlob: (...blob) => replication.agentOf(nodeId).shareBlob(...blob),
         })),
         writeEach: replication.writeEach,

@@ -141,8 +141,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   });
 
   const beginHold = async () => deps.retention.holds.begin();
-  const agent =
-    disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings: deps.retention.savings });
+  const { savings, steps } = deps.retention;
+  const agent = disk && agentDepsOf({ config, store: disk, clock, replication, beginHold, savings, steps });
   const nodes = nodeHandlers(
     { ...rpcDeps, ...withoutNames, agent, copies: copies?.ofNodes, nodeUploads: deps.gateways.shared.uploads.local },
     {

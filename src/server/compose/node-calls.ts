@@ -7,12 +7,13 @@ import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { ServerConfig } from '../config/config.js';
 import { version } from '../version.js';
 
-interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold' | 'savings'> {
+interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold' | 'savings' | 'steps'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
   readonly replication: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> | undefined;
 }
 
-export function agentDepsOf({ config, store, clock, beginHold, replication, savings }: LocalReplicaDeps): AgentDeps {
+export function agentDepsOf(deps: LocalReplicaDeps): AgentDeps {
+  const { config, store, clock, beginHold, replication, savings, steps } = deps;
   const replicated = () => {
     if (replication === undefined)
       throw new CairnError('failed_precondition', 'this node does not hold replicas for other nodes');
@@ -25,6 +26,7 @@ export function agentDepsOf({ config, store, clock, beginHold, replication, savi
     clock,
     beginHold,
     savings,
+    steps,
     freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
     fill: async (...group) => replicated().fill(...group),
     writesSettled: async (...which) => replication?.writesSettled(...which),

@@ -11,6 +11,9 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
+import { collectAndSave } from '../../collect/collect-and-save.js';
+import { ownSteps } from '../../collect/own-steps.js';
+import type { NodeSteps, OtherNodeSteps } from '../../collect/steps.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withCacheKeys } from '../../names/cache-key/referenced-blobs.js';
@@ -18,7 +21,6 @@ import { isUnclassifiedAlias } from '../../names/cache-key/target.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import { Pins } from '../../names/pin/pins.js';
-import { collectAndSave } from '../../savings/collect-and-save.js';
 import { ChunkEviction } from '../../savings/evict-chunked.js';
 import type { Savings } from '../../savings/savings.js';
 import { claimedChunks } from '../../savings/stored-sizes.js';
@@ -62,6 +64,8 @@ export interface RetentionComposition {
   readonly holds: Holds;
   /** Undefined for a tier. */
   readonly savings: Savings | undefined;
+  /** This node's steps of `cairn gc`. Undefined for a tier. */
+  readonly steps: NodeSteps | undefined;
   /** This server's vote in the two-phase deletes of other servers. */
   findHeld(blobs: readonly BlobHash[], areStandalone?: boolean): Promise<BlobHash[]>;
   /** Call this before the node joins its cluster. */
@@ -204,6 +208,13 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     },
   };
 
+  const steps = savings && ownSteps({ savings, backend: backend.savings! });
+  const others = (): OtherNodeSteps[] =>
+    (backend.savings?.replicas()?.others ?? []).map(({ nodeId, isOnline }) => ({
+      nodeId,
+      isOnline,
+      runStep: (...step) => backend.replication!.agentOf(nodeId).runStep(...step),
+    }));
   const startCollector = (scansAll: () => boolean) => {
     const collector = new Collector({
       ...deps,
@@ -224,7 +235,10 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     const collect: RetentionCalls['collect'] = (options) =>
       chunked === undefined
         ? collector.collectAll(options)
-        : collectAndSave({ ...chunked, collector, self: savings!, hasClaims: () => chunked.claims.count > 0 }, options);
+        : collectAndSave(
+            { ...chunked, collector, self: steps!, others, hasClaims: () => chunked.claims.count > 0 },
+            options,
+          );
     return { ...calls, collect };
   };
   const isMetadataWhole = () => trust.metadataDoubt === undefined && trust.state !== 'metadata-incomplete';
@@ -238,6 +252,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     retaining,
     holds,
     savings,
+    steps,
     startCollector,
     findHeld: async (blobs, areStandalone) =>
       trust.vetoesDeletes || (hasChunkedBlobs() && mayMissClaims())

@@ -8,13 +8,14 @@ import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../
 import { CairnError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import type { WriteOptions, WriteResult } from '../../../base/store/blob-store.js';
+import { type NodeSteps, stepNames } from '../../../collect/steps.js';
 import {
   AgentService,
   type MergeNotesRequest,
   type ReadNotesRequest,
   type TakeBlobRequest,
 } from '../../../gen/cairn/v1/agent_service_pb.js';
-import { type NodeSavings, savingSteps } from '../../../savings/savings-backend.js';
+import type { NodeSavings } from '../../../savings/savings-backend.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
 import type { KeyRecordCalls, NodeKeyRecords } from '../../../store/replicated/key-records/node-key-records.js';
 import type { DeleteParticipant } from '../../../store/replicated/replica/delete-participant.js';
@@ -57,14 +58,16 @@ export interface AgentDeps {
   /** Throws `failed_precondition` without replication. */
   keyRecords(): NodeKeyRecords;
   readonly savings?: NodeSavings | undefined;
+  readonly steps?: NodeSteps | undefined;
 }
 
+const cannotConvert = () => new CairnError('unimplemented', 'this store cannot convert its blobs');
 const noRecord = new Uint8Array(0);
 
 export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeof AgentService> {
   const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, keyRecords } = deps;
   const savings = () => {
-    if (deps.savings === undefined) throw new CairnError('unimplemented', 'this store cannot convert its blobs');
+    if (deps.savings === undefined) throw cannotConvert();
     return deps.savings;
   };
   return {
@@ -120,9 +123,10 @@ export function agentService(deps: AgentDeps & HoldBlobsDeps): ServiceImpl<typeo
     },
     takeBlob: takeBlobMethod(deps),
     async *runSavingStep(request, { signal }) {
-      const step = savingSteps.find((name) => name === request.step);
+      const step = stepNames.find((name) => name === request.step);
       if (step === undefined) throw new CairnError('invalid_argument', `unknown step ${JSON.stringify(request.step)}`);
-      const running = savings().runStep(step, { forgetPaths: request.forgetPaths, signal });
+      if (deps.steps === undefined) throw cannotConvert();
+      const running = deps.steps.runStep(step, { forgetPaths: request.forgetPaths, signal });
       for await (const done of untilDone(running, clock)) if (!done) yield {};
       const { logicalBytes, storedBytes, keptPathBytes, obstacle = '' } = await running;
       yield {

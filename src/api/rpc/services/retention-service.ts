@@ -7,13 +7,13 @@ import { readHoldIdBytes } from '../../../base/held-content.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { formatRootLabel, type RootLabel } from '../../../base/names/root-label.js';
 import type { KeyRecord, ListedKeyRecord } from '../../../base/store/key-record-store.js';
+import type { CollectAndSaveOptions, CollectedAndSaved, SpaceReport } from '../../../collect/collect-and-save.js';
 import {
   MeasureNamesResponse_Name_Kind as Kind,
   type RetentionService,
 } from '../../../gen/cairn/v1/retention_service_pb.js';
 import type { UnclassifiedBlobs } from '../../../names/cache-key/unclassified-blobs.js';
 import type { Pins } from '../../../names/pin/pins.js';
-import type { CollectAndSaveOptions, CollectedAndSaved, SpaceReport } from '../../../savings/collect-and-save.js';
 import type { Collected } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
 import { allows, allowsAnywhere, namespacesOf } from '../../auth/grants.js';

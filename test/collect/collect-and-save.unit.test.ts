@@ -2,18 +2,18 @@
 
 import { expect, it } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
-import { collectAndSave } from '../../src/savings/collect-and-save.js';
-import type { OtherNode, SavingsBackend } from '../../src/savings/savings-backend.js';
+import { collectAndSave } from '../../src/collect/collect-and-save.js';
+import type { OtherNodeSteps } from '../../src/collect/steps.js';
+import type { SavingsBackend } from '../../src/savings/savings-backend.js';
 import { referrerOf } from '../../src/store/gc/retaining-store.js';
 import { damage } from '../fault/damage.js';
 import { emptyDisk } from '../fault/machine.js';
-import { noEdits } from '../support/servers/saving-server.js';
+import { blobOfParts, type RunningServer, runServer } from '../savings/running-server.js';
 import { seededRandom } from '../support/simulation/random.js';
-import { blobOfParts, type RunningServer, runServer } from './running-server.js';
+import { collectDeps } from './collect-deps.js';
 
-function erase({ savings, collector, backend }: RunningServer) {
-  const deps = { collector, backend, self: savings, hasClaims: () => savings.claims.count > 0 };
-  return collectAndSave(deps, { erase: true }).catch((error: unknown) => error);
+function erase(server: RunningServer, others?: OtherNodeSteps[]) {
+  return collectAndSave(collectDeps(server, others), { erase: true }).catch((error: unknown) => error);
 }
 
 const refusal = (cause: string) => ({ code: 'failed_precondition', message: expect.stringContaining(cause) });
@@ -64,14 +64,17 @@ it.each(['a file', 'chunks'])('fails while a deleted blob is read from %s', asyn
   expect(await server.store.list({ limit: 10 })).toEqual([]);
 });
 
-const withNode = (node: Partial<OtherNode>): Partial<SavingsBackend> => {
-  const others = [{ nodeId: 'b', isOnline: true, ...node } as OtherNode];
-  return { replicas: () => ({ required: 1, others, ...noEdits, holdersOf: () => ['a'], drop: async () => {} }) };
-};
+interface Adapted extends Partial<SavingsBackend> {
+  readonly others?: OtherNodeSteps[];
+}
+
+const withNode = (node: Partial<OtherNodeSteps>): Adapted => ({
+  others: [{ nodeId: 'b', isOnline: true, ...node } as OtherNodeSteps],
+});
 const failing = (code: CairnError['code']) =>
   withNode({ runStep: () => Promise.reject(new CairnError(code, 'no good')) });
 
-it.each([
+it.each<{ name: string; adapted: Adapted; want: string }>([
   { name: 'this replica is stale', adapted: { mayHaveMissedDeletes: () => true }, want: 'stale' },
   { name: 'a node is offline', adapted: withNode({ isOnline: false }), want: 'b is offline' },
   { name: 'a node does not respond', adapted: failing('unavailable'), want: 'b: no good' },
@@ -90,7 +93,7 @@ it.each([
   { name: 'a node lacks all steps', adapted: failing('unimplemented'), want: 'b: its release' },
 ])('fails if $name', async ({ adapted, want }) => {
   const server = await runServer({ adaptBackend: (backend) => ({ ...backend, ...adapted }) });
-  expect(await erase(server)).toMatchObject(refusal(want));
+  expect(await erase(server, adapted.others)).toMatchObject(refusal(want));
 });
 
 /** A node whose blobs take 1,000 bytes before the collection. */
@@ -104,25 +107,25 @@ const endingWith = (storedBytes: number) =>
     }),
   });
 
-it.each([
+it.each<{ name: string; adapted: Adapted; want: number | undefined }>([
   { name: 'one server', adapted: {}, want: 5000 },
   { name: 'a cluster', adapted: endingWith(300), want: 5700 },
   { name: 'a cluster that has grown', adapted: endingWith(9000), want: undefined },
   { name: 'a cluster without a node', adapted: withNode({ isOnline: false }), want: undefined },
   { name: 'a bucket', adapted: { freesSpaceLater: true } as const, want: undefined },
 ])('reports the freed space of $name as $want', async ({ adapted, want }) => {
-  const { store, savings, collector, backend } = await runServer();
-  await store.write(seededRandom(1).bytes(5000), { collectable: true });
-  const deps = { collector, backend: { ...backend, ...adapted }, self: savings, hasClaims: () => false };
+  const server = await runServer();
+  await server.store.write(seededRandom(1).bytes(5000), { collectable: true });
+  const deps = { ...collectDeps(server, adapted.others), backend: { ...server.backend, ...adapted } };
   expect((await collectAndSave(deps, { saveSpace: true })).space?.freedBytes).toBe(want);
 });
 
 it('counts no shared chunk as freed while another blob has it', async () => {
-  const { store, local, share, savings, collector, backend } = await runServer();
+  const server = await runServer();
+  const { store, local, share } = server;
   const [kept, deleted] = [blobOfParts(0, 1, 2, 3, 4, 5, 6, 7, 8), blobOfParts(0, 1, 2, 3, 4, 5, 6, 7, 9)];
   for (const blob of [kept, deleted]) await share(blob);
-  const deps = { collector, backend, self: savings, hasClaims: () => true };
-  const gc = () => collectAndSave(deps, { saveSpace: true });
+  const gc = () => collectAndSave(collectDeps(server), { saveSpace: true });
   await gc();
   await store.delete([deleted.digest.hash]);
   const before = local.encodings.space.storedBytes;

@@ -1,0 +1,12 @@
+// What `collectAndSave` needs, for a server in the test's process.
+
+import type { CollectAndSaveDeps } from '../../src/collect/collect-and-save.js';
+import { ownSteps } from '../../src/collect/own-steps.js';
+import type { OtherNodeSteps } from '../../src/collect/steps.js';
+import type { RunningServer } from '../savings/running-server.js';
+
+export function collectDeps(server: RunningServer, others: readonly OtherNodeSteps[] = []): CollectAndSaveDeps {
+  const { savings, collector, backend } = server;
+  const self = ownSteps({ savings, backend });
+  return { collector, backend, self, others: () => others, hasClaims: () => savings.claims.count > 0 };
+}
