@@ -4,7 +4,7 @@ import { CairnError, errorCode, withMessage } from '../base/errors.js';
 import type { SavingsBackend, StepOptions, StepResult } from '../savings/savings-backend.js';
 import { savedBytes } from '../savings/space-saver.js';
 import type { Collected, CollectOptions, Collector } from '../store/gc/collector.js';
-import { type EraseDeps, eraseDeleted } from './erase-deleted.js';
+import { type EraseDeps, type EraseOptions, eraseDeleted } from './erase-deleted.js';
 import { type NodeSteps, Steps } from './steps.js';
 
 export interface CollectAndSaveDeps extends EraseDeps {
@@ -13,7 +13,7 @@ export interface CollectAndSaveDeps extends EraseDeps {
   hasClaims(): boolean;
 }
 
-export interface CollectAndSaveOptions extends CollectOptions, StepOptions {
+export interface CollectAndSaveOptions extends CollectOptions, StepOptions, EraseOptions {
   readonly saveSpace?: boolean | undefined;
   readonly erase?: boolean | undefined;
 }
@@ -21,6 +21,8 @@ export interface CollectAndSaveOptions extends CollectOptions, StepOptions {
 export interface CollectedAndSaved extends Collected {
   readonly space?: SpaceReport;
   readonly erased?: true;
+  /** See `Erased`. */
+  readonly remains?: readonly string[];
 }
 
 /** Sums over the nodes that responded, so each replica counts. */
@@ -55,8 +57,11 @@ export async function collectAndSave(
   const before = await steps.run('release-claims');
   // The chunks of a collected blob become garbage only now. Their bytes were counted with the blob.
   if (hadClaims && collected.blobs > 0) await collector.collectAll({ signal });
-  if (erase) await eraseDeleted(deps, options);
-  const done = { ...collected, ...(erase && { erased: true as const }) };
+  let done: CollectedAndSaved = collected;
+  if (erase) {
+    const { deleted, remains } = await eraseDeleted(deps, options);
+    done = { blobs: collected.blobs + deleted.blobs, bytes: collected.bytes + deleted.bytes, erased: true, remains };
+  }
   if (!saveSpace) return done;
   const shared = await steps.run('share');
   const after = await steps.run('compress');

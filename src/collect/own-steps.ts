@@ -8,6 +8,8 @@ import type { NodeSteps } from './steps.js';
 export interface OwnStepsDeps {
   readonly savings: Pick<Savings, 'runStep' | 'whileHurried' | 'tracker'>;
   readonly backend: Pick<SavingsBackend, 'store' | 'mayHaveMissedDeletes'>;
+  /** Removes the staged bytes of ended uploads. Returns the number of staging files that requests still hold. */
+  sweepUploads(): Promise<number>;
 }
 
 export function ownSteps(deps: OwnStepsDeps): NodeSteps {
@@ -18,11 +20,18 @@ export function ownSteps(deps: OwnStepsDeps): NodeSteps {
         const obstacles = await savings.whileHurried(options.signal, (pause) => work(deps, pause));
         return { ...backend.store.space, keptPathBytes: 0, obstacle: obstacles.join('; ') || undefined };
       };
+      if (step === 'sweep-uploads') return run(sweepUploads);
       if (step === 'finish-deletes') return run(finishDeletes);
       if (step === 'erase') return run(erase);
       return savings.runStep(step, options);
     },
   };
+}
+
+/** An upload that ends on one node leaves its staged bytes on every other node that has received a part. */
+async function sweepUploads(deps: OwnStepsDeps): Promise<string[]> {
+  const heldCount = await deps.sweepUploads();
+  return heldCount === 0 ? [] : [`requests still hold the staged bytes of ended uploads (${heldCount})`];
 }
 
 /** Returns why the chunks of a deleted blob may still count as referenced, or the blob itself may still be here. */

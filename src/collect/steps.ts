@@ -4,7 +4,7 @@ import { errorCode } from '../base/errors.js';
 import type { SavingStep, StepOptions, StepResult } from '../savings/savings-backend.js';
 
 const savingSteps = ['check-claims', 'release-claims', 'share', 'compress'] as const satisfies SavingStep[];
-const eraseSteps = ['finish-deletes', 'erase'] as const;
+const eraseSteps = ['sweep-uploads', 'finish-deletes', 'erase'] as const;
 export const stepNames = [...savingSteps, ...eraseSteps];
 export type Step = (typeof stepNames)[number];
 
@@ -26,6 +26,8 @@ export interface StepsDeps {
 /** Runs each step on all nodes concurrently. */
 export class Steps {
   readonly obstacles = new Set<string>();
+  /** The nodes whose releases lack the step `sweep-uploads`. Their own timers do that work. */
+  readonly unsweptNodes = new Set<string>();
   /** The first unexpected error. A node that is unreachable or full is only an obstacle. */
   failure: string | undefined;
   readonly #others;
@@ -43,7 +45,8 @@ export class Steps {
   async run(step: Step, isVital = false): Promise<Map<NodeSteps, StepResult>> {
     const results = new Map<NodeSteps, StepResult>();
     const erases = eraseSteps.some((name) => name === step);
-    const runOn = async (node: NodeSteps, label: string) => {
+    const runOn = async (node: NodeSteps, nodeId?: string) => {
+      const label = nodeId === undefined ? '' : `${nodeId}: `;
       try {
         const result = await node.runStep(step, this.options);
         results.set(node, result);
@@ -51,7 +54,8 @@ export class Steps {
       } catch (error) {
         // An older release rejects a step that it does not know.
         if (erases && ['unimplemented', 'invalid_argument'].includes(errorCode(error))) {
-          this.obstacles.add(`${label}its release cannot erase`);
+          if (step === 'sweep-uploads' && nodeId !== undefined) this.unsweptNodes.add(nodeId);
+          else this.obstacles.add(`${label}its release cannot erase`);
           return;
         }
         // A node of an older release has nothing to convert, and the other nodes report it.
@@ -62,7 +66,7 @@ export class Steps {
         else this.obstacles.add(message);
       }
     };
-    await Promise.all([runOn(this.deps.self, ''), ...this.#others.map((node) => runOn(node, `${node.nodeId}: `))]);
+    await Promise.all([runOn(this.deps.self), ...this.#others.map((node) => runOn(node, node.nodeId))]);
     return results;
   }
 }

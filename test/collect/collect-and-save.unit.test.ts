@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
 import { collectAndSave } from '../../src/collect/collect-and-save.js';
+import { ownSteps } from '../../src/collect/own-steps.js';
 import type { OtherNodeSteps } from '../../src/collect/steps.js';
 import type { SavingsBackend } from '../../src/savings/savings-backend.js';
 import { referrerOf } from '../../src/store/gc/retaining-store.js';
@@ -49,6 +50,14 @@ it('fails while an unreferenced blob is held', async () => {
   expect(await erase(server)).toMatchObject(refusal('still holds'));
   release();
   expect(await erase(server)).toMatchObject({ erased: true, blobs: 1 });
+});
+
+it('fails while a request holds the staged bytes of an ended upload', async () => {
+  const server = await runServer();
+  const self = ownSteps({ ...server, sweepUploads: async () => 1 });
+  await expect(collectAndSave({ ...collectDeps(server), self }, { erase: true })).rejects.toMatchObject(
+    refusal('staged bytes'),
+  );
 });
 
 it.each(['a file', 'chunks'])('fails while a deleted blob is read from %s', async (form) => {

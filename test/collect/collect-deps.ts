@@ -7,6 +7,14 @@ import type { RunningServer } from '../savings/running-server.js';
 
 export function collectDeps(server: RunningServer, others: readonly OtherNodeSteps[] = []): CollectAndSaveDeps {
   const { savings, collector, backend } = server;
-  const self = ownSteps({ savings, backend });
-  return { collector, backend, self, others: () => others, hasClaims: () => savings.claims.count > 0 };
+  const self = ownSteps({ savings, backend, sweepUploads: async () => 0 });
+  const none = { blobs: 0, bytes: 0 };
+  const sweepStandalone = async () => ({
+    deleted: none,
+    left: none,
+    removed: none,
+    hasUnrecordedKeys: false,
+    hasFreedChunks: false,
+  });
+  return { collector, backend, self, sweepStandalone, others: () => others, hasClaims: () => savings.claims.count > 0 };
 }

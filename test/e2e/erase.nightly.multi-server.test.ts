@@ -4,6 +4,8 @@ import { randomBytes } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
+import { eraseFlags, expectAllKindsErased } from '../collect/erase-kinds.js';
 import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 import { compileRelease, findRelease } from '../support/releases/released-program.js';
@@ -86,6 +88,50 @@ it('erases on every node of a cluster, and fails while one is away', async () =>
   await expect.poll(() => tryToErase(url), { interval: 200 }).toMatchObject({ code: 0 });
   expect(await second.find()).toEqual([]);
   expect(await second.isRestIntact()).toBe(true);
+});
+
+it.each([
+  { name: 'a cluster', flags: [] },
+  { name: 'a cluster of caches with workers', flags: ['--cache', '1GiB', '--workers', '2'] },
+])('erases every kind of data from $name', async ({ flags }) => {
+  const directory = await testDirectory();
+  const group = await RaftProcesses.start(directory, 3, { flags: [...eraseFlags, ...flags] });
+  onTestFinished(() => group.stop());
+  await expectAllKindsErased(group.urls, directory);
+});
+
+describeWith('beside release 0.10.0', 'the git history', findRelease('0.10.0'), (release) => {
+  it('succeeds and names the old nodes, and asks about the keys that they have removed', async () => {
+    const [program, directory] = [await compileRelease(release), await testDirectory()];
+    const group = await RaftProcesses.start(directory, 3, { program, flags: ['--cache', '1GiB'] });
+    onTestFinished(() => group.stop());
+    const [upgraded, old] = group.names as [string, string];
+    await group.kill(upgraded, 'SIGTERM');
+    group.program = undefined;
+    await group.start(upgraded);
+    await group.settled();
+    const [newUrl, oldUrl] = [group.urlOf(upgraded)!, group.urlOf(old)!];
+    const removeKey = async (url: string) => {
+      const body = randomBytes(100);
+      expect((await fetch(`${url}/cache/ci/key`, { method: 'PUT', body })).ok).toBe(true);
+      await cairn(url, 'cairn cache rm http/ci key');
+      return (await cairn(url, 'cairn hash -', body)).stdout.split(' ')[0]!;
+    };
+    await cairn(newUrl, 'cairn put -', randomBytes(100));
+    expect((await cairn(newUrl, erase)).stderr).toContain(`${old} runs an older release`);
+    for (const [url, choice] of [
+      [newUrl, 'removed'],
+      [oldUrl, 'all'],
+    ] as const) {
+      const digest = await removeKey(url);
+      const args = ['gc', '--erase', '--delete-standalone', choice];
+      expect(await tryToErase(newUrl)).toMatchObject(refusal(`--delete-standalone ${choice}`));
+      expect(await runCairn(args, { server: oldUrl })).toMatchObject(refusal('upgrade it'));
+      expect(await runCairn(['why', '--all', digest], { server: oldUrl })).toMatchObject(refusal('upgrade it'));
+      await cairn(newUrl, `cairn ${args.join(' ')}`);
+      expect((await runCairn(['get', digest], { server: oldUrl })).code).toBe(exitCodes.notFound);
+    }
+  });
 });
 
 describeWith('beside release 0.9.0', 'the git history', findRelease('0.9.0'), (release) => {

@@ -5,7 +5,7 @@ import { errorCode } from '../../base/errors.js';
 import { isEntry } from '../../base/names/cache-entry.js';
 import type { NamedBlobs } from '../../base/store/blob-store.js';
 import type { KeyRecordStore } from '../../base/store/key-record-store.js';
-import type { LiveCacheKey } from '../../names/cache-key/cache-key.js';
+import type { CacheKeyName, LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import { findAliased } from '../../names/cache-key/sha256-store.js';
 import { entryOutputs } from './entry-outputs.js';
 import { isResultKey, resultDigests } from './http-cache/http-result.js';
@@ -18,6 +18,11 @@ export interface OutputsDeps {
   readonly keyRecords: KeyRecordStore;
 }
 
+export function namesOutputs(name: CacheKeyName): boolean {
+  const { namespace } = name;
+  return isEntry(name) || namespace.startsWith('bazel/') || (namespace.startsWith('http/') && isResultKey(name));
+}
+
 /** Returns BLAKE3 hashes, some of which may not exist. A value that is malformed or damaged names nothing. */
 export async function outputsOfValue(
   { blobs, sha256, keyRecords }: OutputsDeps,
@@ -25,8 +30,7 @@ export async function outputsOfValue(
 ): Promise<BlobHash[]> {
   try {
     if (isEntry({ namespace, key })) return await entryOutputs(blobs, blob);
-    if (!namespace.startsWith('bazel/') && !(namespace.startsWith('http/') && isResultKey({ namespace, key })))
-      return [];
+    if (!namesOutputs({ namespace, key })) return [];
     const result = await readEncoded(blobs, 'ActionResult', blob);
     if (result === undefined) return [];
     const named = resultDigests(result);

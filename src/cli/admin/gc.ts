@@ -1,7 +1,8 @@
 // cairn gc: collects garbage, compresses blobs and shares their chunks now, instead of waiting for the background tasks.
 
-import type { Command } from 'commander';
-import type { CollectedBlobs, SavedSpace } from '../../client/services/retention-client.js';
+import { type Command, Option } from 'commander';
+import { CairnError } from '../../base/errors.js';
+import type { CollectedBlobs, CollectPartsOptions, SavedSpace } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { formatBytes } from '../terminal/format.js';
 
@@ -11,6 +12,7 @@ interface GcFlags {
   readonly evictUnclassified?: boolean;
   readonly forgetPaths?: boolean;
   readonly erase?: boolean;
+  readonly deleteStandalone?: CollectPartsOptions['deleteStandalone'];
 }
 
 export function addGcCommand(program: Command): void {
@@ -43,17 +45,33 @@ export function addGcCommand(program: Command): void {
       '--erase',
       'also rewrite the whole log of every node, so that no deleted blob stays in a data directory; fails if one may be left',
     )
+    .addOption(
+      new Option(
+        '--delete-standalone <which>',
+        'with --erase, delete standalone blobs that no key or name references: those of removed cache keys and git-lfs objects, all (also those of `cairn put`), or none',
+      ).choices(['removed', 'all', 'none']),
+    )
     .action(withContext(gc));
 }
 
-async function gc({ client, signal, json, output }: CommandContext, flags: GcFlags): Promise<void> {
-  const { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, erase } = flags;
-  const options = { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, erase, saveSpace: true, signal };
+async function gc({ client, signal, json, output, log }: CommandContext, flags: GcFlags): Promise<void> {
+  const { trustMetadata, acceptLoss, evictUnclassified, forgetPaths, erase, deleteStandalone } = flags;
+  if (deleteStandalone && !erase) throw new CairnError('invalid_argument', '--delete-standalone needs --erase');
+  const options = {
+    trustMetadata,
+    acceptLoss,
+    evictUnclassified,
+    forgetPaths,
+    erase,
+    deleteStandalone,
+    saveSpace: true,
+    signal,
+  };
   let collected: CollectedBlobs = { blobs: 0, bytes: 0 };
   for await (const step of (await client.retention()).collect(options)) collected = step;
   // Scripts rely on the fields and on the lines, so only a terminal gets the freed space.
   if (json) return output.line(JSON.stringify(collected, (key, value) => (key === 'freedBytes' ? undefined : value)));
-  const { blobs, bytes, space, erased } = collected;
+  const { blobs, bytes, space, erased, remains = [] } = collected;
   if (evictUnclassified) output.line('a cache may now evict the blobs of Cairn 0.2.0, once their leases have expired');
   output.line(`deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`);
   if (output.isTerminal && space?.freedBytes !== undefined && (blobs > 0 || space.freedBytes > 0)) {
@@ -62,6 +80,7 @@ async function gc({ client, signal, json, output }: CommandContext, flags: GcFla
     output.line(`freed ${formatBytes(freedBytes)}: the ${storedNoun(space)} ${change}`);
   }
   if (erased) output.line('erased the content of all deleted blobs from the data directories');
+  for (const remainder of remains) log(remainder);
   for (const line of space === undefined ? [] : describeSpace(space)) output.line(line);
 }
 

@@ -45,6 +45,8 @@ export interface CollectedBlobs {
   readonly space?: SavedSpace;
   /** Only in the final result with `erase`. */
   readonly erased?: true;
+  /** With `erased`: describes what the server has left on purpose, if anything. */
+  readonly remains?: readonly string[];
 }
 
 /** In a cluster, these are sums over the nodes, so every replica counts. */
@@ -71,6 +73,11 @@ export interface CollectPartsOptions {
   readonly forgetPaths?: boolean | undefined;
   /** After collecting, erases deleted blobs from the disks of all nodes. The call fails if one may be left. */
   readonly erase?: boolean | undefined;
+  /**
+   * With `erase`: which of the standalone blobs that no key or name references to delete first. `removed` selects those of removed
+   * cache keys and git-lfs objects. By default the call deletes none, and fails if one may be that of a removed key.
+   */
+  readonly deleteStandalone?: 'removed' | 'all' | 'none' | undefined;
   /** Trusts the current metadata even if it was replaced or rolled back since the store last saw it. */
   readonly trustMetadata?: boolean | undefined;
   /** Accepts that the server's log has lost records, which has suspended garbage collection. */
@@ -237,6 +244,7 @@ export class RetentionClient {
     saveSpace = false,
     forgetPaths = false,
     erase = false,
+    deleteStandalone,
     signal,
     ...others
   }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
@@ -244,14 +252,25 @@ export class RetentionClient {
     const collecting = streamed(
       (options) =>
         this.#service.collectParts(
-          { trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths, erase },
+          {
+            trustMetadata,
+            acceptLoss,
+            evictUnclassified,
+            saveSpace,
+            forgetPaths,
+            erase,
+            deleteStandalone: deleteStandalone ?? '',
+          },
           options,
         ),
       signal,
     );
-    for await (const { blobCount, blobBytes, space, done, erased } of collecting) {
+    for await (const { blobCount, blobBytes, space, done, erased, remains, standaloneChecked } of collecting) {
       if (erase && done && !erased) {
         throw new CairnError('unimplemented', 'nothing was erased: the server is a tier, or its release cannot erase');
+      }
+      if (done && !standaloneChecked && deleteStandalone !== undefined && deleteStandalone !== 'none') {
+        throw new CairnError('unimplemented', 'the server has deleted no standalone blob: upgrade it to 0.11.0');
       }
       const saved = space && {
         savedBytes: Number(space.savedBytes),
@@ -267,13 +286,22 @@ export class RetentionClient {
         bytes: Number(blobBytes),
         ...(saved && { space: saved }),
         ...(erased && { erased }),
+        ...(remains.length > 0 && { remains }),
       };
     }
   }
 
-  /** Explains why a blob is retained. */
-  async explain(hash: HashInput, { signal }: CallOptions = {}): Promise<ExplainBlobResponse> {
-    return called(this.#service.explainBlob({ hash: hashArgument(hash, 'hash') }, signal && { signal }));
+  /** Explains why a blob is retained. `all` also asks for `references`, for which the server walks all names and keys. */
+  async explain(
+    hash: HashInput,
+    { signal, all = false }: CallOptions & { readonly all?: boolean | undefined } = {},
+  ): Promise<ExplainBlobResponse> {
+    const response = await called(
+      this.#service.explainBlob({ hash: hashArgument(hash, 'hash'), all }, signal && { signal }),
+    );
+    if (all && response.references === undefined)
+      throw new CairnError('unimplemented', 'this server cannot list all references: upgrade it to 0.11.0');
+    return response;
   }
 
   /**

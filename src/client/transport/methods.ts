@@ -117,7 +117,7 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
     HoldContent: { retry: true },
     ExtendLease: { retry: true },
     CollectParts: { retry: false, streams: true },
-    ExplainBlob: { retry: true },
+    ExplainBlob: { retry: true, idle: 'long' },
     MeasureNames: { retry: true, streams: true },
     MeasureNamespaces: { retry: true, streams: true },
     ListCacheKeys: { retry: true, streams: true },

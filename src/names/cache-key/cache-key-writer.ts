@@ -31,6 +31,7 @@ import {
 } from './cache-key.js';
 import { keyExists, type ValueOptions } from './forwarded-calls.js';
 import { type KeyCommitter, type KeyOptions, type PendingKey, putValue } from './put-value.js';
+import type { RemovedBlobs } from './removed-blobs.js';
 import type { UnneededFinder } from './unneeded-finder.js';
 
 export interface CacheKeyWriterDeps {
@@ -51,6 +52,8 @@ export interface CacheKeyWriterDeps {
   readonly refuseWrites: () => void;
   readonly clock: Pick<Clock, 'now'>;
   readonly rules: KeyRules;
+  /** Undefined for a tier. */
+  readonly removedBlobs?: Pick<RemovedBlobs, 'recordKeys'> | undefined;
   /** Undefined unless the server is a cache. */
   readonly unneededFinder?: Pick<UnneededFinder, 'onRemoved' | 'onWritten'> | undefined;
 }
@@ -193,8 +196,7 @@ export class CacheKeyWriter implements KeyCommitter {
       const uncount = this.#count(name);
       const replaced = await this.#set(name, blob, details, isValue).finally(uncount);
       await this.#onWritten(name, blob);
-      if (replaced?.blob === undefined || hashesEqual(replaced.blob.hash, blob.hash)) return;
-      await this.deps.unneededFinder?.onRemoved({ ...replaced, blob: replaced.blob });
+      if (replaced !== undefined) await this.deps.unneededFinder?.onRemoved(replaced);
     };
     const isWriteOnce = this.deps.rules.isWriteOnce(nameOfKey(name));
     if (!isWriteOnce && !mustBeNew) return set();
@@ -220,19 +222,24 @@ export class CacheKeyWriter implements KeyCommitter {
     return this.deps.unneededFinder?.onWritten(cacheKey);
   }
 
-  /** Returns the record that it has replaced. */
+  /** Returns the key as it was, if it had another value. */
   async #set(
     name: KeyWrite,
     blob: Digest,
     details: CacheKey['details'],
     isValue?: true,
-  ): Promise<CacheKey | undefined> {
-    const { keyRecords, retention, isShared } = this.deps;
+  ): Promise<LiveCacheKey | undefined> {
+    const { keyRecords, retention, isShared, removedBlobs } = this.deps;
     const checkBlobs = () => this.#checkBlob(blob, isValue);
-    let replaced: CacheKey | undefined;
+    let replaced: LiveCacheKey | undefined;
+    let recording: Promise<boolean> | undefined;
     const write = async () => {
-      replaced = await findCacheKey(keyRecords, name);
-      await keyRecords.write([this.#record(name, replaced, blob, details)]);
+      const known = await findCacheKey(keyRecords, name);
+      const record = this.#record(name, known, blob, details);
+      replaced = known?.blob && !hashesEqual(known.blob.hash, blob.hash) ? { ...known, blob: known.blob } : undefined;
+      // Concurrent, so that both can share a group commit.
+      recording = replaced && removedBlobs?.recordKeys([replaced]);
+      await keyRecords.write([record]);
     };
     if (isShared()) {
       // A deleter hides the blob and then scans the cache keys. Writing before checking ensures that either it sees
@@ -242,6 +249,7 @@ export class CacheKeyWriter implements KeyCommitter {
     } else {
       await retention.commitRoot(checkBlobs, write);
     }
+    if (recording !== undefined) await recording;
     return replaced;
   }
 
@@ -261,10 +269,12 @@ export class CacheKeyWriter implements KeyCommitter {
   }
 
   async #delete(name: CacheKeyName, removal: Removal | undefined): Promise<boolean> {
-    const known = await findCacheKey(this.deps.keyRecords, name);
-    if (known?.blob === undefined) return false;
-    await this.deps.keyRecords.write([tombstoneOf(known, this.deps.clock.now(), removal)]);
-    await this.deps.unneededFinder?.onRemoved({ ...known, blob: known.blob });
+    const { keyRecords, clock, removedBlobs, unneededFinder } = this.deps;
+    const known = await readCacheKey(keyRecords, name);
+    if (known === undefined) return false;
+    const areBlobsRecorded = await removedBlobs?.recordKeys([known]);
+    await keyRecords.write([tombstoneOf(known, clock.now(), removal, areBlobsRecorded)]);
+    await unneededFinder?.onRemoved(known);
     return true;
   }
 

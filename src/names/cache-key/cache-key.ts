@@ -73,15 +73,26 @@ export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, deta
   return bytes;
 }
 
+/** Whether each blob of the deleted key has a removal record: see `removed-blobs.ts`. */
+export function hasRecordedBlobs(tombstone: CacheKey): boolean {
+  return tombstone.details.blobs === 'recorded';
+}
+
 /** The record that replaces a key. Its `details` have as much of the removal as fits. */
-export function tombstoneOf(replaced: CacheKey, now: number, removal: Removal | undefined): KeyRecord {
+export function tombstoneOf(
+  replaced: CacheKey,
+  now: number,
+  removal: Removal | undefined,
+  areBlobsRecorded = false,
+): KeyRecord {
   const { namespace, key } = replaced;
   const writtenAt = Math.max(now, replaced.writtenAt + 1);
   const encode = (details: CacheKey['details']) => ({
     key: recordKeyOf(replaced),
     bytes: encodeCacheKey({ namespace, key, blob: undefined, details, writtenAt }),
   });
-  for (const details of removal ? [removal, { cause: removal.cause }] : []) {
+  const recorded = areBlobsRecorded ? [{ ...removal, blobs: 'recorded' }] : [];
+  for (const details of [...recorded, ...(removal ? [removal, { cause: removal.cause }] : [])]) {
     try {
       return encode(details);
     } catch {

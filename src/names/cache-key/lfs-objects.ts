@@ -10,6 +10,7 @@ import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { LfsIndex } from './lfs-index.js';
 import { decodeLfsObject, encodeLfsObject, lfsKeys } from './lfs-rows.js';
+import type { RemovedBlobs } from './removed-blobs.js';
 import { findAliased } from './sha256-store.js';
 import { encodeAlias } from './target.js';
 
@@ -20,6 +21,8 @@ export interface LfsObjectsDeps {
   readonly retention: Pick<Retention, 'commitRoot'>;
   readonly index: Pick<LfsIndex, 'reached'>;
   readonly rules: WriteRules;
+  /** Undefined for a tier. */
+  readonly removedBlobs?: Pick<RemovedBlobs, 'record'> | undefined;
 }
 
 export class LfsObjects {
@@ -68,6 +71,10 @@ export class LfsObjects {
   /** Returns whether the object was recorded. Its blob stays as a standalone blob, which can be deleted or evicted. */
   async remove(repository: string, oid: BlobHash): Promise<boolean> {
     const key = lfsKeys.object(repository, oid);
+    const row = await this.deps.kv.get(key);
+    if (row === undefined) return false;
+    // A full disk must not prevent the delete that makes room.
+    await this.deps.removedBlobs?.record([decodeLfsObject(row.value).blob.hash]).catch(() => {});
     const { succeeded, revision } = await this.deps.kv.txn({
       compares: [{ key, target: 'version', is: '>', value: 0 }],
       success: [key, lfsKeys.uploaders(oid)].map((start) => ({ kind: 'delete', range: { start } })),

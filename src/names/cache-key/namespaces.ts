@@ -25,6 +25,7 @@ import {
 } from './cache-key.js';
 import type { ForEachPage } from './key-scan.js';
 import { NamespaceTally } from './namespace-tally.js';
+import type { RemovedBlobs } from './removed-blobs.js';
 
 export interface NamespacesDeps {
   readonly keyRecords: Pick<KeyRecordStore, 'write'> & {
@@ -35,6 +36,8 @@ export interface NamespacesDeps {
   readonly clock: Pick<Clock, 'now'>;
   /** Returns the blobs that a key's value names, such as the outputs of an action. Must not count as their use. */
   outputsOf(cacheKey: LiveCacheKey): Promise<readonly BlobHash[]>;
+  /** Undefined for a tier. */
+  readonly removedBlobs: Pick<RemovedBlobs, 'recordKeys'> | undefined;
   /** Called for each key that `delete` has deleted. */
   onRemoved(cacheKey: LiveCacheKey): Promise<void>;
 }
@@ -54,11 +57,14 @@ export interface MeasureOptions extends Within {
 }
 
 export class Namespaces {
-  readonly #forEachPage: ForEachPage = async (visit) => {
-    for await (const records of this.#pages({})) await visit(records);
-  };
-
   constructor(private readonly deps: NamespacesDeps) {}
+
+  /** A scan of its own, without pauses. */
+  scan(options: ScanOptions = {}): ForEachPage {
+    return async (visit) => {
+      for await (const records of this.#pages(options)) await visit(records);
+    };
+  }
 
   /** Yields the keys of a namespace whose values exist, in no useful order. A page may be empty. */
   async *keys(namespace: string, options: ScanOptions = {}): AsyncGenerator<LiveCacheKey[]> {
@@ -69,7 +75,7 @@ export class Namespaces {
   }
 
   /** Returns the selected keys whose values exist. By default it scans by itself, without pauses. */
-  async find(isSelected: (key: CacheKeyName) => boolean, forEachPage = this.#forEachPage): Promise<LiveCacheKey[]> {
+  async find(isSelected: (key: CacheKeyName) => boolean, forEachPage = this.scan()): Promise<LiveCacheKey[]> {
     const found: LiveCacheKey[] = [];
     await forEachPage(async (records) => {
       found.push(...(await this.#withValues(liveKeysIn(records).filter(isSelected))));
@@ -95,9 +101,14 @@ export class Namespaces {
   }
 
   /** Visits what `neededBy` returns for all keys. */
-  async forEachNeeded(forEachPage: ForEachPage, visit: (blob: BlobHash) => void): Promise<void> {
+  async forEachNeeded(
+    forEachPage: ForEachPage,
+    visit: (blob: BlobHash, cacheKey: LiveCacheKey) => void,
+  ): Promise<void> {
     await forEachPage((records) =>
-      forEachKey(liveKeysIn(records), async (cacheKey) => (await this.neededBy(cacheKey)).forEach(visit)),
+      forEachKey(liveKeysIn(records), async (cacheKey) => {
+        for (const blob of await this.neededBy(cacheKey)) visit(blob, cacheKey);
+      }),
     );
   }
 
@@ -137,12 +148,16 @@ export class Namespaces {
   }
 
   async delete(cacheKeys: readonly LiveCacheKey[], removal: Removal): Promise<void> {
-    const { keyRecords, clock } = this.deps;
+    const { keyRecords, clock, removedBlobs } = this.deps;
+    const write = async (some: readonly LiveCacheKey[]) => {
+      const areBlobsRecorded = await removedBlobs?.recordKeys(some);
+      await keyRecords.write(some.map((each) => tombstoneOf(each, clock.now(), removal, areBlobsRecorded)));
+    };
     const writes = new Semaphore(gatewayLimits.namespaceReadsCountMax);
     const written: Promise<void>[] = [];
     for (let at = 0; at < cacheKeys.length; at += protocolLimits.keyRecordsInResponseCountMax) {
       const some = cacheKeys.slice(at, at + protocolLimits.keyRecordsInResponseCountMax);
-      written.push(writes.run(() => keyRecords.write(some.map((each) => tombstoneOf(each, clock.now(), removal)))));
+      written.push(writes.run(() => write(some)));
     }
     await allDone(written);
     await forEachKey(cacheKeys, (cacheKey) => this.deps.onRemoved(cacheKey));

@@ -7,8 +7,9 @@ import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/store/key-record-store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
-import { deletedAt, isCacheKey, timeOf } from './cache-key.js';
+import { decodeCacheKey, deletedAt, isCacheKey, timeOf } from './cache-key.js';
 import type { ForEachPage, KeyScan } from './key-scan.js';
+import { removedBlobOf } from './removed-blobs.js';
 import { decodeTarget } from './target.js';
 
 /** A scan is due when the deletions since the last one exceed this fraction of the key records. */
@@ -77,14 +78,15 @@ export class StaleKeyRecords {
     const deletedBefore = now - deletedKeyMilliseconds;
     // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
     // the future by a fast clock, because a writer must read it to supersede it.
-    const isOld = (record: Uint8Array) => timeOf(record) <= (deletedAt(record) === undefined ? now : deletedBefore);
+    const isOld = (record: Uint8Array) =>
+      timeOf(record) <= (deletedAt(record) === undefined || removedBlobIn(record) ? now : deletedBefore);
     // Several pages share a drop, which may cost a two-phase delete.
     const old: FoundKeyRecord[] = [];
     const dropBatch = async () => {
       const batch = old.splice(0, storeLimits.keyRecordsListedCountMax);
       if (trust.state !== 'trusted') return;
       await dropStale(
-        batch.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })),
+        batch.map((record) => ({ ...record, blob: record.bytes && blobIn(record.bytes) })),
         onStale,
       );
     };
@@ -96,6 +98,14 @@ export class StaleKeyRecords {
     // On a disk the count includes the drops above, so its value at the start would make another scan due.
     if (trust.state === 'trusted') this.#deletedAtLastScan = deletedCount();
   }
+}
+
+function removedBlobIn(record: Uint8Array): BlobHash | undefined {
+  return deletedAt(record) === undefined ? undefined : removedBlobOf(decodeCacheKey(record));
+}
+
+function blobIn(record: Uint8Array): BlobHash {
+  return removedBlobIn(record) ?? decodeTarget(record).hash;
 }
 
 /** `dropStale` for a store that indexes all blobs. `has` reports whether a blob is currently present. */

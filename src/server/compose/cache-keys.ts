@@ -12,6 +12,7 @@ import { keylessBytes } from '../../names/cache-key/keyless-bytes.js';
 import { NamespaceMeter } from '../../names/cache-key/namespace-meter.js';
 import type { NamespacesUsage } from '../../names/cache-key/namespace-tally.js';
 import { Namespaces } from '../../names/cache-key/namespaces.js';
+import { RemovedBlobs } from '../../names/cache-key/removed-blobs.js';
 import { Sha256Store } from '../../names/cache-key/sha256-store.js';
 import { UnneededFinder } from '../../names/cache-key/unneeded-finder.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
@@ -38,6 +39,8 @@ export interface CacheKeysComposition extends CacheKeys {
 export interface KeyScanner {
   readonly keys: Namespaces;
   readonly reading: OutputsDeps;
+  /** Undefined for a tier, whose upstream has the keys. */
+  readonly removedBlobs: RemovedBlobs | undefined;
   /** Undefined unless the server is a cache with keys of its own. */
   readonly unneededFinder: UnneededFinder | undefined;
 }
@@ -51,7 +54,11 @@ export function composeKeyScanner({ config, clock, backend }: Foundation, cache?
     sha256: new Sha256Store({ store, keyRecords, durability: config.durability }),
     keyRecords,
   };
+  const removedBlobs = backend.hasOnlyCopies
+    ? undefined
+    : new RemovedBlobs({ keyRecords, clock, neededBy: (cacheKey) => keys.neededBy(cacheKey) });
   const keys: Namespaces = new Namespaces({
+    removedBlobs,
     keyRecords,
     store,
     clock,
@@ -69,7 +76,7 @@ export function composeKeyScanner({ config, clock, backend }: Foundation, cache?
           cacheBytesMax: cache.evictor.bytesMax,
           hasCheapReads: backend.hasCheapReads,
         });
-  return { keys, reading, unneededFinder };
+  return { keys, reading, removedBlobs, unneededFinder };
 }
 
 /** Call this before anything writes to the store. `afterStore` must run after the store has closed. */

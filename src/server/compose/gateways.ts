@@ -30,6 +30,7 @@ import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { LfsIndex } from '../../names/cache-key/lfs-index.js';
 import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
+import type { RemovedBlobs } from '../../names/cache-key/removed-blobs.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
 import { storedLfsAccess } from '../../names/cache-key/stored-lfs-access.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
@@ -50,6 +51,7 @@ const idleUploadsCacheFraction = 0.05;
 export const keepsKeyValues = 'keeps-key-values';
 
 export interface GatewaysDeps extends Foundation, Pick<CacheKeyWriterDeps, 'retention' | 'unneededFinder'> {
+  readonly removedBlobs: RemovedBlobs | undefined;
   readonly keyQuotas: KeyQuotas;
   /** The full store stack, as clients use it. */
   readonly store: GatewayDeps['blobs'];
@@ -85,7 +87,7 @@ export function openUploads(
 }
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
-  const { config, random, backend, store, retention, clock, countLookup } = deps;
+  const { config, random, backend, store, retention, clock, countLookup, removedBlobs } = deps;
   const { keyRecords } = backend;
   const { nodes } = deps.nodeView;
   // A cache evicts values like any standalone blob, and 0.2.0 would collect blobs that only keys reference.
@@ -105,6 +107,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     // A node of 0.2.0 lacks the RPC that replicates such a value.
     skipsValueLeases: () => config.cache !== undefined && olderNodes(deps).length === 0,
     wholeBlobs,
+    removedBlobs,
     unneededFinder: deps.unneededFinder,
     rules: {
       isWriteOnce: (name) => rules.isWriteOnce(name),
@@ -151,7 +154,7 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
           ),
     cacheBytesMax: config.cache?.bytesMax,
     usage: async () => (backend.isUsageUnknown?.() ? undefined : backend.nodeStore.usage()),
-    lfsObjects: new LfsObjects({ keyRecords, store, retention, kv, index, rules }),
+    lfsObjects: new LfsObjects({ keyRecords, store, retention, kv, index, rules, removedBlobs }),
     lfsAccess,
     lfsLocks: new LfsLocks({ kv, clock, random, rules }),
     chunks: gatewayChunks(deps, lfsAccess),

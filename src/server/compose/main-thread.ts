@@ -244,7 +244,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // The store stack.
   const keyScanner = composeKeyScanner(base, cache);
-  const { unneededFinder } = keyScanner;
+  const { unneededFinder, removedBlobs } = keyScanner;
   const keyQuotas = namespaces.openKeyQuotas({
     idleSeconds: (blob) => backend.savings?.store.uses.idleSeconds(blob) ?? Number.POSITIVE_INFINITY,
     keys: keyScanner.keys,
@@ -262,6 +262,8 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     cache,
     keyQuotas,
     unneededFinder,
+    keyScanner,
+    sweepUploads: (): Promise<number> => files.sessions.sweep(),
     namesMark: storage.namesMark,
     hasHadAccounts: async () => ownAccounts.exist() || storage.accountsMark.isSet(),
   });
@@ -296,6 +298,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     ...base,
     keyQuotas,
     unneededFinder,
+    removedBlobs,
     store,
     budget,
     retention: retaining,

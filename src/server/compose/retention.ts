@@ -1,6 +1,7 @@
 // Builds the main thread's store stack, and around it everything that decides which blobs stay: GC roots, holds, the
 // collector, and in a cache the evictor. Chunk sharing belongs here too, because it has GC roots of its own.
 
+import { namesOutputs } from '../../api/gateway/outputs-of-value.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
 import { ReadHolds } from '../../api/trees/read-holds.js';
@@ -11,8 +12,9 @@ import { Listeners } from '../../base/async/listeners.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
-import { collectAndSave } from '../../collect/collect-and-save.js';
-import { ownSteps } from '../../collect/own-steps.js';
+import { type CollectAndSaveDeps, collectAndSave } from '../../collect/collect-and-save.js';
+import { type OwnStepsDeps, ownSteps } from '../../collect/own-steps.js';
+import { type StandaloneDeps, sweepStandalone } from '../../collect/standalone-blobs.js';
 import type { NodeSteps, OtherNodeSteps } from '../../collect/steps.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
@@ -26,7 +28,7 @@ import type { Savings } from '../../savings/savings.js';
 import { claimedChunks } from '../../savings/stored-sizes.js';
 import { evictDamaged } from '../../store/eviction/damage-evictor.js';
 import type { EvictionStores } from '../../store/eviction/eviction-scan.js';
-import { Collector } from '../../store/gc/collector.js';
+import { type CollectOptions, Collector } from '../../store/gc/collector.js';
 import { Holds } from '../../store/gc/holds.js';
 import { MarksFile } from '../../store/gc/marks-file.js';
 import { MarksSaver } from '../../store/gc/marks-saver.js';
@@ -42,13 +44,18 @@ import { engineOf } from '../config/config.js';
 import { dataKinds } from '../data-kinds.js';
 import { brokenNamesCheck, collectionCheck, trustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import { version } from '../version.js';
+import type { KeyScanner } from './cache-keys.js';
 import { type CacheLossesDeps, settleCacheLosses } from './cache-losses.js';
 import type { Foundation } from './foundation.js';
 import { composeSavings, olderNodes } from './savings.js';
 import { storeStack } from './store-stack.js';
 import { composeWriteOnce } from './write-once.js';
 
-export interface RetentionDeps extends CacheLossesDeps, Pick<EvictionStores, 'unneededFinder'> {
+export interface RetentionDeps
+  extends CacheLossesDeps,
+    Pick<EvictionStores, 'unneededFinder'>,
+    Pick<OwnStepsDeps, 'sweepUploads'> {
+  readonly keyScanner: KeyScanner;
   readonly metrics: Metrics;
   readonly cache: Cache | undefined;
   readonly keyQuotas: KeyQuotas;
@@ -187,6 +194,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     unclassified: { allowEviction: () => unclassified.allowEviction().then(() => cache?.evictor.forgetObstacle()) },
     pins: new Pins({ store: blobs, retention: retaining, kv, clock, rules: deps.namespaces.rules }),
     usage: new UsageMeter({ kv, store: blobs, kinds, chunked: () => claimedChunks(kv, blobs) }),
+    keys: deps.keyScanner.keys,
     async referrersOf(blob) {
       const root = await retaining.referrersOf(blob);
       if (root !== undefined || cache === undefined || !(await unclassified.find()).has(blob)) return root;
@@ -208,7 +216,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     },
   };
 
-  const steps = savings && ownSteps({ savings, backend: backend.savings! });
+  const steps = savings && ownSteps({ savings, backend: backend.savings!, sweepUploads: deps.sweepUploads });
   const others = (): OtherNodeSteps[] =>
     (backend.savings?.replicas()?.others ?? []).map(({ nodeId, isOnline }) => ({
       nodeId,
@@ -232,13 +240,27 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     if (gc.areSomeDeleted !== undefined) monitor.add(brokenNamesCheck(byMetadata));
     closers.add(() => collector.close());
     savings?.start();
-    const collect: RetentionCalls['collect'] = (options) =>
-      chunked === undefined
-        ? collector.collectAll(options)
-        : collectAndSave(
-            { ...chunked, collector, self: steps!, others, hasClaims: () => chunked.claims.count > 0 },
-            options,
-          );
+    const { keys, removedBlobs } = deps.keyScanner;
+    if (chunked === undefined || steps === undefined || removedBlobs === undefined)
+      return { ...calls, collect: (options: CollectOptions) => collector.collectAll(options) };
+    const standalone: StandaloneDeps = {
+      store: blobs,
+      retaining,
+      keys,
+      removedBlobs,
+      unclassified,
+      chunked: () => claimedChunks(kv, blobs),
+      hasStandaloneBlobs: (key) => cache !== undefined || namesOutputs(key),
+    };
+    const collecting: CollectAndSaveDeps = {
+      collector,
+      others,
+      backend: chunked.backend,
+      self: steps,
+      hasClaims: () => chunked.claims.count > 0,
+      sweepStandalone: (...sweep) => sweepStandalone(standalone, ...sweep),
+    };
+    const collect: RetentionCalls['collect'] = (options) => collectAndSave(collecting, options);
     return { ...calls, collect };
   };
   const isMetadataWhole = () => trust.metadataDoubt === undefined && trust.state !== 'metadata-incomplete';

@@ -34,6 +34,11 @@ export interface Usage {
 /** Returns the chunks and the manifest of a chunked blob, and undefined for any other blob. */
 export type FindChunks = (blob: BlobHash) => Referrer | undefined;
 
+export interface ReferrersOptions extends Within {
+  readonly countMax: number;
+  readonly signal: AbortSignal;
+}
+
 export interface UsageMeterDeps {
   readonly kv: Pick<KvStore, 'range'>;
   readonly store: Pick<BlobStore, 'stat'>;
@@ -60,19 +65,25 @@ export class UsageMeter {
     });
   }
 
-  /** Identifies a root in these namespaces that reaches the blob, by walking them all. Undefined if none does. */
-  referrerWithin(within: readonly string[], blob: BlobHash, signal: AbortSignal): Promise<RootLabel | undefined> {
+  /** Identifies the roots of names that reach the blob, by walking them all. */
+  referrers(blob: BlobHash, { within, countMax, signal }: ReferrersOptions): Promise<RootLabel[]> {
     return this.#lock.run(async () => {
+      const labels: RootLabel[] = [];
       let isReached = false;
-      const marks = new CallbackMarks((marked) => {
+      const onMark = (marked: BlobHash) => {
         throwIfCanceled(signal);
         isReached ||= hashesEqual(marked, blob);
-      });
+      };
+      let marks = new CallbackMarks(onMark);
       for await (const { root } of this.#roots(within)) {
         await root.mark(marks);
-        if (isReached) return root.label(blob);
+        if (!isReached) continue;
+        if (labels.push(await root.label(blob)) === countMax) break;
+        // The next root may reach the blob through a node that this one has entered.
+        marks = new CallbackMarks(onMark);
+        isReached = false;
       }
-      return undefined;
+      return labels;
     });
   }
 

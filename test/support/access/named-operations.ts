@@ -517,7 +517,7 @@ const rows: readonly Row[] = [
     'read',
     (root, name) => created(root.http('POST /api/v1/files', formOf({ name, content: Buffer.from(name) }), formHeaders)),
     (caller, name) =>
-      mentions(caller.rpc(RetentionService).explainBlob({ hash: digestBlob(Buffer.from(name)).hash }), name),
+      mentions(caller.rpc(RetentionService).explainBlob({ hash: digestBlob(Buffer.from(name)).hash, all: true }), name),
   ],
   // Streams.
   route('GET /streams/{key...}', 'read', aStream),

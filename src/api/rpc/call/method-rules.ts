@@ -158,7 +158,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     collectParts: {
       need: 'admin',
       change: 'collect',
-      audit: ['delete', ['trust_metadata', 'accept_loss', 'evict_unclassified', 'erase']],
+      audit: ['delete', ['trust_metadata', 'accept_loss', 'evict_unclassified', 'erase', 'delete_standalone']],
     },
     explainBlob: { need: 'read:report' },
     measureNames: { need: 'read:report' },

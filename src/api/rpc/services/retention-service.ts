@@ -1,21 +1,23 @@
 // cairn.v1.RetentionService: holds, leases, pins, cache keys, garbage collection and usage.
 
 import type { ServiceImpl } from '@connectrpc/connect';
-import { type BlobHash, toHash } from '../../../base/digest.js';
+import { type BlobHash, hashesEqual, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { readHoldIdBytes } from '../../../base/held-content.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { formatRootLabel, type RootLabel } from '../../../base/names/root-label.js';
 import type { KeyRecord, ListedKeyRecord } from '../../../base/store/key-record-store.js';
 import type { CollectAndSaveOptions, CollectedAndSaved, SpaceReport } from '../../../collect/collect-and-save.js';
+import { standaloneChoices } from '../../../collect/standalone-blobs.js';
 import {
   MeasureNamesResponse_Name_Kind as Kind,
   type RetentionService,
 } from '../../../gen/cairn/v1/retention_service_pb.js';
+import type { Namespaces } from '../../../names/cache-key/namespaces.js';
 import type { UnclassifiedBlobs } from '../../../names/cache-key/unclassified-blobs.js';
 import type { Pins } from '../../../names/pin/pins.js';
 import type { Collected } from '../../../store/gc/collector.js';
-import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
+import type { NameUsage, ReferrersOptions, UsageMeter } from '../../../store/gc/usage.js';
 import { allows, allowsAnywhere, namespacesOf } from '../../auth/grants.js';
 import { authorize } from '../../auth/principal.js';
 import { forSessions } from '../../auth/upload-access.js';
@@ -27,6 +29,9 @@ import { untilDone } from '../call/until-done.js';
 import { type HoldBlobsDeps, holdBlobs } from './hold-blobs.js';
 import { type NamespaceCallsDeps, namespaceCalls } from './namespace-calls.js';
 import { pinCalls } from './pin-calls.js';
+
+/** The references of one blob in a response. */
+const referencesCountMax = 10_000;
 
 export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<NamespaceCallsDeps, 'cacheKeys'> {
   readonly pins: Pins;
@@ -40,7 +45,8 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
   fingerprints(signal: AbortSignal): AsyncIterator<string>;
   /** Stays the same only while those listings do. Undefined if the server cannot track changes. */
   changeToken(): Promise<string | undefined>;
-  readonly usage: Pick<UsageMeter, 'measure' | 'referrerWithin'>;
+  readonly usage: Pick<UsageMeter, 'measure' | 'referrers'>;
+  readonly keys: Pick<Namespaces, 'scan' | 'forEachNeeded'>;
   collect(options: CollectAndSaveOptions): Promise<CollectedAndSaved>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
   /** Describes what references the blob; undefined if nothing does. */
@@ -76,17 +82,41 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     },
     extendLease: (request, context) =>
       findMissing(deps, { ...request, protection: protectionOf(context) }, context.signal),
-    async *collectParts({ trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths, erase }, { signal }) {
+    async *collectParts(request, { signal }) {
+      const { trustMetadata, acceptLoss, evictUnclassified, saveSpace, forgetPaths, erase } = request;
+      const deleteStandalone = standaloneChoices.find((choice) => erase && choice === request.deleteStandalone);
+      if (deleteStandalone === undefined && request.deleteStandalone !== '') {
+        throw new CairnError(
+          'invalid_argument',
+          `delete_standalone needs erase, and one of ${standaloneChoices.join(', ')}`,
+        );
+      }
       if (evictUnclassified) await deps.unclassified.allowEviction();
       let latest: Collected = { blobs: 0, bytes: 0 };
       const onProgress = (collected: Collected) => {
         latest = collected;
       };
-      const collecting = deps.collect({ trustMetadata, acceptLoss, saveSpace, forgetPaths, erase, signal, onProgress });
+      const collecting = deps.collect({
+        trustMetadata,
+        acceptLoss,
+        saveSpace,
+        forgetPaths,
+        erase,
+        deleteStandalone,
+        signal,
+        onProgress,
+      });
       const counts = ({ blobs, bytes }: Collected) => ({ blobCount: BigInt(blobs), blobBytes: BigInt(bytes) });
       for await (const done of untilDone(collecting, clock)) if (!done) yield counts(latest);
-      const { space, erased = false, ...collected } = await collecting;
-      yield { ...counts(collected), done: true, erased, ...(space && { space: spaceMessage(space) }) };
+      const { space, erased = false, remains = [], ...collected } = await collecting;
+      yield {
+        ...counts(collected),
+        done: true,
+        erased,
+        remains: [...remains],
+        standaloneChecked: erased,
+        ...(space && { space: spaceMessage(space) }),
+      };
     },
     async explainBlob(request, context) {
       const hash = toHash(request.hash);
@@ -96,14 +126,18 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       await handle?.close();
       if (kept?.isUnleased) end.onUnleased();
       const within = namespacesOf(principalOf(context), 'read');
+      const { signal } = context;
       const root =
-        handle && (await (within ? usage.referrerWithin(within, hash, context.signal) : deps.referrersOf(hash)));
+        handle &&
+        (within ? (await usage.referrers(hash, { within, signal, countMax: 1 }))[0] : await deps.referrersOf(hash));
+      const references = request.all ? await allReferences(deps, hash, root, { within, signal }) : undefined;
       return {
         present: handle !== undefined,
         kept: kept !== undefined,
         neededBy: root ? formatRootLabel(root) : '',
         root,
         keptUntilMs: end.milliseconds,
+        ...(references && { references }),
       };
     },
     async *measureNames(_request, context) {
@@ -151,6 +185,25 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       return { notes: found.map(({ key, bytes = new Uint8Array(0) }) => ({ key, value: bytes })) };
     },
   };
+}
+
+/** `known` may be a root that has no name, such as a chunked blob, which the walk does not find. */
+async function allReferences(
+  { usage, keys }: RetentionDeps,
+  blob: BlobHash,
+  known: RootLabel | undefined,
+  { within, signal }: Pick<ReferrersOptions, 'within' | 'signal'>,
+) {
+  const countMax = referencesCountMax + 1;
+  const named = await usage.referrers(blob, { within, signal, countMax });
+  const found = new Set([...named, ...(known ? [known] : [])].map(formatRootLabel));
+  if (within === undefined) {
+    await keys.forEachNeeded(keys.scan({ signal }), (needed, { namespace, key }) => {
+      if (found.size < countMax && hashesEqual(needed, blob))
+        found.add(formatRootLabel({ kind: 'reference', name: namespace, item: key }));
+    });
+  }
+  return { neededBy: [...found].slice(0, referencesCountMax), hasMore: found.size > referencesCountMax };
 }
 
 function spaceMessage(report: SpaceReport) {

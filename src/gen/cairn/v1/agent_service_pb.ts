@@ -749,7 +749,7 @@ export const TakeBlobResponseSchema: GenMessage<TakeBlobResponse> = /*@__PURE__*
  */
 export type RunSavingStepRequest = Message<"cairn.v1.RunSavingStepRequest"> & {
   /**
-   * `check-claims`, `release-claims`, `finish-deletes`, `erase`, `share` or `compress`.
+   * `check-claims`, `release-claims`, `finish-deletes`, `erase`, `share` or `compress`, and since 0.11.0 `sweep-uploads`.
    *
    * @generated from field: string step = 1;
    */

@@ -164,7 +164,7 @@ export class UploadSessions {
     this.#sweeps = tasks.add({
       name: 'upload-expiry',
       intervalMilliseconds: uploadSweepMilliseconds,
-      run: () => this.sweep(),
+      run: async () => void (await this.sweep()),
     });
     void this.#sweeps.runNow();
   }
@@ -531,9 +531,9 @@ export class UploadSessions {
     await Promise.all([this.#sweeps?.close(), this.#leases.interruptAll(closedError())]);
   }
 
-  /** Deletes expired sessions, and repairs the index. Rejects if that fails. */
-  async sweep(): Promise<void> {
-    await sweepUploads({
+  /** Deletes expired sessions, and repairs the index. Rejects if that fails. Returns what `sweepUploads` does. */
+  async sweep(): Promise<number> {
+    const heldCount = await sweepUploads({
       ...this.deps,
       expiresFrom: this.#expiresFrom,
       unlessHeld: async (uploadId, work) => {
@@ -542,6 +542,7 @@ export class UploadSessions {
       },
     });
     await this.#index.repair();
+    return heldCount;
   }
 
   async #working<T>(uploadId: string, work: () => Promise<T>): Promise<T> {

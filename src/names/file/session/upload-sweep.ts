@@ -82,9 +82,11 @@ async function dropExpired(deps: SweepDeps): Promise<void> {
   }
 }
 
-export async function sweepUploads(deps: SweepDeps): Promise<void> {
+/** Returns the number of staging files that it has left because a request holds their deleted session. */
+export async function sweepUploads(deps: SweepDeps): Promise<number> {
   const { kv, staging, unlessHeld } = deps;
   await dropExpired(deps);
+  let heldCount = 0;
   for (const name of await staging.names()) {
     const uploadId = name.split('.')[0]!;
     if (!isUploadId(uploadId)) continue;
@@ -93,8 +95,12 @@ export async function sweepUploads(deps: SweepDeps): Promise<void> {
       return item !== undefined && decodeUploadRow(item.value).tail?.name === name;
     };
     if (await isNamed()) continue;
+    let isHeld = true;
     await unlessHeld(uploadId, async () => {
+      isHeld = false;
       if (!(await isNamed())) await staging.remove(name);
     });
+    if (isHeld && (await kv.get(uploadKeys.session(uploadId))) === undefined) heldCount++;
   }
+  return heldCount;
 }

@@ -5,6 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
+import { deferred } from '../../../../src/base/async/deferred.js';
 import { fileLimits } from '../../../../src/base/limits/file.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { systemRandom } from '../../../../src/base/random.js';
@@ -392,6 +393,27 @@ describe('upload sessions', () => {
       for (const name of ['.DS_Store', orphan, 'backup']) await writeFile(join(directory, 'staging', name), 'bytes');
       await sessions.sweep();
       expect((await deps.staging.names()).sort()).toEqual(['.DS_Store', 'backup']);
+    }));
+
+  it('count the staged bytes that a request holds after another node has aborted their upload', () =>
+    withProcess(async ({ sessions, deps }) => {
+      const { uploadId } = await sessions.create('name', 4);
+      await sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]));
+      const [reading, stalled] = [deferred<void>(), deferred<void>()];
+      async function* body() {
+        reading.resolve();
+        await stalled.promise;
+        yield Buffer.from('c');
+      }
+      const appending = sessions.append(uploadId, 2, body()).catch(() => {});
+      await reading.promise;
+      expect(await sessions.sweep()).toBe(0);
+      const other = new UploadSessions({ ...deps, staging: new MemoryStaging() });
+      await other.abort(uploadId).finally(() => other.close());
+      expect(await sessions.sweep()).toBe(1);
+      stalled.resolve();
+      await appending;
+      expect([await sessions.sweep(), await deps.staging.names()]).toEqual([0, []]);
     }));
 
   it('resume on another node that lacks the staged bytes', () =>
