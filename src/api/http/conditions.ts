@@ -46,8 +46,12 @@ export function checkConditions(exchange: RequestHead, tag: string | undefined, 
 
 /** `Last-Modified` of a version that was stored at `modifiedAt`. */
 export function lastModified(modifiedAt: number, now: number): string {
-  const end = endOf(modifiedAt);
-  return dateAt(end < now ? end : end - 1000).toUTCString();
+  return dateAt(passedSecond(endOf(modifiedAt), now)).toUTCString();
+}
+
+/** The whole second `end` once it has passed, and until then the one before it. */
+export function passedSecond(end: number, now: number): number {
+  return end < now ? end : end - 1000;
 }
 
 /** Rounds up to a whole second. */

@@ -7,6 +7,7 @@ import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { covers } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
+import { nameTimeOfFile } from '../../names/file/file-info.js';
 import { checkFileName } from '../../names/file/file-name.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { OpenFile } from '../../names/file/open-file.js';
@@ -123,7 +124,7 @@ function openName(deps: NamedFileDeps, request: ContentRequest, path: string): E
   return andThen(findFile(deps, request, name, query), (file) => {
     if (file === undefined) return undefined;
     const { contentType, headers } = viewOf(request, name, file, query);
-    return openFileContent(request, file, contentType, headers);
+    return openFileContent(request, file, contentType, headers, nameTimeOfFile(file.info));
   });
 }
 
@@ -135,7 +136,7 @@ async function serveName(deps: NamedFileDeps, exchange: Exchange, path: string):
   const file = isFolder ? undefined : await findFile(deps, exchange, name, query);
   if (file !== undefined) {
     const { contentType, headers } = viewOf(exchange, name, file, query);
-    return downloadFile(exchange, random, file, contentType, headers);
+    return downloadFile(exchange, random, file, contentType, headers, nameTimeOfFile(file.info));
   }
   const prefix = isFolder ? name : `${name}/`;
   const within = namespacesOf(principal, 'read', prefix);
@@ -169,7 +170,7 @@ async function* entriesOf(
     for (const entry of page.entries) {
       after = 'file' in entry ? entry.file.name : entry.folder;
       const name = after.slice(prefix.length);
-      if ('file' in entry) yield { name, kind: 'file', size: entry.file.size, modifiedAt: entry.file.modifiedAt };
+      if ('file' in entry) yield { name, kind: 'file', size: entry.file.size, modifiedAt: nameTimeOfFile(entry.file) };
       else yield { name: name.slice(0, -1), kind: 'directory' };
     }
     more = page.more;

@@ -5,22 +5,22 @@ import type { Eventual } from '../../base/async/eventual.js';
 import { formatHttpDate } from '../../base/clock.js';
 import { type BlobHash, hashHex } from '../../base/digest.js';
 import { type DelimitedPage, type DelimitedRequest, folderOf } from '../../base/names/delimited-listing.js';
+import { type NameTimes, nameSecond, nameTime } from '../../base/names/name-time.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { namespacesOf } from '../auth/grants.js';
 import { authorizeName, type Principal } from '../auth/principal.js';
+import { passedSecond } from '../http/conditions.js';
 import type { Content } from '../http/content-response.js';
 import type { ContentRequest, OpenContent } from '../http/open-content.js';
 import { passivePage } from '../http/passive-page.js';
 import type { ResponseHeaders } from '../http/response.js';
 import { S3Error } from './s3-error.js';
 
-export interface S3Object {
+export interface S3Object extends NameTimes {
   readonly key: string;
   readonly size: number;
   /** Changes with the content. */
   readonly hash: BlobHash;
-  /** When the version was stored, in Unix milliseconds. */
-  readonly storedAt: number;
 }
 
 export interface OpenObject extends OpenContent {
@@ -45,18 +45,28 @@ export function objectTag({ hash }: Pick<S3Object, 'hash'>): string {
   return `"${hashHex(hash)}-1"`;
 }
 
-/** In whole seconds, because `Last-Modified` has no more. */
-export function objectTime({ storedAt }: Pick<S3Object, 'storedAt'>): number {
-  return Math.floor(storedAt / 1000) * 1000;
+/** In whole seconds, because `Last-Modified` has no more. A time that is rounded up appears only once it has passed. */
+export function objectTime(times: NameTimes, now: number): number {
+  return times.namedAt === undefined ? nameSecond(times) : passedSecond(nameSecond(times), now);
 }
 
-export function objectContent(object: Omit<S3Object, 'key'>, contentType: string, more?: ResponseHeaders): Content {
-  const [tag, modifiedAt] = [objectTag(object), objectTime(object)];
+/** Whether the headers of `objectContent` no longer depend on `now`, so that they may be cached. */
+export function isTimeFinal(times: NameTimes, now: number): boolean {
+  return objectTime(times, now) === nameSecond(times);
+}
+
+export function objectContent(
+  object: Omit<S3Object, 'key'>,
+  now: number,
+  contentType: string,
+  more?: ResponseHeaders,
+): Content {
+  const [tag, modifiedAt] = [objectTag(object), nameSecond(object)];
   const headers = {
     etag: tag,
-    'last-modified': formatHttpDate(modifiedAt),
+    'last-modified': formatHttpDate(objectTime(object, now)),
     // rclone compares this time, and so notices two versions within one second.
-    'x-amz-meta-mtime': (object.storedAt / 1000).toFixed(3),
+    'x-amz-meta-mtime': (nameTime(object) / 1000).toFixed(3),
     'accept-ranges': 'bytes',
     'cache-control': 'private, no-cache',
     'x-content-type-options': 'nosniff',

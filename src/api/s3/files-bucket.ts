@@ -3,7 +3,7 @@
 import { andThen, type Eventual } from '../../base/async/eventual.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
-import type { FileInfo } from '../../names/file/file-info.js';
+import { type FileInfo, timesOfFile } from '../../names/file/file-info.js';
 import { checkFileName } from '../../names/file/file-name.js';
 import type { OpenFile } from '../../names/file/open-file.js';
 import { allows } from '../auth/grants.js';
@@ -11,7 +11,15 @@ import type { Content } from '../http/content-response.js';
 import { findFile, type NamedFileDeps } from '../http/named-file-route.js';
 import { type ContentRequest, isWholeGet } from '../http/open-content.js';
 import { storedView } from '../http/stored-view.js';
-import { afterWithin, type Bucket, noSuchKey, objectContent, readableNamespaces, type S3Object } from './bucket.js';
+import {
+  afterWithin,
+  type Bucket,
+  isTimeFinal,
+  noSuchKey,
+  objectContent,
+  readableNamespaces,
+  type S3Object,
+} from './bucket.js';
 import { S3Error } from './s3-error.js';
 
 export function filesBucket(deps: Pick<NamedFileDeps, 'files'>): Bucket {
@@ -20,7 +28,7 @@ export function filesBucket(deps: Pick<NamedFileDeps, 'files'>): Bucket {
       andThen(openVersion(deps, request, key), (source) => {
         if (source !== undefined) {
           const bodyBytesMax = isWholeGet(request) ? storeLimits.readBytesMax : undefined;
-          return { content: contentOf(source.info), source, bodyBytesMax };
+          return { content: contentOf(source.info, request.clock.now()), source, bodyBytesMax };
         }
         // Tools ask whether a folder is a file, also one above the caller's namespaces.
         if (!allows(request.principal, 'read', key)) readableNamespaces(request.principal, key.replace(/\/?$/, '/'));
@@ -54,19 +62,20 @@ function openVersion(
   });
 }
 
-function objectOf({ name, size, manifest, modifiedAt }: FileInfo): S3Object {
-  return { key: name, size, hash: manifest, storedAt: modifiedAt };
+function objectOf(info: FileInfo): S3Object {
+  return { key: info.name, size: info.size, hash: info.manifest, ...timesOfFile(info) };
 }
 
 /** A worker's cached version is the same object for all its requests. */
 const contents = new WeakMap<FileInfo, Content>();
 
-function contentOf(info: FileInfo): Content {
+function contentOf(info: FileInfo, now: number): Content {
   let content = contents.get(info);
   if (content === undefined) {
     const { contentType } = storedView(info, 'inline');
-    content = objectContent(objectOf(info), contentType, { 'x-amz-version-id': info.version });
-    contents.set(info, content);
+    const object = objectOf(info);
+    content = objectContent(object, now, contentType, { 'x-amz-version-id': info.version });
+    if (isTimeFinal(object, now)) contents.set(info, content);
   }
   return content;
 }

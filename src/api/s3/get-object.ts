@@ -2,10 +2,11 @@
 
 import type { Eventual } from '../../base/async/eventual.js';
 import { andThen } from '../../base/async/eventual.js';
+import { parseTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { isAnonymous } from '../auth/principal.js';
 import type { RequestHead } from '../http/conditions.js';
-import { type ContentResponse, contentResponse, respondToCondition } from '../http/content-response.js';
+import { type Content, type ContentResponse, contentResponse, respondToCondition } from '../http/content-response.js';
 import type { Exchange } from '../http/exchange.js';
 import { type HeldResponseDeps, heldBlobResponse } from '../http/held-response.js';
 import { type ContentRequest, closeSource, contentBody } from '../http/open-content.js';
@@ -59,7 +60,7 @@ export function openObject(request: ContentRequest, bucket: Bucket, key: string)
 }
 
 function planResponse({ random }: HeldResponseDeps, exchange: Exchange, { content }: OpenObject): ContentResponse {
-  const request = asHttpRequest(exchange);
+  const request = asHttpRequest(exchange, content);
   const unmodified = respondToCondition(request, content.tag, content.headers, content.modifiedAt);
   if (unmodified !== undefined) return { ...unmodified, parts: [] };
   if (content.size === 0 && /^bytes=\d/.test(request.header('range') ?? ''))
@@ -67,13 +68,18 @@ function planResponse({ random }: HeldResponseDeps, exchange: Exchange, { conten
   return contentResponse(request, random, content);
 }
 
-/** S3 applies a range to HEAD too, ignores a list of ranges, and accepts an ETag without its quotes. */
-function asHttpRequest(exchange: Exchange): RequestHead {
+/**
+ * S3 applies a range to HEAD too, ignores a list of ranges, and accepts an ETag without its quotes. It also accepts the second
+ * in which an object was written as `If-Unmodified-Since`, which is the date that a reader gets during that second.
+ */
+function asHttpRequest(exchange: Exchange, { headers }: Content): RequestHead {
   return {
     method: 'GET',
     header(name) {
       const value = exchange.header(name);
       if (name === 'range') return value?.includes(',') ? undefined : value;
+      if (name === 'if-unmodified-since' && value !== undefined)
+        return parseTime(value) / 1000 >= Math.floor(Number(headers['x-amz-meta-mtime'])) ? undefined : value;
       return name.endsWith('-match') ? value?.replace(/^[\w-]+$/, '"$&"') : value;
     },
   };

@@ -53,9 +53,11 @@ export async function listObjects(exchange: Exchange, name: string, bucket: Buck
       element('ContinuationToken', token) +
       element('NextContinuationToken', next && encodePageToken(`s3/${name}`, Buffer.from(next)))
     : text('Marker', start ?? '') + text('NextMarker', next);
+  const now = exchange.clock.now();
   let [objects, folders] = ['', ''];
   for (const entry of entries) {
-    if ('file' in entry) objects += `<Contents>${text('Key', entry.file.key)}${attributesOf(entry.file)}</Contents>`;
+    if ('file' in entry)
+      objects += `<Contents>${text('Key', entry.file.key)}${attributesOf(entry.file, now)}</Contents>`;
     else folders += `<CommonPrefixes>${text('Prefix', entry.folder)}</CommonPrefixes>`;
   }
   const head = [
@@ -69,8 +71,8 @@ export async function listObjects(exchange: Exchange, name: string, bucket: Buck
   return xmlResponse('ListBucketResult', head.join('') + paging + objects + folders);
 }
 
-function attributesOf(object: S3Object): string {
-  const time = `${formatTime(objectTime(object)).slice(0, -1)}.000Z`;
+function attributesOf(object: S3Object, now: number): string {
+  const time = `${formatTime(objectTime(object, now)).slice(0, -1)}.000Z`;
   const tag = objectTag(object);
   return `<LastModified>${time}</LastModified><ETag>${tag}</ETag><Size>${object.size}</Size><StorageClass>STANDARD</StorageClass>`;
 }

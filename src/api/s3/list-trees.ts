@@ -10,7 +10,7 @@ import { isWithin } from '../../base/names/namespace.js';
 import { type ResolvedPath, resolvePath } from '../../format/tree/resolve-path.js';
 import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
-import type { NamedTree } from '../../names/tree/tree-name-rows.js';
+import type { FoundTree } from '../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import { namedTreeNameBytesMax, parseTreeReference } from '../../names/tree/tree-reference.js';
 import { authorizeName } from '../auth/principal.js';
@@ -29,7 +29,7 @@ export interface TreesBucketDeps extends ReadBlobDeps {
 const pinPattern = /\/\/@(([1-9]\d{0,14})\.[0-9a-f]{16})$/;
 
 /** A version's number can return if its name is deleted and stored again. */
-const pinOf = ({ version, tree }: NamedTree) => `${version}.${hashHex(tree).slice(0, 16)}`;
+const pinOf = ({ version, tree }: FoundTree) => `${version}.${hashHex(tree).slice(0, 16)}`;
 
 export async function listTrees(
   deps: TreesBucketDeps,
@@ -43,7 +43,12 @@ export async function listTrees(
   const resumed = splitKey(after);
   if (resumed !== undefined && pinnedVersion !== undefined) {
     authorizeName(request.principal, 'read', resumed.name);
-    const tree = await findVersion(deps.treeNames, { name: resumed.name, version: pinnedVersion });
+    const { name, version } = resumed;
+    // By its number, the version would lack the time at which the name got it.
+    const reference = version === latest ? name : `${name}@${version}`;
+    const current = isReference(reference) ? await deps.treeNames.find(reference).catch(unlessMissing) : undefined;
+    const tree =
+      current && pinOf(current) === pin ? current : await findVersion(deps.treeNames, { name, version: pinnedVersion });
     if (pinOf(tree) !== pin) throw new S3Error('VersionGone', 'the listed version of the tree was removed');
     listing.versions.set(tree.name, tree);
   }
@@ -58,8 +63,8 @@ export async function listTrees(
 /** The keys of one request. */
 class TreeListing {
   /** The version in which this request lists each tree, by name. */
-  readonly versions = new Map<string, NamedTree>();
-  readonly #readers = new Map<NamedTree, TreeReader>();
+  readonly versions = new Map<string, FoundTree>();
+  readonly #readers = new Map<FoundTree, TreeReader>();
   /** Undefined if the prefix ends within a name. */
   readonly #named: TreeKey | undefined;
   readonly #within: string[] | undefined;
@@ -82,18 +87,18 @@ class TreeListing {
     const { prefix } = this.page;
     const items: S3Object[] = [];
     for await (const [tree, version] of this.#named ? this.#namedTree(this.#named) : this.#allTrees(after, count)) {
-      const { storedAt } = tree;
+      const { storedAt, namedAt } = tree;
       const folder = `${tree.name}@${version}/`;
       const isResumed = after.startsWith(folder);
       if (!isResumed && comparePaths(folder, after) < 0) continue;
       if (folderOf(folder, this.page) !== undefined) {
         // The listing shows only this key's folder, so the tree is not read.
-        if (!isResumed && items.push({ key: folder, size: 0, hash: tree.tree, storedAt }) === count) break;
+        if (!isResumed && items.push({ key: folder, size: 0, hash: tree.tree, storedAt, namedAt }) === count) break;
         continue;
       }
       const from = isResumed ? after.slice(folder.length) : '';
       for await (const [path, { hash, size }] of filesIn(await this.#open(tree), prefix.slice(folder.length), from)) {
-        if (items.push({ key: folder + path, size, hash, storedAt }) === count) return { items, more: true };
+        if (items.push({ key: folder + path, size, hash, storedAt, namedAt }) === count) return { items, more: true };
       }
     }
     return { items, more: items.length === count };
@@ -109,7 +114,7 @@ class TreeListing {
     }
   }
 
-  async #open(tree: NamedTree): Promise<TreeReader> {
+  async #open(tree: FoundTree): Promise<TreeReader> {
     const known = this.#readers.get(tree);
     if (known !== undefined) return known;
     const nodes = callNodes(this.deps.store, this.request.signal);
@@ -121,7 +126,7 @@ class TreeListing {
   }
 
   /** A prefix may end within the version, or before its slash. */
-  async *#namedTree({ name, version, path }: TreeKey): AsyncGenerator<[NamedTree, string]> {
+  async *#namedTree({ name, version, path }: TreeKey): AsyncGenerator<[FoundTree, string]> {
     if (path === undefined && latest.startsWith(version)) {
       const tree = await this.#findLatest(name);
       if (tree !== undefined) return yield [tree, latest];
@@ -134,7 +139,7 @@ class TreeListing {
    * Yields the trees that may have keys after `after`, in the order of those keys. That differs from the order of their names: `a`
    * precedes `a-b`, but `a@latest/` follows `a-b@latest/`. So a name waits on a stack while later names extend it in that way.
    */
-  async *#allTrees(after: string, count: number): AsyncGenerator<[NamedTree, string]> {
+  async *#allTrees(after: string, count: number): AsyncGenerator<[FoundTree, string]> {
     const { treeNames } = this.deps;
     assert(treeNames.list !== undefined, 'the main thread serves listings');
     const { prefix } = this.page;
@@ -158,14 +163,14 @@ class TreeListing {
     for (const tree of waiting.reverse()) yield [tree, latest];
   }
 
-  async #findLatest(name: string): Promise<NamedTree | undefined> {
+  async #findLatest(name: string): Promise<FoundTree | undefined> {
     if (!isWithin(this.#within, name) || !isReference(name)) return undefined;
     const tree = this.versions.get(name) ?? (await this.deps.treeNames.find(name).catch(unlessMissing));
     return tree && this.#keep(tree);
   }
 
   /** Returns the version that this request has seen first. */
-  #keep(tree: NamedTree): NamedTree {
+  #keep(tree: FoundTree): FoundTree {
     if (!this.versions.has(tree.name)) this.versions.set(tree.name, tree);
     return this.versions.get(tree.name)!;
   }

@@ -1,7 +1,7 @@
 // The keys of the bucket `trees`: `NAME@VERSION/PATH`, where the version is a number, a date or `latest`.
 
 import { errorCode } from '../../base/errors.js';
-import type { NamedTree } from '../../names/tree/tree-name-rows.js';
+import type { FoundTree } from '../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import { S3Error } from './s3-error.js';
 
@@ -27,7 +27,7 @@ export function splitKey(key: string): TreeKey | undefined {
 export function findVersion(
   treeNames: Pick<TreeNames, 'find'>,
   { name, version }: Pick<TreeKey, 'name' | 'version'>,
-): Promise<NamedTree> {
+): Promise<FoundTree> {
   return treeNames.find(version === latest ? name : `${name}@${version}`).catch((error: unknown) => {
     if (errorCode(error) !== 'not_found') throw error;
     throw new S3Error('VersionGone', `${(error as Error).message}: it was removed, or was never stored`);

@@ -1,11 +1,11 @@
-// The bucket `trees`. An object is a file of a named tree, and has the time at which that version was stored. The time that a tree
+// The bucket `trees`. An object is a file of a named tree, and has the time at which the name got that version. The time that a tree
 // records for a file need not change with its content.
 
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode, rethrowAsLost } from '../../base/errors.js';
 import { heldReadBytesMin } from '../../base/held-content.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
-import type { NamedTree } from '../../names/tree/tree-name-rows.js';
+import type { FoundTree } from '../../names/tree/tree-name-rows.js';
 import { authorizeName } from '../auth/principal.js';
 import type { Content } from '../http/content-response.js';
 import { contentTypeOf } from '../http/content-type.js';
@@ -13,7 +13,7 @@ import type { ContentRequest } from '../http/open-content.js';
 import { openBlobRange } from '../http/read-blob.js';
 import { findEntry } from '../http/trees/serve-tree.js';
 import { parseTreePath } from '../http/trees/tree-path.js';
-import { type Bucket, noSuchKey, type OpenObject, objectContent } from './bucket.js';
+import { type Bucket, isTimeFinal, noSuchKey, type OpenObject, objectContent } from './bucket.js';
 import { listTrees, type TreesBucketDeps } from './list-trees.js';
 import { encodeKey } from './signature.js';
 import { findVersion, splitKey } from './tree-keys.js';
@@ -44,10 +44,11 @@ async function openTreeFile(deps: TreesBucketDeps, request: ContentRequest, key:
     throw new CairnError('invalid_argument', 'the version of a tree belongs in the key, as in docs@3/a.txt');
   authorizeName(request.principal, 'read', parts.name);
   const tree = await findVersion(deps.treeNames, parts);
-  const id = `${hashKey(tree.tree)}${tree.storedAt}/${parts.path}`;
-  const file = describedFiles.get(id) ?? (await describeFile(deps, request, tree, parts.path));
+  const id = `${hashKey(tree.tree)}${tree.storedAt}/${tree.namedAt}/${parts.path}`;
+  const now = request.clock.now();
+  const file = describedFiles.get(id) ?? (await describeFile(deps, request, tree, parts.path, now));
   if (file === undefined) throw noSuchKey(key);
-  describedFiles.set(id, file);
+  if (isTimeFinal(tree, now)) describedFiles.set(id, file);
   const { hash, content } = file;
   const view = { size: content.size, contentType: content.contentType, headers: {} };
   const { source } = await openBlobRange(deps.store, request, hash, view).catch((error: unknown) =>
@@ -61,14 +62,18 @@ async function openTreeFile(deps: TreesBucketDeps, request: ContentRequest, key:
 async function describeFile(
   deps: TreesBucketDeps,
   request: ContentRequest,
-  { tree: root, name, version, storedAt }: NamedTree,
+  { tree: root, name, version, storedAt, namedAt }: FoundTree,
   path: string,
+  now: number,
 ): Promise<DescribedFile | undefined> {
   try {
     const encoded = `/${encodeKey(path)}`;
     const found = await findEntry(deps, request, { root, name: `${name}@${version}` }, parseTreePath(encoded), encoded);
     if (!('file' in found)) return undefined;
-    return { hash: found.file.hash, content: objectContent({ storedAt, ...found.file }, contentTypeOf(path)) };
+    return {
+      hash: found.file.hash,
+      content: objectContent({ storedAt, namedAt, ...found.file }, now, contentTypeOf(path)),
+    };
   } catch (error) {
     if (errorCode(error) !== 'not_found') throw error;
     return undefined;

@@ -2,6 +2,7 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { type NameTimes, nameTime } from '../../base/names/name-time.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { VersionAttributes } from './version-attributes.js';
@@ -22,6 +23,17 @@ export interface FileInfo extends VersionAttributes {
   readonly createdAt: number;
   /** When this version was stored. */
   readonly modifiedAt: number;
+  /** See `NameTimes`. */
+  readonly namedAt?: number | undefined;
+}
+
+export function timesOfFile({ modifiedAt, namedAt }: FileInfo): NameTimes {
+  return { storedAt: modifiedAt, namedAt };
+}
+
+/** The date of a file that a request names, as opposed to one that it gives by id. */
+export function nameTimeOfFile(info: FileInfo): number {
+  return nameTime(timesOfFile(info));
 }
 
 export function manifestOfFile({ manifest, size, chunkCount }: FileInfo): Manifest {

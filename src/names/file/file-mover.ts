@@ -8,6 +8,7 @@ import { yieldTurn } from '../../base/async/interruptible.js';
 import { agreedTime, type Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { type ExpiringVersions, keepsAsMuch, mayPrune } from '../../base/names/keep-rule.js';
+import { nextNameTime } from '../../base/names/name-time.js';
 import { rowCost, type WriteRules } from '../../base/names/namespace.js';
 import { addExpiring } from '../../base/names/version-history.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
@@ -15,7 +16,7 @@ import type { KvStore, Operation } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';
 import { readCounts } from './file-counts.js';
 import { expiringOfFile } from './file-history.js';
-import type { FileInfo } from './file-info.js';
+import { type FileInfo, timesOfFile } from './file-info.js';
 import { checkFileName, checkFolder, nameInFolder } from './file-name.js';
 import { encodeCounts, encodeFileRow, type FileRow, fileInfo, fileKeys } from './file-rows.js';
 import { folderNotFound } from './folder-files.js';
@@ -65,7 +66,7 @@ export class FileMover {
       if (row.name === newName) return info;
       await this.#checkDestination(row.name, newName);
       const result = await this.#commit([{ item, row, newName }]);
-      return result && { ...info, name: newName, ...result };
+      return result && { ...fileInfo(result.rows[0]!, row.latest), expiring: result.expiring };
     });
   }
 
@@ -83,8 +84,8 @@ export class FileMover {
       const moved = await adder.change(async () => {
         const page = await kv.range(range, options);
         const moves = page.items.map((item) => moveOf(foundFile(item)!, move));
-        const result = moves.length === 0 ? {} : await this.#commit(moves);
-        return result && { ...page, ...result };
+        const result: MoveResult | undefined = moves.length === 0 ? {} : await this.#commit(moves);
+        return result && { ...page, expiring: result.expiring };
       });
       move.onMoved(moved.items.length, moved.expiring);
       after = moved.items.at(-1)?.key;
@@ -143,11 +144,13 @@ export class FileMover {
     const { rules, clock } = this.deps;
     const rule = rules.keepRuleOf(name);
     const isAtRisk = mayPrune(rule, row.versions) && !keepsAsMuch(rule, rules.keepRuleOf(row.name));
-    return { ...row, name, moved: isAtRisk ? { version: row.latest.version, at: agreedTime(clock).now } : row.moved };
+    const [{ version }, { now }] = [row.latest, agreedTime(clock)];
+    const renamed = { version, at: nextNameTime(now, timesOfFile(fileInfo(row, row.latest))) };
+    return { ...row, name, renamed, moved: isAtRisk ? { version, at: now } : row.moved };
   }
 
   /** Returns undefined if a file or the counters changed since they were read. */
-  async #commit(moves: readonly Move[]): Promise<MoveResult | undefined> {
+  async #commit(moves: readonly Move[]): Promise<(MoveResult & { readonly rows: FileRow[] }) | undefined> {
     const { kv, rules, clock } = this.deps;
     const rows = moves.map((move) => this.#rowAfter(move));
     const expiring = await Promise.all(
@@ -182,7 +185,7 @@ export class FileMover {
     };
     if (!(await chargeFrom(0))) return undefined;
     for (const { row } of moves) rules.onFreed?.(row.name);
-    return { expiring: expiring.reduce(addExpiring) };
+    return { rows, expiring: expiring.reduce(addExpiring) };
   }
 
   async #refuseTaken(moves: readonly Move[]): Promise<void> {

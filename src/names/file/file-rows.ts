@@ -3,6 +3,7 @@
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
+import type { NameTimes } from '../../base/names/name-time.js';
 import type { DatedVersion, RuleChange } from '../../base/names/version-history.js';
 import { decodeWriter, encodeWriter } from '../../base/names/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
@@ -12,7 +13,7 @@ import { type ListedRows, namespaceRanges, withinRanges } from '../../meta/withi
 import type { FileCounts, FileInfo } from './file-info.js';
 import type { NoAttributes, VersionAttributes } from './version-attributes.js';
 
-export interface VersionRow extends DatedVersion {
+export interface VersionRow extends DatedVersion, NameTimes {
   readonly manifest: Manifest;
   readonly attributes: VersionAttributes;
   /** The hash of the whole content, once `FileDigests` has saved it. Only the version's own row has it. */
@@ -34,6 +35,13 @@ export interface FileRow {
   readonly bytes: number;
   readonly uploads?: KeyedUploads | undefined;
   readonly moved?: RuleChange | undefined;
+  readonly renamed?: Renaming | undefined;
+}
+
+/** The last move of a file. `at` is the `namedAt` of all versions up to `version`. */
+interface Renaming {
+  readonly version: number;
+  readonly at: number;
 }
 
 export const noFiles: FileCounts = { files: 0, versions: 0, chunks: 0, bytes: 0 };
@@ -66,7 +74,7 @@ function hex16(version: number): string {
   return version.toString(16).padStart(16, '0');
 }
 
-export function fileInfo({ fileId, name, createdAt }: FileRow, version: VersionRow): FileInfo {
+export function fileInfo({ fileId, name, createdAt, renamed }: FileRow, version: VersionRow): FileInfo {
   const { manifest, attributes, storedAt } = version;
   return {
     fileId,
@@ -77,6 +85,7 @@ export function fileInfo({ fileId, name, createdAt }: FileRow, version: VersionR
     manifest: manifest.root,
     createdAt,
     modifiedAt: storedAt,
+    namedAt: renamed !== undefined && version.version <= renamed.version ? renamed.at : version.namedAt,
     ...attributes,
   };
 }
@@ -88,6 +97,7 @@ interface VersionJson {
   readonly chunks: number;
   readonly type?: string | undefined;
   readonly stored: number;
+  readonly named?: number | undefined;
   readonly by?: unknown;
   readonly digest?: string | undefined;
   readonly restored?: true | undefined;
@@ -104,9 +114,10 @@ interface FileJson {
   readonly bytes: number;
   readonly uploads?: KeyedUploads | undefined;
   readonly moved?: RuleChange | undefined;
+  readonly renamed?: Renaming | undefined;
 }
 
-function versionJson({ version, manifest, attributes, storedAt, hash, isRestored }: VersionRow): VersionJson {
+function versionJson({ version, manifest, attributes, storedAt, namedAt, hash, isRestored }: VersionRow): VersionJson {
   const { root, bytes, chunkCount } = manifest;
   const { contentType, writer, ...unstored } = attributes;
   unstored satisfies NoAttributes;
@@ -117,13 +128,25 @@ function versionJson({ version, manifest, attributes, storedAt, hash, isRestored
     chunks: chunkCount,
     type: contentType,
     stored: storedAt,
+    named: namedAt,
     by: encodeWriter(writer),
     digest: hash && formatHash(hash),
     restored: isRestored || undefined,
   };
 }
 
-function versionOf({ version, manifest, bytes, chunks, type, stored, by, digest, restored }: VersionJson): VersionRow {
+function versionOf({
+  version,
+  manifest,
+  bytes,
+  chunks,
+  type,
+  stored,
+  named,
+  by,
+  digest,
+  restored,
+}: VersionJson): VersionRow {
   const root = parseHash(manifest);
   const hash = digest === undefined ? undefined : parseHash(digest);
   return {
@@ -131,6 +154,7 @@ function versionOf({ version, manifest, bytes, chunks, type, stored, by, digest,
     manifest: { root, bytes, chunkCount: chunks },
     attributes: { contentType: type, writer: decodeWriter(by) },
     storedAt: stored,
+    namedAt: named,
     hash,
     isRestored: restored,
   };
@@ -154,6 +178,7 @@ export function encodeFileRow({
   bytes,
   uploads,
   moved,
+  renamed,
 }: FileRow): Uint8Array {
   return encodeJsonRow({
     id: fileId,
@@ -165,6 +190,7 @@ export function encodeFileRow({
     bytes,
     uploads,
     moved,
+    renamed,
   } satisfies FileJson);
 }
 
@@ -179,8 +205,20 @@ export function decodeFileRow(value: Uint8Array): FileRow {
     bytes,
     uploads,
     moved,
+    renamed,
   } = decodeJsonRow(value) as FileJson;
-  return { fileId: id, name, createdAt: created, latest: versionOf(latest), versions, chunks, bytes, uploads, moved };
+  return {
+    fileId: id,
+    name,
+    createdAt: created,
+    latest: versionOf(latest),
+    versions,
+    chunks,
+    bytes,
+    uploads,
+    moved,
+    renamed,
+  };
 }
 
 export function encodeCounts(counts: FileCounts): Uint8Array {

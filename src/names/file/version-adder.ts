@@ -12,6 +12,7 @@ import { agreedTime, type Clock, nextTurn } from '../../base/clock.js';
 import { hashesEqual, toHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { nameTimeOfNew } from '../../base/names/name-time.js';
 import { nextVersionTime } from '../../base/names/version-history.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
@@ -20,7 +21,7 @@ import { localState, readChecked, untilCommitted } from '../../meta/commit-retry
 import type { KvStore, ReadOptions } from '../../meta/kv.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
-import type { FileInfo } from './file-info.js';
+import { type FileInfo, timesOfFile } from './file-info.js';
 import { countsRowOf, type FileRow, fileInfo, fileKeys, type VersionRow } from './file-rows.js';
 import { refuseMissingChunks } from './missing-chunks.js';
 import { type AddedVersion, type ExtraTxn, type FoundFile, foundFile, putVersions } from './put-versions.js';
@@ -284,7 +285,8 @@ export function nextVersion(
 ): FileRow {
   const { manifest, attributes, isRestored } = added;
   const storedAt = nextVersionTime(agreedTime(clock).now, row.latest.storedAt);
-  const latest: VersionRow = { version: row.latest.version + 1, manifest, attributes, isRestored, storedAt };
+  const namedAt = nameTimeOfNew(storedAt, timesOfFile(fileInfo(row, row.latest)));
+  const latest: VersionRow = { version: row.latest.version + 1, manifest, attributes, isRestored, storedAt, namedAt };
   const chunks = row.chunks + manifest.chunkCount;
   const uploads = withUpload(row.uploads, added, latest.version);
   return { ...row, latest, versions: row.versions + 1, chunks, bytes: row.bytes + manifest.bytes, uploads };

@@ -34,9 +34,12 @@ export interface TreeNameRow {
   readonly latest: NamedTree;
   /** The highest version number ever assigned. It exceeds `latest.version` if later versions were removed. */
   readonly last: number;
-  /** When the removal of a later version made `latest` the newest again, in milliseconds since the Unix epoch. */
-  readonly revertedAt?: number | undefined;
+  /** That of `latest`; see `NameTimes`. */
+  readonly namedAt?: number | undefined;
 }
+
+/** A version that a name or a date has led to. By its number, a version has no `namedAt`. */
+export type FoundTree = NamedTree & Pick<TreeNameRow, 'namedAt'>;
 
 export const treeNameKeys = {
   all: () => textKey('tree/'),
@@ -137,11 +140,11 @@ export function decodeVersion(value: Uint8Array): NamedTree {
   return versionOf(decodeJsonRow(value) as VersionJson);
 }
 
-export function encodeTreeName({ latest, last, revertedAt }: TreeNameRow): Uint8Array {
-  return encodeJsonRow({ latest: versionJson(latest), last, reverted: revertedAt } satisfies NameJson);
+export function encodeTreeName({ latest, last, namedAt }: TreeNameRow): Uint8Array {
+  return encodeJsonRow({ latest: versionJson(latest), last, reverted: namedAt } satisfies NameJson);
 }
 
 export function decodeTreeName(value: Uint8Array): TreeNameRow {
   const { latest, last, reverted } = decodeJsonRow(value) as NameJson;
-  return { latest: versionOf(latest), last, revertedAt: reverted };
+  return { latest: versionOf(latest), last, namedAt: reverted };
 }

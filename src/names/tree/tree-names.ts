@@ -12,6 +12,7 @@ import {
   type KeepRule,
   type ListVersionsOptions,
 } from '../../base/names/keep-rule.js';
+import { nameTimeOfNew, nextNameTime } from '../../base/names/name-time.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import { PruneBatches, type PruneOptions } from '../../base/names/prune-batches.js';
 import { coversOmissions, mergeOmissions, omissionsFit } from '../../base/names/tree-omissions.js';
@@ -34,6 +35,7 @@ import {
   decodeVersion,
   encodeTreeName,
   encodeVersion,
+  type FoundTree,
   type NamedTree,
   type TreeNameRow,
   treeNameKeys,
@@ -116,11 +118,11 @@ export class TreeNames {
       const newest = row?.latest.version ?? 0;
       if (expectedVersion !== undefined && expectedVersion !== newest)
         throw otherVersion(name, expectedVersion, newest);
-      const commit = (latest: NamedTree, last: number, revertedAt?: number) =>
+      const commit = (latest: NamedTree, last: number, namedAt: number | undefined) =>
         writer.txn({
           compares: [unchanged(treeNameKeys.name(name), found)],
           success: [
-            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last, revertedAt }) },
+            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last, namedAt }) },
             { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
           ],
         });
@@ -129,18 +131,19 @@ export class TreeNames {
         if (omissions === undefined || coversOmissions(stored, omissions) || rules.isWriteOnce(name)) return row.latest;
         const wasComplete = (omissions.incomplete && isComplete(row.latest)) || undefined;
         const amended = { ...row.latest, omissions: mergeOmissions(stored, omissions), wasComplete };
-        return (await commit(amended, row.last, row.revertedAt)).succeeded ? amended : undefined;
+        return (await commit(amended, row.last, row.namedAt)).succeeded ? amended : undefined;
       }
       if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
       const version = (row?.last ?? 0) + 1;
       const latest = { ...added, version, storedAt: nextVersionTime(agreedTime(clock).now, row?.latest.storedAt) };
-      const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version));
+      const namedAt = row && nameTimeOfNew(latest.storedAt, latestOf(row));
+      const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version, namedAt));
       return succeeded ? latest : undefined;
     });
   }
 
   /** Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`. */
-  async find(text: string): Promise<NamedTree & Pick<TreeNameRow, 'revertedAt'>> {
+  async find(text: string): Promise<FoundTree> {
     const { name, version, before } = parseTreeReference(text);
     const { row } = await this.#read(name);
     if (version !== undefined) {
@@ -148,21 +151,21 @@ export class TreeNames {
       if (item === undefined) throw noVersion(name, `version ${version}`);
       return decodeVersion(item.value);
     }
-    if (before === undefined) return { ...row.latest, revertedAt: row.revertedAt };
+    if (before === undefined) return latestOf(row);
     // Scan all versions: stopping at the first match would let one backdated version hide all earlier ones.
     let found: NamedTree | undefined;
     for await (const each of this.#versions(name)) {
       if (each.storedAt < before && (found === undefined || each.storedAt > found.storedAt)) found = each;
     }
-    if (found !== undefined) return found;
+    if (found !== undefined) return found.version === row.latest.version ? latestOf(row) : found;
     throw noVersion(name, `version on or before ${text.slice(name.length + 1)}`);
   }
 
   /** Lists the newest version of each name, sorted by the bytes of the name. */
-  async list({ after, limit, within }: ListNamesOptions): Promise<NamedTree[]> {
+  async list({ after, limit, within }: ListNamesOptions): Promise<FoundTree[]> {
     const from = after === undefined ? undefined : treeNameKeys.name(after);
     const items = await readRows(this.#names(within), prefixRange(treeNameKeys.names()), { after: from, limit });
-    return items.map(({ value }) => decodeTreeName(value).latest);
+    return items.map(({ value }) => latestOf(decodeTreeName(value)));
   }
 
   count({ within }: Within = {}): Promise<number> {
@@ -255,21 +258,21 @@ export class TreeNames {
     };
   }
 
-  async #oneOf({ latest, last, revertedAt: earlier }: TreeNameRow, version: number): Promise<Removal> {
-    const { name } = latest;
+  async #oneOf(row: TreeNameRow, version: number): Promise<Removal> {
+    const { name } = row.latest;
     const [newest, second] = await this.versions(name, { limit: 2 });
     const key = treeNameKeys.version(name, version);
     const item = await this.deps.kv.get(key);
     if (item === undefined) throw noVersion(name, `version ${version}`);
     const left = newest?.version === version ? second : newest;
-    const revertedAt = left === newest ? earlier : nextVersionTime(this.deps.clock.now(), earlier ?? latest.storedAt);
+    const namedAt = left === newest ? row.namedAt : nextNameTime(agreedTime(this.deps.clock).now, latestOf(row));
     const nameKey = treeNameKeys.name(name);
     return {
       success: [
         { kind: 'delete', range: { start: key } },
         left === undefined
           ? { kind: 'delete', range: { start: nameKey } }
-          : { kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last, revertedAt }) },
+          : { kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last: row.last, namedAt }) },
       ],
       trees: [decodeVersion(item.value).tree],
     };
@@ -314,6 +317,10 @@ export class TreeNames {
   async *#versionsIn(range: KeyRange): AsyncGenerator<NamedTree> {
     for await (const { value } of rowsIn(this.deps.kv, range)) yield decodeVersion(value);
   }
+}
+
+function latestOf({ latest, namedAt }: TreeNameRow): FoundTree {
+  return { namedAt, ...latest };
 }
 
 function isComplete({ omissions, wasComplete = false }: NamedTree): boolean {

@@ -27,7 +27,7 @@ it('keeps the id, the versions and the totals, and invalidates cached listings',
     const { chunks: _, ...info } = await files.upload('a/x', Buffer.from('second'));
     const counts = await files.counts();
     expect((await files.list({ prefix: 'a/' })).total).toBe(1);
-    expect(await files.mover.rename(info.fileId, 'b/y')).toEqual({ ...info, name: 'b/y' });
+    expect(await files.mover.rename(info.fileId, 'b/y')).toEqual({ ...info, name: 'b/y', namedAt: expect.any(Number) });
     expect(await files.findByName('b/y')).toEqual(await files.mover.rename(info.fileId, 'b/y'));
     expect(await files.list({ prefix: 'a/' })).toMatchObject({ total: 0, items: [] });
     expect(await files.counts()).toEqual(counts);

@@ -254,7 +254,7 @@ it('always keeps one version under concurrent prunes and removals', async () => 
     ...[10, 9, 8].map((version) => names.remove(`docs@${version}`).catch(() => {})),
   ]);
   const versions = await names.versions('docs', { limit: 100 }).catch(() => []);
-  if (versions.length > 0) expect({ ...(await names.find('docs')), revertedAt: undefined }).toEqual(versions[0]);
+  if (versions.length > 0) expect({ ...(await names.find('docs')), namedAt: undefined }).toEqual(versions[0]);
   else expect(await names.count()).toBe(0);
 });
 

@@ -18,6 +18,7 @@ import {
 import { CairnError, errorReason, rethrowAsLost } from '../../../base/errors.js';
 import { heldReadBytesMin } from '../../../base/held-content.js';
 import { boundedMap } from '../../../base/memory/bounded-map.js';
+import { nameTime } from '../../../base/names/name-time.js';
 import { clampRange } from '../../../base/range.js';
 import { evictedTree } from '../../../format/tree/evicted-tree.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
@@ -103,11 +104,11 @@ async function findTree(
   }
   const text = decodePart(segment).slice(1);
   authorizeName(principal, 'read', parseTreeReference(text).name);
-  const { tree, storedAt, revertedAt } = await treeNames.find(text);
+  const found = await treeNames.find(text);
   // The date is for mirroring programs. Conditions ignore it, since a restore or a wrong clock can move it back.
-  const date = lastModified(revertedAt ?? storedAt, clock.now());
+  const date = lastModified(nameTime(found), clock.now());
   const headers = { 'last-modified': date, ...(account === '' ? publicByName : privateByName) };
-  return { root: tree, segment: `@${encodeURIComponent(text)}`, name: text, title: text, headers };
+  return { root: found.tree, segment: `@${encodeURIComponent(text)}`, name: text, title: text, headers };
 }
 
 /** The files that range requests have resolved, by root and URL path. A tree is immutable, so no entry becomes stale. */

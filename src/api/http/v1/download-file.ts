@@ -19,21 +19,22 @@ import { type HttpResponse, piecesOf, type ResponseHeaders } from '../response.j
 import { throughZlib } from '../through-zlib.js';
 import { inlineManifest } from './inline-manifest.js';
 
-/** The response is an attachment, which a browser does not render, unless `more` replaces that header. */
+/** The response is an attachment, which a browser does not render, unless `more` replaces that header. See `openFileContent`. */
 export async function downloadFile(
   exchange: Exchange,
   random: Random,
   file: OpenFile,
   contentType = 'application/octet-stream',
   more: ResponseHeaders = {},
+  modifiedAt?: number,
 ): Promise<HttpResponse> {
   const { info } = file;
-  const { content } = await openFileContent(exchange, file, contentType, more);
+  const { content } = await openFileContent(exchange, file, contentType, more, modifiedAt);
   const { tag, headers: plain } = content;
   // An empty file has no piece to make a zstd frame of.
   const coding = responseCoding(exchange, info.size === 0 ? ['gzip'] : ['zstd', 'gzip']);
   const headers = coding === undefined ? plain : encodedHeaders(plain, tag);
-  const unmodified = respondToCondition(exchange, tag, headers, info.modifiedAt);
+  const unmodified = respondToCondition(exchange, tag, headers, content.modifiedAt);
   if (unmodified !== undefined) return unmodified;
   if (coding !== undefined) {
     const { signal } = exchange;
@@ -55,28 +56,40 @@ export async function downloadFile(
   };
 }
 
-/** `more` adds or replaces headers. */
+/** `more` adds or replaces headers. A request by name passes the name's time as `modifiedAt`. */
 export function openFileContent(
   request: ContentRequest,
   source: OpenFile,
   contentType: string,
   more: ResponseHeaders,
+  modifiedAt = source.info.modifiedAt,
 ): Eventual<OpenContent> {
   // The fast path would save nothing beside a long download.
   const bodyBytesMax = isWholeGet(request) ? storeLimits.readBytesMax : undefined;
   return andThen(inlineManifest(request, source), (manifest) => {
     const headers = manifest === undefined ? more : { 'cairn-manifest': manifest, ...more };
-    return { content: fileContent(source.info, contentType, headers, request.clock.now()), source, bodyBytesMax };
+    return {
+      content: fileContent(source.info, contentType, headers, modifiedAt, request.clock.now()),
+      source,
+      bodyBytesMax,
+    };
   });
 }
 
 /** The last description of each version. A worker's cached version is the same object for all its requests. */
 const described = new WeakMap<FileInfo, { readonly more: ResponseHeaders; readonly content: Content }>();
 
-function fileContent(info: FileInfo, contentType: string, more: ResponseHeaders, now: number): Content {
+function fileContent(
+  info: FileInfo,
+  contentType: string,
+  more: ResponseHeaders,
+  modifiedAt: number,
+  now: number,
+): Content {
   const known = described.get(info);
-  if (known?.content.contentType === contentType && isDeepStrictEqual(known.more, more)) return known.content;
-  const { size, modifiedAt } = info;
+  const isKnown = known?.content.contentType === contentType && known.content.modifiedAt === modifiedAt;
+  if (isKnown && isDeepStrictEqual(known.more, more)) return known.content;
+  const { size } = info;
   const tag = blobTag(info.manifest);
   const headers = {
     etag: tag,
