@@ -58,6 +58,8 @@ export const errorCodeHeader = 'cairn-error';
 export const errorReasons = [
   /** A file, tree or other name references content that the server does not have. */
   'content_lost',
+  /** The version of the tree is incomplete, and its sync could not store this path. HTTP responds with 410. */
+  'not_stored',
   /** The server's file system failed or refused an operation. */
   'disk_failed',
   /** The server's object store refused a request. */

@@ -14,6 +14,7 @@ import { hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileInfo } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
+import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { allows } from '../auth/grants.js';
@@ -84,38 +85,43 @@ function restOf(path: string | undefined): string {
   return path === undefined ? '' : `/${path}`;
 }
 
+/** With the omissions of the version to which it leads. */
+type AdmittedTarget = LinkTarget & Pick<NamedTree, 'omissions'>;
+
 /** Makes the link's maker the caller. `caching` has the headers for each of its responses. */
 async function admit(
   deps: LinkRoutesDeps,
   request: ContentRequest,
   token: string,
-): Promise<{ readonly target: LinkTarget; readonly caching: ResponseHeaders }> {
-  const { target, maker, isStable, validUntil } = await deps.links.open(token);
-  request.admitted(deps.authorizer, maker, permissionOfLink(target));
-  if (target.kind === 'tree' || 'treeStamp' in target) await refuseDeletedTree(deps, request, target);
+): Promise<{ readonly target: AdmittedTarget; readonly caching: ResponseHeaders }> {
+  const { target: signed, maker, isStable, validUntil } = await deps.links.open(token);
+  request.admitted(deps.authorizer, maker, permissionOfLink(signed));
+  const named = signed.kind === 'tree' || 'treeStamp' in signed ? await findLinkedTree(deps, request, signed) : undefined;
+  const target = named?.omissions === undefined ? signed : { omissions: named.omissions, ...signed };
   if (!isStable) return { target, caching: linkHeaders };
   const seconds = Math.max(0, Math.floor((validUntil - request.clock.now()) / 1000));
   return { target, caching: { ...linkHeaders, 'cache-control': `private, max-age=${seconds}, immutable` } };
 }
 
-/** A name that was deleted and used again has the same version numbers, so the hash must match too. */
-async function refuseDeletedTree(
+/** Throws `not_found` if it was deleted. A name that is used again has the same version numbers, so the hash must match too. */
+async function findLinkedTree(
   { treeNames }: LinkRoutesDeps,
   { principal }: ContentRequest,
   target: Extract<LinkTarget, { kind: 'tree' } | { treeStamp: string }>,
-): Promise<void> {
+): Promise<NamedTree | undefined> {
   const { name, version } = target;
-  if (name === undefined) return;
+  if (name === undefined) return undefined;
   authorizeName(principal, 'read', name);
-  const { tree } = await treeNames.find(`${name}@${version}`);
-  if (target.kind === 'tree' ? hashHex(tree) === target.hash : treeStampOf(tree) === target.treeStamp) return;
+  const found = await treeNames.find(`${name}@${version}`);
+  const { tree } = found;
+  if (target.kind === 'tree' ? hashHex(tree) === target.hash : treeStampOf(tree) === target.treeStamp) return found;
   throw new CairnError('not_found', "the link's tree was deleted");
 }
 
 async function read(
   deps: LinkRoutesDeps,
   exchange: Exchange,
-  target: LinkTarget,
+  target: AdmittedTarget,
   token: string,
   path: string,
 ): Promise<HttpResponse> {
@@ -200,11 +206,11 @@ function viewOf({ inline, downloadAs }: LinkTarget & { kind: 'file' }, info: Fil
 }
 
 function treeLink(
-  { name }: LinkTarget & { kind: 'tree' },
+  { name, omissions }: AdmittedTarget & { kind: 'tree' },
   token: string,
   caching: ResponseHeaders = linkHeaders,
 ): TreeLink {
-  return { token, name, headers: { ...passivePage, ...caching } };
+  return { token, name, omissions, headers: { ...passivePage, ...caching } };
 }
 
 async function write(deps: LinkRoutesDeps, exchange: Exchange, target: LinkTarget): Promise<HttpResponse> {

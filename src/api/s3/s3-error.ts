@@ -1,7 +1,7 @@
 // Errors in S3's form. Tools take a 404 for a missing key or an empty folder, and Zarr reads those as zeros. So only an `S3Error`
 // can have that status.
 
-import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { CairnError, type ErrorCode, errorReason } from '../../base/errors.js';
 import { httpStatus } from '../common/error-map.js';
 import type { DescribeError } from '../http/response.js';
 import { element, xmlDocument, xmlHeaders } from './xml.js';
@@ -42,6 +42,7 @@ const ofCairnCodes: Partial<Record<ErrorCode, readonly [code: string, status: nu
 function s3CodeOf(code: ErrorCode, error: unknown): readonly [code: string, status: number] {
   if (error instanceof S3Error) return [error.s3Code, s3Codes[error.s3Code][0]];
   if (code === 'unauthenticated' && error instanceof CairnError && error.subject) return ['InvalidAccessKeyId', 403];
+  if (errorReason(error) === 'not_stored') return ['NotStored', 410];
   const isOutage = httpStatus(code) === 503 || code === 'timeout';
   return ofCairnCodes[code] ?? (isOutage ? ['ServiceUnavailable', 503] : ['InternalError', 500]);
 }

@@ -58,17 +58,17 @@ async function openTreeFile(deps: TreesBucketDeps, request: ContentRequest, key:
   return { content, source, blob: hash, bodyBytesMax: heldReadBytesMin - 1 };
 }
 
-/** Undefined if the tree has no such file. A tree that lacks a node fails with `corrupt`. */
+/** Undefined if the tree has no such file, unless its sync has skipped it. A tree that lacks a node fails with `corrupt`. */
 async function describeFile(
   deps: TreesBucketDeps,
   request: ContentRequest,
-  { tree: root, name, version, storedAt, namedAt }: FoundTree,
+  { tree: root, name, version, storedAt, namedAt, omissions }: FoundTree,
   path: string,
   now: number,
 ): Promise<DescribedFile | undefined> {
   try {
     const encoded = `/${encodeKey(path)}`;
-    const found = await findEntry(deps, request, { root, name: `${name}@${version}` }, parseTreePath(encoded), encoded);
+    const found = await findEntry(deps, request, { root, name: `${name}@${version}`, omissions }, parseTreePath(encoded), encoded);
     if (!('file' in found)) return undefined;
     return {
       hash: found.file.hash,

@@ -78,6 +78,16 @@ export function coversOmissions(stored: TreeOmissions | undefined, wanted: TreeO
   return (stored?.incomplete ?? false) === wanted.incomplete && covers('patterns') && covers('paths');
 }
 
+/**
+ * Whether a path that the tree lacks may have existed, so that a reader must not take it for absent. A record without room for
+ * another path may have dropped some, and then this holds for every path.
+ */
+export function mayBeSkipped(omissions: TreeOmissions | undefined, path: string): boolean {
+  if (!omissions?.incomplete) return false;
+  if (omissions.paths.some((skipped) => `${path}/`.startsWith(`${skipped}/`))) return true;
+  return !omissionsFit({ ...omissions, paths: [...omissions.paths, 'x'.repeat(protocolLimits.treePathBytesMax)] });
+}
+
 function countOf({ patterns, paths, changedPaths = [] }: TreeOmissions): number {
   return patterns.length + paths.length + changedPaths.length;
 }

@@ -11,8 +11,11 @@ export const treePathStepsCountMax = 1024;
 /** A file, or a directory given by its path components, none of which is a link. */
 export type ResolvedPath = FileItem | { readonly kind: 'directory'; readonly names: readonly string[] };
 
-/** Resolves path components from the root; undefined if nothing is there. Throws `not_found` after too many links. */
-export async function resolvePath(reader: TreeReader, names: readonly string[]): Promise<ResolvedPath | undefined> {
+/**
+ * Resolves path components from the root; undefined if nothing is there. If a component does not exist, `onMissing` first gets the
+ * whole path to which the links have led. Throws `not_found` after too many links.
+ */
+export async function resolvePath(reader: TreeReader, names: readonly string[], onMissing?: (path: string) => void): Promise<ResolvedPath | undefined> {
   // Fast path: most paths contain no link.
   const direct = names.length > 0 ? await reader.find(names.join('/')) : undefined;
   if (direct?.kind === 'file') return direct;
@@ -29,7 +32,7 @@ export async function resolvePath(reader: TreeReader, names: readonly string[]):
       continue;
     }
     const found = await lookUp(reader, [...directory, name].join('/'));
-    if (found === undefined) return undefined;
+    if (found === undefined) return void onMissing?.([...directory, name, ...ahead.reverse()].join('/'));
     if (found.kind === 'file') return ahead.length === 0 ? found : undefined;
     if (found.kind === 'directory') directory.push(name);
     else ahead.push(...found.target.split('/').reverse());

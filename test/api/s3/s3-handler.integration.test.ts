@@ -11,6 +11,7 @@ import { LevelKv } from '../../../src/meta/level-kv.js';
 import { serverConfig, statelessNodeId } from '../../../src/server/config/config.js';
 import { startServer } from '../../../src/server/embedded-server.js';
 import { startTeams, type TeamCaller, type Teams } from '../../support/access/teams.js';
+import { uploadTree } from '../../support/content/upload-tree.js';
 import { flipInLog } from '../../support/disk/damage-blobs.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
 import { ask } from '../../support/protocols/http-client.js';
@@ -159,6 +160,34 @@ describe.each([0, 2])('with %i workers', (workers) => {
     for (const key of ['trees/ml/gone@2/a', 'trees/ml/gone@2/a', 'files/ml/damaged'])
       expect(await as().outcome(key), key).toBe('500 InternalError');
     expect(await as().outcome('trees/ml/gone@2/a', { method: 'HEAD' })).not.toBe('404');
+  });
+
+  it('gives no 404 for a path that a sync has skipped, nor do /trees and links', async () => {
+    const { client, token } = teams.root;
+    const tree = await uploadTree(client, { 'c/0': 'chunk', 'c/kept': 'older', link: { link: 'c' } });
+    const many = Array.from({ length: 15 }, (_, at) => `${at}`.padEnd(1000, 'x'));
+    const paths = ['c/1', 'c/kept', 'locked'];
+    const cases = [
+      { paths, incomplete: true, want: { 410: ['c/1', 'link/1', 'locked/a/b'], 404: ['c/10', 'c/7'], 200: ['c/kept'] } },
+      { paths, incomplete: false, want: { 404: ['c/1'] } },
+      // The record may have dropped further paths.
+      { paths: many, incomplete: true, want: { 410: ['c/7'], 200: ['c/0'] } },
+    ];
+    for (const [at, { want, ...omitted }] of cases.entries()) {
+      const name = `skipped-${at}`;
+      await (await client.namedTrees()).set(name, tree, { omissions: { patterns: [], ...omitted } });
+      const { url } = await (await client.access()).createLink({ tree: name });
+      for (const [status, path] of Object.entries(want).flatMap(([key, all]) => all.map((each: string) => [key, each]))) {
+        const code = { 410: ' NotStored', 404: ' NoSuchKey' }[Number(status)] ?? '';
+        expect(await as().outcome(`trees/${name}@latest/${path}`), path).toBe(status + code);
+        const headers = { authorization: `Bearer ${token}` };
+        for (const base of [`${teams.url}/trees/@${name}/`, url]) {
+          for (const method of ['GET', 'HEAD'])
+            expect((await ask('h1', base + path, { method, headers })).status, base + path).toBe(Number(status));
+        }
+      }
+    }
+    expect(await as().outcome('trees/skipped-0@1/c/1', { method: 'HEAD' })).toBe('410');
   });
 
   it('gives no 404 and no empty listing while the metadata is unavailable', async () => {

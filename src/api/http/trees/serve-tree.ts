@@ -19,6 +19,7 @@ import { CairnError, errorReason, rethrowAsLost } from '../../../base/errors.js'
 import { heldReadBytesMin } from '../../../base/held-content.js';
 import { boundedMap } from '../../../base/memory/bounded-map.js';
 import { nameTime } from '../../../base/names/name-time.js';
+import { mayBeSkipped, type TreeOmissions } from '../../../base/names/tree-omissions.js';
 import { clampRange } from '../../../base/range.js';
 import { evictedTree } from '../../../format/tree/evicted-tree.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
@@ -46,7 +47,7 @@ import {
   type ReadBlobDeps,
   serveBlob,
 } from '../read-blob.js';
-import { type HttpResponse, jsonResponse, type ResponseHeaders } from '../response.js';
+import { type HttpResponse, jsonResponse, Refusal, type ResponseHeaders } from '../response.js';
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
@@ -72,11 +73,13 @@ interface ServedTree {
   readonly title: string;
   /** The name that references the root, if the request used one. */
   readonly name: string | undefined;
+  /** Those of the named version. */
+  readonly omissions: TreeOmissions | undefined;
   readonly headers: ResponseHeaders;
 }
 
 /** The signed link through which a tree is served. */
-export interface TreeLink extends Pick<ServedTree, 'name' | 'headers'> {
+export interface TreeLink extends Pick<ServedTree, 'name' | 'omissions' | 'headers'> {
   readonly token: string;
 }
 
@@ -100,7 +103,8 @@ async function findTree(
     const root = parseHash(segment);
     const name = link?.name;
     const hex = segment.slice(-2 * hashLength).toLowerCase();
-    return { root, segment: link?.token ?? hex, name, title: name ?? hex, headers: link?.headers ?? passivePage };
+    const { omissions, headers = passivePage } = link ?? {};
+    return { root, segment: link?.token ?? hex, name, omissions, title: name ?? hex, headers };
   }
   const text = decodePart(segment).slice(1);
   authorizeName(principal, 'read', parseTreeReference(text).name);
@@ -108,7 +112,8 @@ async function findTree(
   // The date is for mirroring programs. Conditions ignore it, since a restore or a wrong clock can move it back.
   const date = lastModified(nameTime(found), clock.now());
   const headers = { 'last-modified': date, ...(account === '' ? publicByName : privateByName) };
-  return { root: found.tree, segment: `@${encodeURIComponent(text)}`, name: text, title: text, headers };
+  const { tree: root, omissions } = found;
+  return { root, segment: `@${encodeURIComponent(text)}`, name: text, omissions, title: text, headers };
 }
 
 /** The files that range requests have resolved, by root and URL path. A tree is immutable, so no entry becomes stale. */
@@ -117,11 +122,11 @@ const resolvedFiles = boundedMap<string, Digest>(resolvedPathsCountMax);
 /** What a path leads to: a file, or the directory with these names. */
 type FoundEntry = { readonly file: Digest } | { readonly reader: TreeReader; readonly directory: readonly string[] };
 
-/** `path` is the text of the parsed path. Throws `not_found`. */
+/** `path` is the text of the parsed path. Throws `not_found`, or the `Refusal` of `refuseSkipped`. */
 export async function findEntry(
   { store }: Pick<ServeTreeDeps, 'store'>,
   request: ContentRequest,
-  tree: Pick<ServedTree, 'root' | 'name'>,
+  tree: Pick<ServedTree, 'root' | 'name' | 'omissions'>,
   { names, endsInSlash }: TreePath,
   path: string,
 ): Promise<FoundEntry> {
@@ -132,7 +137,7 @@ export async function findEntry(
     return { file: known };
   }
   const reader = await TreeReader.open(callNodes(store, request.signal), tree.root, tree.name);
-  const entry = await resolvePath(reader, names);
+  const entry = await resolvePath(reader, names, (missing) => refuseSkipped(tree.omissions, missing));
   if (entry === undefined || (entry.kind === 'file' && endsInSlash)) throw notInTree(names);
   if (entry.kind !== 'file') return { reader, directory: entry.names };
   // The hash is a view of its node, which the copy does not keep in memory.
@@ -232,6 +237,13 @@ function viewOf({ headers }: ServedTree, { size }: Digest, name: string): BlobVi
   return { contentType: contentTypeOf(name), headers, size };
 }
 
+/** Readers take a 404 for a file that never existed, and Zarr fills such a chunk with zeros. SDKs do not retry a 410. */
+function refuseSkipped(omissions: TreeOmissions | undefined, path: string): void {
+  if (!mayBeSkipped(omissions, path)) return;
+  const message = `this version is incomplete, and lacks ${JSON.stringify(path)}: read a complete version, or sync again`;
+  throw new Refusal(new CairnError('not_found', message, { reason: 'not_stored' }), {}, 410);
+}
+
 function notInTree(names: readonly string[]): CairnError {
   return new CairnError('not_found', `${JSON.stringify(names.join('/'))} not found in the tree`);
 }
@@ -245,11 +257,11 @@ export async function serveTreeArchive(
 ): Promise<HttpResponse> {
   const { store } = deps;
   const { signal } = exchange;
-  const { root, name: treeName, title, headers: treeHeaders } = await findTree(deps, exchange, segment, link);
+  const { root, name: treeName, omissions, title, headers: treeHeaders } = await findTree(deps, exchange, segment, link);
   const reader = await TreeReader.open(callNodes(store, signal), root, treeName);
   const only = selectedPaths(exchange.query.getAll('only'));
   const names = (exchange.query.get('path') ?? '').split('/').filter((name) => name !== '');
-  const entry = names.includes('..') ? undefined : await resolvePath(reader, names);
+  const entry = names.includes('..') ? undefined : await resolvePath(reader, names, (missing) => refuseSkipped(omissions, missing));
   if (entry === undefined) throw notInTree(names);
   if (entry.kind === 'file')
     throw new CairnError('invalid_argument', 'path must be a directory: select a file with only');

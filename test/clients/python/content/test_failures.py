@@ -1,5 +1,6 @@
 """Lost content, failed writes and odd arguments give the right data or an error."""
 
+from base64 import b64encode
 from io import BytesIO
 from pathlib import Path
 
@@ -35,6 +36,21 @@ def test_zarr_does_not_read_a_loss_as_zeros(fs, server, options, tmp_path):
     with pytest.raises(OSError):
         arrays[1][0]
     assert not fs.exists("trees/array@1/c/0")
+
+
+def test_zarr_does_not_read_a_skipped_chunk_as_zeros(fs, server, options, tmp_path):
+    zarr.create_array(tmp_path, shape=3, chunks=(1,), dtype="i8")[:] = [101, 0, 0]
+    (tmp_path / "link").symlink_to("c")
+    root = b64encode(fs.client.sync(tmp_path).hash).decode()
+    for name, paths in [("skipped", ["c/2"]), ("truncated", ["x" * 1000] * 15)]:
+        omissions = {"paths": paths, "incomplete": True}
+        server.call("TreeService/SetNamedTree", {"name": name, "tree": root, "omissions": omissions})
+    array = zarr.open_array("cairn://trees/skipped", mode="r", storage_options=options)
+    assert list(array[:2]) == [101, 0]
+    for read in (lambda: array[2], lambda: fs.cat("trees/skipped/link/2"), lambda: fs.cat("trees/truncated/c/1")):
+        with pytest.raises(OSError, match="incomplete"):
+            read()
+    assert not fs.exists("trees/skipped/c/2")
 
 
 def test_tree_with_a_lost_file_or_root(fs, server, tmp_path):

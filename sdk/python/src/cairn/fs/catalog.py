@@ -18,6 +18,7 @@ from ..formats.tree_entry import TreeEntry
 from ..limits import FILE_IDS_CACHED_MAX, FILE_VERSIONS_CACHED_MAX
 from ..named_files import first_file, iter_folder
 from ..trees.names import NamedTree, get_named_tree, iter_trees
+from ..trees.omissions import NO_OMISSIONS, may_be_skipped
 from ..trees.reader import TreeReader
 from .empty_directories import EmptyDirectories
 from .infos import Info, directory_info, file_info, is_segment, tree_info
@@ -41,8 +42,8 @@ class _Memo:
         self.children.update({info["name"]: [info] for info in children if info["name"] not in folders})
 
 
-class _TreeNotFound(FileNotFoundError):
-    """The tree of a path does not exist."""
+class _Unavailable(FileNotFoundError):
+    """The path may have had content: its tree does not exist, or the sync could not store it."""
 
 
 class Catalog:
@@ -141,8 +142,8 @@ class Catalog:
         """Like `info`, for a path that is about to be read."""
         try:
             return await self.info(path, version)
-        except _TreeNotFound as error:
-            # The tree may have been pruned while an array was open. zarr would read a missing file as zeros.
+        except _Unavailable as error:
+            # zarr would read a missing file as zeros.
             raise OSError(str(error)) from error.__cause__
 
     async def content(self, info: Info) -> Info:
@@ -174,17 +175,22 @@ class Catalog:
         tree, _, inner = path.removeprefix("trees/").partition("/")
         # Over HTTP, a name follows an @.
         tree, stored_at = unquote(tree).removeprefix("@"), datetime.fromtimestamp(0, timezone.utc)
-        root, is_named = tree, not is_digest(tree)
+        root, is_named, omissions = tree, not is_digest(tree), NO_OMISSIONS
+
+        def refuse_skipped(missing: str) -> None:
+            if may_be_skipped(omissions, missing):
+                raise _Unavailable(f"{path}: this incomplete version lacks it: read a complete version, or sync again")
+
         try:
             if is_named:
                 trees = self._memo().trees
                 named = trees[tree] = trees.get(tree) or await get_named_tree(self._calls, tree)
-                root, stored_at = named.tree, named.stored_at
+                root, stored_at, omissions = named.tree, named.stored_at, named.omissions
             reader = TreeReader(self._nodes, hash_of(root), is_named=is_named)
-            entry = await reader.resolve(inner)
+            entry = await reader.resolve(inner, refuse_skipped)
         except FileNotFound as error:
             advice = " (write a slash in a tree's name as %2F)" if is_named and inner and "@" not in tree else ""
-            raise _TreeNotFound(f"{path}: {error}{advice}") from error
+            raise _Unavailable(f"{path}: {error}{advice}") from error
         if entry is None:
             raise FileNotFoundError(path)
         return reader, entry, stored_at

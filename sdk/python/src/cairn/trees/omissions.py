@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ..formats.protobuf import Message, field
-from ..limits import TREE_OMISSION_OVERHEAD_BYTES, TREE_OMISSIONS_BYTES_MAX
+from ..limits import TREE_OMISSION_OVERHEAD_BYTES, TREE_OMISSIONS_BYTES_MAX, TREE_PATH_BYTES_MAX
 from .patterns import Patterns
 
 
@@ -49,6 +49,16 @@ def matcher_of(omissions: Omissions) -> Callable[[str, bool], bool]:
         return f"{_replace_invalid(path)}/".startswith(prefixes) or patterns.match(path, is_directory)
 
     return match
+
+
+def may_be_skipped(omissions: Omissions, path: str) -> bool:
+    """Whether a path that the tree lacks may have existed. A record without room for another may have dropped some."""
+    if not omissions.incomplete:
+        return False
+    if matcher_of(Omissions(paths=omissions.paths))(path, False):
+        return True
+    size = sum(len(text.encode()) + TREE_OMISSION_OVERHEAD_BYTES for text in omissions.patterns + omissions.paths)
+    return size + TREE_PATH_BYTES_MAX + TREE_OMISSION_OVERHEAD_BYTES > TREE_OMISSIONS_BYTES_MAX
 
 
 def _replace_invalid(path: str) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import nullcontext
 from functools import lru_cache
 
@@ -50,8 +50,8 @@ class TreeReader:
         below = await self._seek(f"{path}/")
         return TreeEntry(path) if path == "" or (below and below[0].path.startswith(f"{path}/")) else None
 
-    async def resolve(self, path: str) -> TreeEntry | None:
-        """Returns the file or directory that a path leads to, through any links."""
+    async def resolve(self, path: str, on_missing: Callable[[str], None] = lambda _: None) -> TreeEntry | None:
+        """Returns the file or directory that a path leads to, through any links. `on_missing` gets an absent target."""
         found = await self.find(path)
         if found is not None and found.target is None:
             return found
@@ -62,6 +62,8 @@ class TreeReader:
                 current = TreeEntry(current.path.rpartition("/")[0])
             elif name not in ("", "."):
                 found = await self.find(f"{current.path}/{name}".lstrip("/"))
+                if found is None:
+                    on_missing("/".join([current.path, name, *names]).lstrip("/"))
                 if found is None or links > LINKS_FOLLOWED_MAX:
                     return None
                 if found.target is None:
