@@ -96,7 +96,8 @@ async function admit(
 ): Promise<{ readonly target: AdmittedTarget; readonly caching: ResponseHeaders }> {
   const { target: signed, maker, isStable, validUntil } = await deps.links.open(token);
   request.admitted(deps.authorizer, maker, permissionOfLink(signed));
-  const named = signed.kind === 'tree' || 'treeStamp' in signed ? await findLinkedTree(deps, request, signed) : undefined;
+  const named =
+    signed.kind === 'tree' || 'treeStamp' in signed ? await findLinkedTree(deps, request, signed) : undefined;
   const target = named?.omissions === undefined ? signed : { omissions: named.omissions, ...signed };
   if (!isStable) return { target, caching: linkHeaders };
   const seconds = Math.max(0, Math.floor((validUntil - request.clock.now()) / 1000));

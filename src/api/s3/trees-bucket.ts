@@ -68,7 +68,13 @@ async function describeFile(
 ): Promise<DescribedFile | undefined> {
   try {
     const encoded = `/${encodeKey(path)}`;
-    const found = await findEntry(deps, request, { root, name: `${name}@${version}`, omissions }, parseTreePath(encoded), encoded);
+    const found = await findEntry(
+      deps,
+      request,
+      { root, name: `${name}@${version}`, omissions },
+      parseTreePath(encoded),
+      encoded,
+    );
     if (!('file' in found)) return undefined;
     return {
       hash: found.file.hash,

@@ -15,7 +15,11 @@ export type ResolvedPath = FileItem | { readonly kind: 'directory'; readonly nam
  * Resolves path components from the root; undefined if nothing is there. If a component does not exist, `onMissing` first gets the
  * whole path to which the links have led. Throws `not_found` after too many links.
  */
-export async function resolvePath(reader: TreeReader, names: readonly string[], onMissing?: (path: string) => void): Promise<ResolvedPath | undefined> {
+export async function resolvePath(
+  reader: TreeReader,
+  names: readonly string[],
+  onMissing?: (path: string) => void,
+): Promise<ResolvedPath | undefined> {
   // Fast path: most paths contain no link.
   const direct = names.length > 0 ? await reader.find(names.join('/')) : undefined;
   if (direct?.kind === 'file') return direct;

@@ -168,7 +168,11 @@ describe.each([0, 2])('with %i workers', (workers) => {
     const many = Array.from({ length: 15 }, (_, at) => `${at}`.padEnd(1000, 'x'));
     const paths = ['c/1', 'c/kept', 'locked'];
     const cases = [
-      { paths, incomplete: true, want: { 410: ['c/1', 'link/1', 'locked/a/b'], 404: ['c/10', 'c/7'], 200: ['c/kept'] } },
+      {
+        paths,
+        incomplete: true,
+        want: { 410: ['c/1', 'link/1', 'locked/a/b'], 404: ['c/10', 'c/7'], 200: ['c/kept'] },
+      },
       { paths, incomplete: false, want: { 404: ['c/1'] } },
       // The record may have dropped further paths.
       { paths: many, incomplete: true, want: { 410: ['c/7'], 200: ['c/0'] } },
@@ -177,7 +181,9 @@ describe.each([0, 2])('with %i workers', (workers) => {
       const name = `skipped-${at}`;
       await (await client.namedTrees()).set(name, tree, { omissions: { patterns: [], ...omitted } });
       const { url } = await (await client.access()).createLink({ tree: name });
-      for (const [status, path] of Object.entries(want).flatMap(([key, all]) => all.map((each: string) => [key, each]))) {
+      for (const [status, path] of Object.entries(want).flatMap(([key, all]) =>
+        all.map((each: string) => [key, each]),
+      )) {
         const code = { 410: ' NotStored', 404: ' NoSuchKey' }[Number(status)] ?? '';
         expect(await as().outcome(`trees/${name}@latest/${path}`), path).toBe(status + code);
         const headers = { authorization: `Bearer ${token}` };

@@ -257,11 +257,19 @@ export async function serveTreeArchive(
 ): Promise<HttpResponse> {
   const { store } = deps;
   const { signal } = exchange;
-  const { root, name: treeName, omissions, title, headers: treeHeaders } = await findTree(deps, exchange, segment, link);
+  const {
+    root,
+    name: treeName,
+    omissions,
+    title,
+    headers: treeHeaders,
+  } = await findTree(deps, exchange, segment, link);
   const reader = await TreeReader.open(callNodes(store, signal), root, treeName);
   const only = selectedPaths(exchange.query.getAll('only'));
   const names = (exchange.query.get('path') ?? '').split('/').filter((name) => name !== '');
-  const entry = names.includes('..') ? undefined : await resolvePath(reader, names, (missing) => refuseSkipped(omissions, missing));
+  const entry = names.includes('..')
+    ? undefined
+    : await resolvePath(reader, names, (missing) => refuseSkipped(omissions, missing));
   if (entry === undefined) throw notInTree(names);
   if (entry.kind === 'file')
     throw new CairnError('invalid_argument', 'path must be a directory: select a file with only');
