@@ -1,6 +1,7 @@
 // cairn stream: publishes, follows, lists and deletes live streams.
 
 import type { Command } from 'commander';
+import { summarizeNames } from '../backup/left-out.js';
 import { interruptible } from '../base/async/interruptible.js';
 import { formatTime } from '../base/clock.js';
 import { type BlobHash, formatHash, hashesEqual, toDigest, withheldHash } from '../base/digest.js';
@@ -15,16 +16,21 @@ import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
 import { count, digestJson, formatDigest, formatPath, parseCount } from './terminal/format.js';
 
-/** How long `publish` and `follow` wait for a server that they have reached before. */
-const outageSecondsMax = 15 * 60;
+/** How long `publish` and `follow` wait by default for a server that they have reached before. */
+const outageSecondsDefault = 15 * 60;
 
-interface PublishFlags {
+interface OutageFlags {
+  /** In seconds. */
+  readonly wait?: number;
+}
+
+interface PublishFlags extends OutageFlags {
   readonly type?: string;
   readonly keepLive?: boolean;
   readonly keepReading?: boolean;
 }
 
-interface FollowFlags {
+interface FollowFlags extends OutageFlags {
   readonly from?: string;
   readonly now?: boolean;
   readonly output?: string;
@@ -49,10 +55,10 @@ export function addStreamCommand(program: Command): void {
   });
   const add = (name: string, help: CommandHelp) => addClientCommand(stream, name, help);
   const keyHelp = 'stream name';
-  const outageHelp = `Once it has reached a server, it waits up to ${formatDuration(outageSecondsMax)} through an outage.`;
+  const waitHelp = `once a server has responded, wait this long through an outage; with 0, reconnect for only a few seconds (default: ${formatDuration(outageSecondsDefault)})`;
   add('publish', {
     summary: 'append input to a stream, creating it if needed',
-    details: ['At the end of the input, ends the stream and prints its digest.', outageHelp],
+    details: ['At the end of the input, ends the stream and prints its digest.'],
     examples: ["make 2>&1 | cairn stream publish build-log --keep-reading --type 'text/plain; charset=utf-8'"],
   })
     .argument('<key>', keyHelp)
@@ -63,11 +69,11 @@ export function addStreamCommand(program: Command): void {
       '--keep-reading',
       'after a failure, discard the rest of the input so that its writer can finish, and then fail',
     )
+    .option('--wait <time>', waitHelp, parseWait)
     .action(withStreams(publish));
   add('follow', {
     summary: 'read a stream as it grows, until it ends',
     details: [
-      outageHelp,
       'The file of --output appears only when the stream has ended, and a failure or a signal discards it. To record a stream while it grows, redirect standard output with "> FILE".',
     ],
     examples: ['cairn stream follow build-log --from 1024'],
@@ -76,6 +82,7 @@ export function addStreamCommand(program: Command): void {
     .option('--from <offset>', 'start at this byte offset')
     .option('--now', 'skip existing data, except the latest metadata record, such as a video header')
     .option('-o, --output <file>', 'write to this file once the stream has ended')
+    .option('--wait <time>', waitHelp, parseWait)
     .action(withStreams(follow));
   add('ls', {
     summary: 'list the streams',
@@ -102,7 +109,7 @@ export function addStreamCommand(program: Command): void {
     summary: 'delete streams, and their blobs if nothing else references them',
     details: [
       'With a key, deletes that stream, even if it is live.',
-      'With --prefix or --older-than, deletes the ended streams that match, and prints them like ls. Without --yes, it only counts them.',
+      'With --prefix or --older-than, deletes the ended streams that match, and prints them like ls. Without --yes, it only counts them, by namespace.',
     ],
     examples: ['cairn stream rm build-log', 'cairn stream rm --prefix logs/ --older-than 30d --abandoned --yes'],
   })
@@ -115,11 +122,16 @@ export function addStreamCommand(program: Command): void {
     .action(withStreams(remove));
 }
 
-function outageOptions({ signal, log }: CommandContext): OutageOptions {
+function parseWait(text: string): number {
+  return /^0[smhd]?$/.test(text) ? 0 : parseDuration(text);
+}
+
+function outageOptions({ signal, log }: CommandContext, seconds = outageSecondsDefault): OutageOptions {
+  if (seconds === 0) return { signal };
   return {
     signal,
-    outageMilliseconds: outageSecondsMax * 1000,
-    onOutage: ({ message }) => log(`warning: retrying for up to ${formatDuration(outageSecondsMax)}: ${message}`),
+    outageMilliseconds: seconds * 1000,
+    onOutage: ({ message }) => log(`warning: retrying for up to ${formatDuration(seconds)}: ${message}`),
   };
 }
 
@@ -128,7 +140,7 @@ async function publish(
   context: CommandContext,
   key: string,
   path: string | undefined,
-  { type, keepLive, keepReading }: PublishFlags,
+  { type, keepLive, keepReading, wait }: PublishFlags,
 ): Promise<void> {
   const input = (await openInput(path))[Symbol.asyncIterator]();
   let readBytes = 0;
@@ -150,7 +162,7 @@ async function publish(
     storedBytes = end - start;
   };
   try {
-    const options = { ...outageOptions(context), contentType: type, stopAtEnd: !keepLive, onStored };
+    const options = { ...outageOptions(context, wait), contentType: type, stopAtEnd: !keepLive, onStored };
     const end = await streams.publish(key, pieces, options);
     if (!keepLive) printDigest(context, end);
   } catch (error) {
@@ -182,14 +194,14 @@ async function follow(
   streams: StreamClient,
   context: CommandContext,
   key: string,
-  { from, now, output }: FollowFlags,
+  { from, now, output, wait }: FollowFlags,
 ): Promise<void> {
   if (now && from !== undefined) throw new CairnError('invalid_argument', '--from and --now are mutually exclusive');
   const start = now ? undefined : parseCount(from ?? '0', '--from');
   const onBeyondEnd = (offset: number, size: number) =>
     context.log(`warning: offset ${offset} is beyond the stream's end at ${size}: any bytes between them are skipped`);
   async function* pieces() {
-    for await (const { bytes } of streams.follow(key, { ...outageOptions(context), from: start, onBeyondEnd }))
+    for await (const { bytes } of streams.follow(key, { ...outageOptions(context, wait), from: start, onBeyondEnd }))
       yield bytes;
   }
   await writePieces(context, { path: output, label: 'follow', pieces: pieces() });
@@ -222,6 +234,7 @@ async function removeMatching(
   const { signal, clock, log } = context;
   const latest = olderThan === undefined ? Number.POSITIVE_INFINITY : clock.now() - olderThan * 1000;
   let matchingCount = 0;
+  const selected = new StreamTally(prefix);
   let liveCount = 0;
   for await (const status of streams.list({ prefix, signal })) {
     // A server before 0.10.0 does not say when a live stream was last written.
@@ -231,14 +244,38 @@ async function removeMatching(
       continue;
     }
     matchingCount++;
-    if (dryRun || (yes && (await removeIfUnchanged(streams, status, signal)))) await printRow(context, status);
+    if (yes && !dryRun && !(await removeIfUnchanged(streams, status, signal))) continue;
+    selected.add(status.key);
+    if (yes || dryRun) await printRow(context, status);
   }
   if (liveCount > 0)
     log(`skipped ${count(liveCount, 'live stream', 'live streams')}: --older-than with --abandoned deletes idle ones`);
   if (matchingCount === 0) return log('no stream that you may read matches');
-  if (yes || dryRun) return;
-  const message = `this would permanently delete ${count(matchingCount, 'stream', 'streams')}: confirm with --yes`;
-  throw new CairnError('failed_precondition', message);
+  if (yes || dryRun) return log(`${dryRun ? 'would delete' : 'deleted'} ${selected.describe()}`);
+  throw new CairnError(
+    'failed_precondition',
+    `this would permanently delete ${selected.describe()}: confirm with --yes`,
+  );
+}
+
+/** Counts streams by the namespace in which the prefix ends, since `logs` also matches the keys of `logs-prod`. */
+class StreamTally {
+  readonly #counts = new Map<string, number>();
+  #total = 0;
+
+  constructor(private readonly prefix = '') {}
+
+  add(key: string): void {
+    const next = key.indexOf('/', this.prefix.length - 1);
+    const namespace = key.slice(0, Math.max(0, next < 0 ? key.lastIndexOf('/') : next));
+    this.#counts.set(namespace, (this.#counts.get(namespace) ?? 0) + 1);
+    this.#total++;
+  }
+
+  describe(): string {
+    const parts = [...this.#counts].map(([name, n]) => `${n} in ${name === '' ? 'no namespace' : formatPath(name)}`);
+    return count(this.#total, 'stream', 'streams') + (parts.length === 0 ? '' : ` (${summarizeNames(parts)})`);
+  }
 }
 
 /** Returns false if another client has written or deleted the stream since it was listed. */

@@ -1,6 +1,7 @@
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { silentUrl } from '../support/network/silent-address.js';
 import {
@@ -81,7 +82,10 @@ it('deletes by prefix and age only when confirmed, and live streams only when ab
   await printed(['publish', 'cinema'], '333');
   const [ended, live] = ['over\t1\tci/ended\n', 'live\t2\tci/live\n'];
   const remove = (...flags: string[]) => run(['rm', '--prefix', 'ci/', ...flags]);
-  expect(await remove()).toMatchObject({ code: exitCodes.failed, stderr: expect.stringContaining('delete 1 stream:') });
+  expect(await remove()).toMatchObject({
+    code: exitCodes.failed,
+    stderr: expect.stringContaining('delete 1 stream ('),
+  });
   expect(await remove('--dry-run', '--yes')).toMatchObject({ code: exitCodes.ok, stdout: ended });
   expect(await remove('--older-than', '1d', '--abandoned', '--yes')).toMatchObject({ code: exitCodes.ok, stdout: '' });
   expect(await printed(['ls', '--prefix', 'ci/'])).toBe(ended + live);
@@ -95,6 +99,31 @@ it('deletes by prefix and age only when confirmed, and live streams only when ab
   });
   expect(await remove(...idle, '--yes')).toMatchObject({ code: exitCodes.ok, stdout: live });
   expect(await printed(['ls', '--prefix', 'ci'])).toBe('over\t3\tcinema\n');
+});
+
+it('names the namespaces that a prefix matches', async () => {
+  for (const key of ['logs/a', 'logs/b/c', 'logs-prod/a', 'logstash']) await printed(['publish', key]);
+  const tally = '4 streams (1 in logs-prod, 2 in logs, 1 in no namespace)';
+  for (const flags of [[], ['--dry-run'], ['--yes']])
+    expect((await run(['rm', '--prefix', 'logs', ...flags])).stderr).toContain(tally);
+});
+
+it('waits through an outage only as long as --wait says', async () => {
+  const own = await startCairnServer(['--data', join(work, 'outage')]);
+  onTestFinished(async () => void (await own.stop()));
+  const start = (...args: string[]) => spawnCairn(['stream', ...args, '--wait', '1s'], { server: own.url });
+  const publisher = start('publish', 'log');
+  const published = finished(publisher);
+  publisher.stdin.write('one');
+  await expect.poll(async () => (await runCairn(['stream', 'ls'], { server: own.url })).stdout).toBe('live\t3\tlog\n');
+  const follower = start('follow', 'log');
+  const followed = finished(follower);
+  await once(follower.stdout, 'data');
+  await own.stop();
+  publisher.stdin.end('two');
+  for (const { code } of [await published, await followed]) expect(code).toBe(exitCodes.unreachable);
+  await printed(['publish', 'impatient', '--wait', '0']);
+  await printed(['rm', 'impatient']);
 });
 
 it('fails over to the next server', async () => {
