@@ -20,10 +20,15 @@ import { type About, allBlobs, BackupSnapshot, orMissing, readAbout } from './sn
 type Found = Pick<NamedTree, 'tree' | 'storedAt' | 'itemCount' | 'fileBytes'> & Pick<About, 'cluster'>;
 type Store = Pick<BlobStore, 'open' | 'list'>;
 
-/** Returns those that are newer than all `listed` ones, oldest first. */
-export async function findUnlisted(store: Store, kinds: DataKinds, listed: readonly NamedTree[]): Promise<Found[]> {
+/** Returns those that were taken after the time `newest`, oldest first. By default they are newer than all `listed` ones. */
+export async function findUnlisted(
+  store: Store,
+  kinds: DataKinds,
+  listed: readonly NamedTree[],
+  newest = listed.reduce((time, { storedAt }) => Math.max(time, storedAt), 0),
+): Promise<Found[]> {
   const read = orMissing(nodesOf(store));
-  /** The blobs below a root. They include its first branch, and any tree of the server that resembles a snapshot. */
+  /** The listed roots, and the blobs below any root. They include its first branch, and any tree of the server that resembles a snapshot. */
   const inner = new HashSet();
   const entered = new HashSet();
   const enters = (node: BlobHash) => {
@@ -35,9 +40,11 @@ export async function findUnlisted(store: Store, kinds: DataKinds, listed: reado
   const addInner = async (root: BlobHash) => {
     for await (const { files } of treeBlobs(read, root, enters)) for (const { hash } of files) inner.add(hash);
   };
-  for (const { tree } of listed) await addInner(tree).catch(ignoreOtherBlob);
+  for (const { tree } of listed) {
+    inner.add(tree);
+    await addInner(tree).catch(ignoreOtherBlob);
+  }
 
-  const newest = listed.reduce((time, { storedAt }) => Math.max(time, storedAt), 0);
   const found: Found[] = [];
   const examine = async (tree: BlobHash) => {
     const reader = await TreeReader.open(read, tree);

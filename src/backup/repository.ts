@@ -4,7 +4,7 @@
 import { yieldTurn } from '../base/async/interruptible.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash } from '../base/digest.js';
-import { CairnError, errorCode } from '../base/errors.js';
+import { CairnError, errorCode, withMessage } from '../base/errors.js';
 import { fileLimits } from '../base/limits/file.js';
 import { gcLimits } from '../base/limits/gc.js';
 import { storeLimits } from '../base/limits/store.js';
@@ -40,8 +40,11 @@ import {
   unfinishedKey,
 } from './repository-rows.js';
 import { nextShare, shareBytes } from './scrub-share.js';
-import { addingTo, allBlobs, clusterOf, orMissing } from './snapshot.js';
+import { addingTo, allBlobs, BackupSnapshot, clusterOf, orMissing } from './snapshot.js';
 import { verifyBlobs } from './verify-blobs.js';
+
+export const newRepositoryAdvice =
+  'back up to a new repository, and keep this one for as long as you need its snapshots';
 
 export interface RepositoryStore {
   readonly store: BlobStore;
@@ -56,8 +59,8 @@ export interface RepositoryStore {
   readonly isRemote?: true;
   /** The store was created as a repository, so all its blobs belong to backups, possibly interrupted ones. */
   readonly isForBackups?: true;
-  /** The metadata may lack snapshots, so no blob counts as unreferenced. */
-  readonly isDistrusted?: true;
+  /** Present while the metadata may lack snapshots, so that no blob counts as unreferenced. Ends that state for later runs. */
+  trust?(): Promise<void>;
   /** Updates the copy of the snapshots' rows outside the metadata, as `close` does too. */
   saveList?(): Promise<void>;
   /** Reclaims the space of deleted blobs. */
@@ -106,7 +109,12 @@ export class BackupRepository {
 
   /** See `RepositoryStore`. The caller must not prune such a repository. */
   get isDistrusted(): boolean {
-    return this.deps.isDistrusted === true;
+    return this.deps.trust !== undefined;
+  }
+
+  /** See `trustMetadata`, which checks first. */
+  async trust(): Promise<void> {
+    await this.deps.trust?.();
   }
 
   /** The id of the cluster whose backups it holds. */
@@ -329,6 +337,25 @@ export class BackupRepository {
     }
   }
 
+  /** Opens the snapshot that `find` selects. See `BackupSnapshot.open`. The error for a lost root says what is left. */
+  async openSnapshot(at: string | undefined, onLoss: (error: CairnError) => void): Promise<BackupSnapshot> {
+    const selected = await this.find(at);
+    return BackupSnapshot.open(this.store, selected, onLoss).catch(async (error: unknown) => {
+      if (errorCode(error) !== 'corrupt') throw error;
+      throw withMessage(error, `${(error as Error).message}: ${await this.#adviceForLost(selected)}`);
+    });
+  }
+
+  async #adviceForLost(lost: NamedTree): Promise<string> {
+    const read = orMissing(nodesOf(this.store));
+    for await (const { version, tree } of this.list())
+      if (version !== lost.version && (await read(tree)) !== undefined)
+        return `select another with --at, such as ${version}`;
+    const none = 'no other backup is left in this repository';
+    if (this.deps.isRemote) return none;
+    return `${none}. To read its intact blobs by their digests, copy it, and run \`cairn serve --data COPY\``;
+  }
+
   /** Yields the snapshots, newest first. */
   async *list(): AsyncGenerator<NamedTree> {
     if ((await this.deps.kv.get(treeNameKeys.name(backupName))) === undefined) return;
@@ -387,8 +414,8 @@ export class BackupRepository {
   }
 
   async #collect(): Promise<number> {
-    const { store, kv, compact, savings, isDistrusted } = this.deps;
-    if (isDistrusted)
+    const { store, kv, compact, savings } = this.deps;
+    if (this.isDistrusted)
       throw new CairnError('corrupt', 'the metadata is damaged, so unreferenced blobs cannot be identified');
     const kinds = this.#snapshotRoots;
     const present = new HashSet();

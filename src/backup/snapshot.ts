@@ -88,9 +88,7 @@ export class BackupSnapshot {
     const reader = await TreeReader.open(read, tree).catch((cause: unknown) => {
       if (errorCode(cause) !== 'not_found') throw cause;
       const lost = `its root ${formatHash(tree)} is missing or damaged`;
-      throw new CairnError('corrupt', `backup ${version} is lost, because ${lost}: select another with --at`, {
-        cause,
-      });
+      throw new CairnError('corrupt', `backup ${version} is lost, because ${lost}`, { cause });
     });
     const about = await readAbout(read, reader).catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;

@@ -28,6 +28,7 @@ interface BackupFlags extends KeepFlags {
   readonly at?: string;
   readonly acceptRollback?: boolean;
   readonly takeBack?: boolean;
+  readonly trustMetadata?: boolean;
 }
 
 export const repositoryHelp = 'backup repository: a dedicated directory, or s3://BUCKET/PREFIX';
@@ -51,20 +52,22 @@ export function addBackupCommand(program: Command): void {
     .option('--at <backup>', `with --contents: ${atHelp}`)
     .option('--check', 'read all backups instead and report damage; the next backup repairs what it can')
     .option('--whole', `with --check: ${wholeHelp}`)
+    .option('--trust-metadata', 'let a repository with doubtful metadata prune again instead, if it lacks no snapshot')
     .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups')
     .option('--take-back', 'take the repository back from a restored server that has taken it over; prunes nothing');
   addKeepRule(backup, 'backup').action(
     withBackgroundContext(async (context, repository: string, flags: BackupFlags) => {
-      const { list, contents, check, whole, at } = flags;
+      const { list, contents, check, whole, at, trustMetadata } = flags;
       if (whole && !check) throw new CairnError('invalid_argument', '--whole requires --check');
-      if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
+      if ([list, contents, check, trustMetadata].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
         throw new CairnError(
           'invalid_argument',
-          '--list, --contents and --check are mutually exclusive, and --at requires --contents',
+          '--list, --contents, --check and --trust-metadata are mutually exclusive, and --at requires --contents',
         );
       }
       const rule = hasKeepRule(flags) ? keepRuleOf(flags) : undefined;
       if (check) await checkRepository(context, repository, whole);
+      else if (trustMetadata) await trustRepository(context, repository);
       else if (contents)
         await withRepository(context, repository, false, (opened) => showContents(context, opened, at));
       else if (list) {
@@ -79,8 +82,7 @@ export function addBackupCommand(program: Command): void {
           const isCurrent =
             isTrusted && (await isServerCurrent(context, server, opened, flags.acceptRollback === true));
           if (opened.isDistrusted && rule !== undefined) {
-            const message =
-              "no backup is pruned, because the repository's metadata is damaged: back up to a new repository";
+            const message = "no backup is pruned, because the repository's metadata may lack snapshots";
             context.fail(new CairnError('failed_precondition', message));
           }
           return isCurrent && wasOwner && !opened.isDistrusted;
@@ -217,14 +219,20 @@ async function checkRepository(context: CommandContext, repository: string, whol
   await withRepository(context, repository, true, (opened) => opened.verify(damaged, signal, { whole }));
 }
 
+async function trustRepository(context: CommandContext, repository: string): Promise<void> {
+  const { trustMetadata } = await import('../../backup/trust-metadata.js');
+  const { dataKinds } = await import('../../server/data-kinds.js');
+  await withRepository(context, repository, false, (opened) => trustMetadata(opened, dataKinds));
+  context.log('the repository trusts its metadata, so backups may prune it');
+}
+
 async function showContents(
   { output, json, fail }: CommandContext,
   repository: BackupRepository,
   at: string | undefined,
 ): Promise<void> {
-  const { BackupSnapshot } = await import('../../backup/snapshot.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
-  const { view } = await BackupSnapshot.open(repository.store, await repository.find(at), fail);
+  const { view } = await repository.openSnapshot(at, fail);
   for (const kind of dataKinds.all) {
     for await (const name of kind.list(view)) {
       if (json) output.line(JSON.stringify({ kind: kind.name, name }));

@@ -88,9 +88,8 @@ export function addRestoreCommand(program: Command): void {
         if (data !== undefined && names.length > 0) {
           throw new CairnError('invalid_argument', 'single items are restored into a running server: omit --data');
         }
-        const { BackupSnapshot } = await import('../../backup/snapshot.js');
         await withRepository(context, place, false, async (opened) => {
-          const snapshot = await BackupSnapshot.open(opened.store, await opened.find(at), context.fail);
+          const snapshot = await opened.openSnapshot(at, context.fail);
           if (names.length > 0) await warningOfExpiry(context, (inner) => restoreNames(inner, opened, snapshot, names));
           else if (missing)
             await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to, 'blobs'));

@@ -32,14 +32,36 @@ export interface LevelFlaw {
 
 type Flaw = Omit<LevelFlaw, 'path'>;
 
-/** Unless `wasClosed`, the last write in a log may be torn by a crash. Skips LevelDB's human-readable LOG files. */
+/**
+ * Checks the files that LevelDB would read: CURRENT, the manifest that it names, that manifest's tables, and the write-ahead logs.
+ * Unless `wasClosed`, the last write in a log may be torn by a crash.
+ */
 export async function checkLevelFiles(directory: string, wasClosed: boolean): Promise<LevelFlaw[]> {
   const flaws: LevelFlaw[] = [];
   const names = await readdir(directory);
-  for (const name of names.sort()) {
+  const checkLog = async (name: string, isWhole: boolean) => {
     const path = join(directory, name);
-    const flaw = await flawOf(name, () => readFile(path), names, wasClosed);
+    const flaw = logFlaw(await readFile(path), isWhole);
     if (flaw !== undefined) flaws.push({ path, ...flaw });
+  };
+  let manifest: Manifest | undefined;
+  if (names.includes('CURRENT')) {
+    const path = join(directory, 'CURRENT');
+    const [, name = ''] = /^(MANIFEST-\d+)\n$/.exec(await readFile(path, 'latin1')) ?? [];
+    if (names.includes(name)) await checkLog(name, wasClosed);
+    else flaws.push({ path, what: 'it does not name an existing manifest' });
+    if (flaws.length === 0) manifest = await readManifest(directory);
+  }
+  // Without an intact manifest, any table or log may be in use.
+  for (const name of names.sort()) {
+    const number = Number.parseInt(name, 10);
+    // A crash may have left an obsolete log unfinished. `damagedChanges` refuses any other damage in it.
+    if (isChangeLog(name)) await checkLog(name, wasClosed && number >= (manifest?.firstLog ?? 0));
+    else if (isTable(name) && (manifest?.tables.has(number) ?? true)) {
+      const path = join(directory, name);
+      const what = await damageOfTable(path);
+      if (what !== undefined) flaws.push({ path, what });
+    }
   }
   return flaws;
 }
@@ -128,7 +150,7 @@ export async function recordedSequence(directory: string): Promise<number> {
 
 /** Paths of the write-ahead logs, in the order in which they were written. */
 export async function changeLogs(directory: string): Promise<string[]> {
-  const names = (await readdir(directory)).filter((name) => /^\d+\.log$/.test(name));
+  const names = (await readdir(directory)).filter(isChangeLog);
   return names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).map((name) => join(directory, name));
 }
 
@@ -151,26 +173,8 @@ export async function copyLevelFiles(from: string, to: string): Promise<void> {
   }
 }
 
-const isTable = (name: string) => /\.(ldb|sst)$/.test(name);
-const isLog = (name: string) => /^MANIFEST-|\.log$/.test(name);
-
-async function flawOf(
-  name: string,
-  read: () => Promise<Buffer>,
-  names: readonly string[],
-  wasClosed: boolean,
-): Promise<Flaw | undefined> {
-  if (isTable(name)) {
-    const what = tableFlaw(await read());
-    return what === undefined ? undefined : { what };
-  }
-  if (isLog(name)) return logFlaw(await read(), wasClosed);
-  if (name !== 'CURRENT') return undefined;
-  const [, manifest] = /^(MANIFEST-\d+)\n$/.exec((await read()).toString('latin1')) ?? [];
-  return manifest !== undefined && names.includes(manifest)
-    ? undefined
-    : { what: 'it does not name an existing manifest' };
-}
+const isTable = (name: string) => /^\d+\.(ldb|sst)$/.test(name);
+const isChangeLog = (name: string) => /^\d+\.log$/.test(name);
 
 interface BlockHandle {
   readonly offset: number;

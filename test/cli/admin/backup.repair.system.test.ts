@@ -1,7 +1,7 @@
 // Backups and restores that meet damage, or are interrupted.
 
 import { existsSync } from 'node:fs';
-import { mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { findTree } from '../../../src/backup/restore-name.js';
@@ -13,7 +13,9 @@ import { connect } from '../../../src/client/connect.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { treeNameKeys } from '../../../src/names/tree/tree-name-rows.js';
 import { openRepository } from '../../../src/server/offline/backup/open-repository.js';
+import { openStopped } from '../../../src/server/offline/backup/open-stopped.js';
 import { knownMetadataFile } from '../../../src/store/trust/known-metadata.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
 import { serve } from '../../support/servers/served.js';
@@ -181,6 +183,8 @@ it('takes a backup into damaged metadata that has no list, but never deletes any
     bytes[bytes.length - 49]! ^= 1;
     await writeFile(table, bytes);
     const remedy = expect.stringContaining('back up to a new repository');
+    const named = expect.stringMatching(/\d\.ldb is damaged.*back up to a new repository.*\n$/);
+    expect(await run('backup', place, '--trust-metadata')).toMatchObject({ code: exitCodes.corrupt, stderr: named });
     expect(await run('backup', place)).toMatchObject({ code: exitCodes.ok, stderr: remedy });
     // As after a compaction, which gives damaged rows a valid checksum.
     bytes[bytes.length - 49]! ^= 1;
@@ -189,6 +193,56 @@ it('takes a backup into damaged metadata that has no list, but never deletes any
     expect((await run('backup', place, '--list')).stdout.match(/^\d+/gm)).toEqual(['3', '2', '1']);
     const store = await openStoreIn(place);
     expect(await store.stat([digest.hash]).finally(() => store.close())).not.toContain(undefined);
+  }));
+
+it('prunes despite stray files in metadata that has no list, and after --trust-metadata', () =>
+  withBackup(async ({ place, run }) => {
+    const prune = async () => (await run('backup', place, '--keep-last', '1')).code;
+    await rm(join(place, 'snapshots'));
+    for (const name of ['._000016.log', '000900.ldb']) await writeFile(join(place, 'meta', name), 'stray');
+    expect(await prune()).toBe(exitCodes.ok);
+    await rm(join(place, 'snapshots'));
+    await writeFile(join(place, 'meta-distrusted'), '');
+    expect(await run('backup', place, '--keep-last', '1')).toMatchObject({
+      code: exitCodes.failed,
+      stderr: expect.stringContaining('--trust-metadata'),
+    });
+    expect(await run('backup', place, '--trust-metadata')).toMatchObject({ code: exitCodes.ok });
+    expect(await prune()).toBe(exitCodes.ok);
+    expect((await run('backup', place, '--list')).stdout.match(/^\d+/gm)).toEqual(['4']);
+  }));
+
+it('does not trust metadata that has lost an older snapshot', () =>
+  withBackup(async ({ place, run }) => {
+    await run('backup', place);
+    await rm(join(place, 'snapshots'));
+    const stopped = await openStopped(place);
+    await stopped.kv.txn({ success: [{ kind: 'delete', range: { start: treeNameKeys.version('backup', 1) } }] });
+    await stopped.close();
+    await writeFile(join(place, 'meta-distrusted'), '');
+    expect(await run('backup', place, '--trust-metadata')).toMatchObject({
+      code: exitCodes.corrupt,
+      stderr: expect.stringContaining('lacks the snapshots of'),
+    });
+    expect(existsSync(join(place, 'meta-distrusted'))).toBe(true);
+  }));
+
+it('advises a way to the blobs if every root is lost', () =>
+  withBackup(async ({ work, place, blobs, run }) => {
+    await rm(join(place, 'log'), { recursive: true });
+    await mkdir(join(place, 'log'));
+    for (const command of [
+      ['restore', place, '--data', join(work, 'restored')],
+      ['backup', place, '--contents'],
+    ]) {
+      const { code, stderr } = await run(...command);
+      expect([code, stderr]).toEqual([exitCodes.corrupt, expect.stringContaining('cairn serve --data COPY')]);
+      expect(stderr).not.toContain('--at');
+    }
+    await cp(place, join(work, 'copy'), { recursive: true });
+    const { server, url } = await serve(undefined, { data: join(work, 'copy') });
+    const reading = fetch(`${url}/blobs/${hashHex(blobs[0]!.hash)}`).then((response) => response.arrayBuffer());
+    expect(digestBlob(new Uint8Array(await reading.finally(() => server.close())))).toEqual(blobs[0]);
   }));
 
 it('notices a missing write-ahead log in metadata that has no list', () =>
@@ -210,6 +264,7 @@ it('prunes no intact snapshot while the rule keeps a lost one', () =>
     const opened = await openRepository(place, true);
     await opened.store.delete([(await opened.find()).tree]);
     await opened.close();
+    expect((await run('backup', place, '--contents')).stderr).toContain('with --at, such as 1');
     expect(await run('backup', place, '--keep-last', '2')).toMatchObject({
       code: exitCodes.corrupt,
       stderr: expect.stringContaining('the rule would keep lost ones (2)'),

@@ -4,7 +4,7 @@ import { cp, readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { LevelDb } from '../../../src/lib/leveldb/level-db.js';
-import { checkLevelFiles, cutChanges, damagedChanges } from '../../../src/lib/leveldb/level-files.js';
+import { checkLevelFiles, cutChanges, damagedChanges, tablesIn } from '../../../src/lib/leveldb/level-files.js';
 import { suiteDirectory } from '../../support/runner/suite-directory.js';
 import { itRandom } from '../../support/simulation/it-random.js';
 import { seededRandom } from '../../support/simulation/random.js';
@@ -55,6 +55,15 @@ itRandom('detects any changed byte', 50, async (random) => {
     flaws.map((flaw) => flaw.path),
     `${path} at ${at}`,
   ).toEqual([path]);
+});
+
+it('ignores the files that LevelDB would not read', async () => {
+  const stray = join(root, 'stray');
+  await cp(sound, stray, { recursive: true });
+  for (const name of ['._000016.log', '._000005.ldb', '000900.ldb', '000001.log', 'MANIFEST-000001'])
+    await writeFile(join(stray, name), 'unfinished', { flag: 'wx' });
+  expect(await checkLevelFiles(stray, true)).toEqual([]);
+  expect(await tablesIn(stray)).not.toContain(join(stray, '._000005.ldb'));
 });
 
 it('tolerates a torn last write, but reports damage before later writes', async () => {

@@ -4,7 +4,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { RepositoryStore } from '../../../backup/repository.js';
+import { newRepositoryAdvice, type RepositoryStore } from '../../../backup/repository.js';
 import {
   isBehind,
   listOf,
@@ -43,6 +43,9 @@ export interface DirectoryBackupDeps {
 /** Marks metadata that was damaged while there was no list. It is empty, so that it fits on a full disk. */
 const distrustedFile = 'meta-distrusted';
 
+const trustAdvice =
+  'run `cairn backup REPOSITORY --trust-metadata`, which searches for them. If it fails, back up to a new repository';
+
 /** A repository's files, on a writable disk or not. */
 interface Medium {
   /** Continues "X was damaged: ". */
@@ -68,25 +71,30 @@ export async function openDirectoryBackup({
   const isFrozen = !isWritable && (await isReadOnly(data));
   const medium = isFrozen ? readOnlyMedium(data) : writableMedium(data);
   const report = (name: string) => onFlaw(`${join(data, name)} was damaged: ${medium.outcome}`);
-  const { list, isListDamaged, isMetadataDamaged } = await examine(data, isFrozen, report);
+  const { list, isListDamaged, damage } = await examine(data, isFrozen, report);
+  const isMetadataDamaged = damage !== undefined;
   const isDistrusted = names.includes(distrustedFile) || (list === undefined && isMetadataDamaged);
   if (isDistrusted) {
     // Once LevelDB has compacted the damaged rows, no checksum reveals them.
     if (!isFrozen && !names.includes(distrustedFile))
       await replaceFile(privateFileSystem, join(data, distrustedFile), new Uint8Array(0)).catch(unlessFull);
-    const remedy = 'back up to a new repository, and keep this one for as long as you need its snapshots';
-    onFlaw(
-      `${join(data, 'meta')} is damaged, so snapshots may be missing, and no backup deletes anything here: ${remedy}`,
-    );
+    const cause = damage ?? `an earlier command took ${join(data, 'meta')} for damaged`;
+    const remedy = damage === undefined ? trustAdvice : newRepositoryAdvice;
+    onFlaw(`${cause}, so snapshots may be missing, and no backup deletes anything here: ${remedy}`);
   }
   const opened = await (list === undefined
     ? openWithoutList(medium)
     : openWithList(medium, list, isMetadataDamaged, () => report('meta')));
   if (isListDamaged && !isDistrusted) report(snapshotListFile);
-  if (isFrozen) return opened;
+  const trust = async () => {
+    if (damage !== undefined) throw new CairnError('corrupt', `${damage}: ${newRepositoryAdvice}`);
+    await privateFileSystem.remove(join(data, distrustedFile));
+    await privateFileSystem.syncDirectory(data);
+  };
+  if (isFrozen) return isDistrusted ? { ...opened, trust } : opened;
   await warnIfOpen({ warn: (_, message) => onWarning(message) }, data);
   // A list would make the damaged rows count as complete.
-  if (isDistrusted) return { ...opened, isDistrusted };
+  if (isDistrusted) return { ...opened, trust };
   // A repository of an earlier release gets its list from a backup.
   if (!isWritable && list === undefined && !isListDamaged) return opened;
 
@@ -121,8 +129,8 @@ async function examine(data: string, isFrozen: boolean, report: (name: string) =
       if (!isFrozen) await replaceStoreFile(directory);
       report('CAIRN');
     }
-    const isMetadataDamaged = await isDamaged(join(data, 'meta'), existsSync(tablePath(data, 'clean')));
-    return { list: list ?? undefined, isListDamaged: list === null, isMetadataDamaged };
+    const damage = await damageIn(join(data, 'meta'), existsSync(tablePath(data, 'clean')));
+    return { list: list ?? undefined, isListDamaged: list === null, damage };
   } finally {
     await lock?.release();
   }
@@ -139,17 +147,20 @@ function unlessDamage(error: unknown): null {
   return null;
 }
 
-/** Whether a closed LevelDB has a damaged file. A crash leaves unfinished files, which are no damage. */
-async function isDamaged(directory: string, wasClosed: boolean): Promise<boolean> {
-  if (!existsSync(directory)) return false;
+/** Describes the first damaged file of a closed LevelDB. A crash leaves unfinished files, which are no damage. */
+async function damageIn(directory: string, wasClosed: boolean): Promise<string | undefined> {
+  if (!existsSync(directory)) return undefined;
   try {
     // LevelDB always leaves a write-ahead log, but opens without one.
-    if (wasClosed)
-      return (await changeLogs(directory)).length === 0 || (await checkLevelFiles(directory, true)).length > 0;
-    return (await damagedTable(directory, Number.POSITIVE_INFINITY)) !== undefined;
+    if (wasClosed && (await changeLogs(directory)).length === 0) return `${directory} has lost its .log file`;
+    const flaw = wasClosed
+      ? (await checkLevelFiles(directory, true))[0]
+      : await damagedTable(directory, Number.POSITIVE_INFINITY);
+    return flaw && `${flaw.path} is damaged (${flaw.what})`;
   } catch (error) {
     // LevelDB reports a missing file when it opens.
-    return systemCode(error) !== 'ENOENT' && unlessDamage(error) === null;
+    if (systemCode(error) === 'ENOENT') return undefined;
+    return unlessDamage(error) ?? `${directory} is damaged (${(error as Error).message})`;
   }
 }
 
