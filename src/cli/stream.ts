@@ -55,7 +55,7 @@ export function addStreamCommand(program: Command): void {
   });
   const add = (name: string, help: CommandHelp) => addClientCommand(stream, name, help);
   const keyHelp = 'stream name';
-  const waitHelp = `once a server has responded, wait this long through an outage; with 0, reconnect for only a few seconds (default: ${formatDuration(outageSecondsDefault)})`;
+  const waitHelp = `once a server has responded, wait this long through an outage; with 0, give up after 20 reconnects (default: ${formatDuration(outageSecondsDefault)})`;
   add('publish', {
     summary: 'append input to a stream, creating it if needed',
     details: ['At the end of the input, ends the stream and prints its digest.'],
