@@ -75,7 +75,7 @@ export async function eraseDeleted(deps: EraseDeps, { deleteStandalone, signal }
 /** Asks for a choice, if blobs of removed keys may be left. */
 function undecided(found: StandaloneBlobs, choice: StandaloneChoice | undefined): string | undefined {
   if (choice === 'all' || choice === 'none') return undefined;
-  const keep = 'or with `--delete-standalone none` to keep them';
+  const keep = 'or with `--delete-standalone none` to keep them (a client needs 0.11.0 for either)';
   if (found.removed.blobs > 0) {
     return `removed keys or git-lfs objects have left standalone blobs ${amount(found.removed)}: run it again with \`--delete-standalone removed\` to delete them, ${keep}`;
   }

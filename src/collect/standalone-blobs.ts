@@ -5,7 +5,7 @@ import { yieldTurn } from '../base/async/interruptible.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { gcLimits } from '../base/limits/gc.js';
 import type { BlobStore } from '../base/store/blob-store.js';
-import { type CacheKeyName, decodeCacheKey, hasRecordedBlobs } from '../names/cache-key/cache-key.js';
+import { type CacheKeyName, decodeCacheKey, lacksRemovalRecords } from '../names/cache-key/cache-key.js';
 import type { ForEachPage } from '../names/cache-key/key-scan.js';
 import type { Namespaces } from '../names/cache-key/namespaces.js';
 import { type RemovedBlobs, removedBlobOf } from '../names/cache-key/removed-blobs.js';
@@ -94,7 +94,7 @@ async function scanKeys({ keys, hasStandaloneBlobs }: StandaloneDeps, signal: Ab
         if (record === undefined || record.blob !== undefined) continue;
         const blob = removedBlobOf(record);
         if (blob !== undefined) recorded.add(blob);
-        else hasUnrecordedKeys ||= !hasRecordedBlobs(record) && hasStandaloneBlobs(record);
+        else hasUnrecordedKeys ||= lacksRemovalRecords(record) && hasStandaloneBlobs(record);
       }
       return visit(page);
     });

@@ -79,6 +79,18 @@ it('asks about all blobs without a key after a removal by an older release, and 
   expect(await erase(server)).toMatchObject({ erased: true });
 });
 
+it('takes a key that a quota has dropped for evicted, not for removed', async () => {
+  const server = await start(true);
+  await put(server, 'evicted');
+  const [name, details] = [
+    { namespace: 'http/ci', key: 'old' },
+    { cause: 'quota', quota: 'ci' },
+  ];
+  const bytes = encodeCacheKey({ ...name, blob: undefined, details, writtenAt: Date.now() });
+  await (await server.client().retention()).writeNotes([{ key: recordKeyOf(name), value: bytes }]);
+  expect(await erase(server)).toMatchObject({ erased: true, remains: [expect.stringContaining('standalone')] });
+});
+
 it('spares an unclassified blob, which may be a git-lfs object', async () => {
   const server = await start(true);
   await server.client().put(Buffer.from('object'));

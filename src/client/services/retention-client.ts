@@ -272,6 +272,8 @@ export class RetentionClient {
       if (done && !standaloneChecked && deleteStandalone !== undefined && deleteStandalone !== 'none') {
         throw new CairnError('unimplemented', 'the server has deleted no standalone blob: upgrade it to 0.11.0');
       }
+      if (erased && !standaloneChecked)
+        remains.push('the server runs an older release, which leaves the blobs of removed keys and git-lfs objects');
       const saved = space && {
         savedBytes: Number(space.savedBytes),
         logicalBytes: Number(space.logicalBytes),

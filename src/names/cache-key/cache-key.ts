@@ -73,9 +73,9 @@ export function encodeCacheKey({ blob = nowhere, writtenAt, namespace, key, deta
   return bytes;
 }
 
-/** Whether each blob of the deleted key has a removal record: see `removed-blobs.ts`. */
-export function hasRecordedBlobs(tombstone: CacheKey): boolean {
-  return tombstone.details.blobs === 'recorded';
+/** Whether a client has deleted the key, and one of its blobs may have no removal record: see `removed-blobs.ts`. */
+export function lacksRemovalRecords({ details }: CacheKey): boolean {
+  return details.blobs !== 'recorded' && details.cause !== 'quota';
 }
 
 /** The record that replaces a key. Its `details` have as much of the removal as fits. */

@@ -2,7 +2,7 @@
 // it, so that a node of that release serves it and does not garbage-collect it.
 
 import { type BlobHash, hashHex } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { rowCost, type WriteRules } from '../../base/names/namespace.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { KeyRecordStore } from '../../base/store/key-record-store.js';
@@ -73,8 +73,10 @@ export class LfsObjects {
     const key = lfsKeys.object(repository, oid);
     const row = await this.deps.kv.get(key);
     if (row === undefined) return false;
-    // A full disk must not prevent the delete that makes room.
-    await this.deps.removedBlobs?.record([decodeLfsObject(row.value).blob.hash]).catch(() => {});
+    await this.deps.removedBlobs?.record([decodeLfsObject(row.value).blob.hash]).catch((error: unknown) => {
+      // A full disk must not prevent the delete that makes room.
+      if (errorCode(error) !== 'no_space') throw error;
+    });
     const { succeeded, revision } = await this.deps.kv.txn({
       compares: [{ key, target: 'version', is: '>', value: 0 }],
       success: [key, lfsKeys.uploaders(oid)].map((start) => ({ kind: 'delete', range: { start } })),

@@ -150,7 +150,8 @@ export class Namespaces {
   async delete(cacheKeys: readonly LiveCacheKey[], removal: Removal): Promise<void> {
     const { keyRecords, clock, removedBlobs } = this.deps;
     const write = async (some: readonly LiveCacheKey[]) => {
-      const areBlobsRecorded = await removedBlobs?.recordKeys(some);
+      // A quota evicts keys all the time. Nobody has asked for their content to go.
+      const areBlobsRecorded = removal.cause === 'deleted' && (await removedBlobs?.recordKeys(some));
       await keyRecords.write(some.map((each) => tombstoneOf(each, clock.now(), removal, areBlobsRecorded)));
     };
     const writes = new Semaphore(gatewayLimits.namespaceReadsCountMax);

@@ -38,11 +38,21 @@ export class RemovedBlobs {
 
   /** Records the values and their outputs, and returns whether it could. A key must be removable without its records. */
   async recordKeys(cacheKeys: readonly LiveCacheKey[]): Promise<boolean> {
+    let isComplete = true;
+    const pending: BlobHash[] = [];
+    const add = async (cacheKey: LiveCacheKey) => {
+      const blobs = await this.deps.neededBy(cacheKey).catch(() => {
+        isComplete = false;
+        return [cacheKey.blob.hash];
+      });
+      for (const blob of blobs) pending.push(blob);
+      // A key can have many thousands of outputs.
+      if (pending.length >= protocolLimits.keyRecordsInResponseCountMax) await this.record(pending.splice(0));
+    };
     try {
-      const { namespaceReadsCountMax } = gatewayLimits;
-      const blobs = await concurrently(cacheKeys, namespaceReadsCountMax, undefined, (key) => this.deps.neededBy(key));
-      await this.record(blobs.flat());
-      return true;
+      await concurrently(cacheKeys, gatewayLimits.namespaceReadsCountMax, undefined, add);
+      await this.record(pending);
+      return isComplete;
     } catch {
       return false;
     }
