@@ -104,7 +104,7 @@ export type UploadInfo = Required<
     | 'claimedBy'
   >
 > & {
-  /** A part has named stored chunks of any content. */
+  /** A part was a delta, which may have named stored chunks. */
   readonly namesChunks: boolean;
 };
 

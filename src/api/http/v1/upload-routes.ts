@@ -91,7 +91,7 @@ export const uploadSession = Type.Object(
       description: 'The upload with whose bytes this one began',
     }),
     names_chunks: Type.Boolean({
-      description: 'A delta has named stored chunks. Only its caller then gets the checksums of the received bytes',
+      description: 'A part was a delta, which may have named stored chunks',
     }),
     part_crc32: Type.Optional(
       Type.Integer({ minimum: 0, description: 'In the response to a part: the CRC-32 of its bytes, after decoding' }),

@@ -52,7 +52,8 @@ export async function openSessionPart(
   if (chunksDigest !== undefined && chunksDigest.size !== size) {
     throw new CairnError('invalid_argument', `the session's file has ${size} bytes, not ${chunksDigest.size}`);
   }
-  const claimant = header.base === undefined ? { writer: writerOf(principal) } : undefined;
+  // The caller may have built the manifest of a base too.
+  const claimant = { writer: writerOf(principal) };
   const options = { sender, after, claimant, chunksDigest, signal };
   return {
     size,

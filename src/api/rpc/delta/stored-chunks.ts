@@ -1,6 +1,5 @@
 // The chunks in which a file or a blob is stored, as a delta lists and reuses them.
 
-import { createHash } from 'node:crypto';
 import { concurrently } from '../../../base/async/concurrently.js';
 import { throwIfCanceled, yieldTurn } from '../../../base/async/interruptible.js';
 import { concatBytes } from '../../../base/bytes.js';
@@ -9,21 +8,18 @@ import { CairnError, damagedContent } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { transferLimits } from '../../../base/limits/transfer.js';
 import type { ByteRange } from '../../../base/range.js';
-import { blobPieces } from '../../../base/store/blob-pieces.js';
-import type { BlobHandle, BlobStore } from '../../../base/store/blob-store.js';
+import type { BlobStore } from '../../../base/store/blob-store.js';
 import { type Chunk, formatChunkId } from '../../../format/chunk/chunk.js';
 import type { Chunking } from '../../../format/chunk/chunking.js';
 import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../../format/chunk/manifest-reader.js';
-import { openChunk } from '../../../format/chunk/read-chunks.js';
 import { encodeRow } from '../../../format/delta/chunk-list.js';
 import type { ListChunksResponse } from '../../../gen/cairn/v1/delta_service_pb.js';
+import { chunkReadsConcurrencyMax, hasListedSha256, sha256Of } from '../../../names/file/chunk-checksum.js';
 import type { FilePiece } from '../../../names/file/chunk-writer.js';
 import { openRange } from '../blobs/download.js';
 
 const storedPageChunksCountMax = 4096;
-/** Chunks that one call reads concurrently, which hides the latency of a bucket or of another node. */
-const chunkReadsConcurrencyMax = 4;
 export const sha256Bytes = 32;
 const noHash = toHash(new Uint8Array(hashLength));
 
@@ -119,23 +115,12 @@ export async function* spotChecked(store: BlobStore, pieces: AsyncIterable<FileP
   for await (const piece of pieces) {
     if (!isChecked && !(piece instanceof Uint8Array)) {
       const chunk = piece[0]!;
-      if (!(await sha256Of(await openChunk(store, chunk))).equals(chunk.sha256))
+      if (!(await hasListedSha256(store, chunk)))
         throw damagedContent(`chunk ${formatChunkId(chunk.digest)} does not have its listed SHA-256`);
       isChecked = true;
     }
     yield piece;
   }
-}
-
-/** Closes the handle. */
-async function sha256Of(handle: BlobHandle): Promise<Buffer> {
-  const sha256 = createHash('sha256');
-  try {
-    for await (const piece of blobPieces(handle)) sha256.update(piece);
-  } finally {
-    await handle.close();
-  }
-  return sha256.digest();
 }
 
 /** Yields the chunks of a range in batches. Throws `invalid_argument` if the range splits a chunk. */

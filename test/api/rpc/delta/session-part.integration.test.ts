@@ -10,6 +10,7 @@ import { codeOfCall } from '../../../../src/client/transport/error-codes.js';
 import { encodeDigest } from '../../../../src/client/transport/wire.js';
 import type { Chunk } from '../../../../src/format/chunk/chunk.js';
 import { createCutter } from '../../../../src/format/chunk/chunking.js';
+import { encodeLeaf } from '../../../../src/format/chunk/manifest-node.js';
 import { WholeChunks } from '../../../../src/format/delta/chunk-list.js';
 import { type AssembleRequestSchema, DeltaService } from '../../../../src/gen/cairn/v1/delta_service_pb.js';
 import { digestBlob, hashBytes } from '../../../../src/lib/blake3/hasher.js';
@@ -134,15 +135,38 @@ it('deletes a session whose chunks lack their digest', async () => {
   expect(await files.listUploadSessions({ name: 'wrong' })).toEqual([]);
 });
 
-it("lets no caller's false checksums get into the upload of another", async () => {
+it.each(['a step', 'a base'])("lets no false checksum of %s get into another caller's upload", async (source) => {
+  const name = `victim/${source}`;
   const liar = await teams.scoped({ victim: everything });
-  const { uploadId } = await (await liar.client.files()).createUploadSession('victim', bytes.length);
+  const { uploadId } = await (await liar.client.files()).createUploadSession(name, bytes.length);
   // The server checks the first chunk. The second has the checksum of the victim's bytes, but other content.
   const { digest } = await liar.client.put(noise(4, chunks[1]!.digest.size));
   const claimed = [chunks[0]!, { digest, sha256: chunks[1]!.sha256 }];
-  expect(await append(liar, uploadId, 0, {}, named(claimed))).toBe('ok');
-  await files.uploadResumable('victim', bytes.length, (start) => bytes.subarray(start));
-  await expectLikeStored('victim');
+  const base = { kind: { case: 'manifest', value: (await liar.client.put(encodeLeaf(claimed))).digest.hash } };
+  const reuse = { steps: [{ baseStart: 0n, length: BigInt(sizeOf(claimed)), reusesChunks: true }] };
+  const [header, step] = source === 'a base' ? [{ base }, reuse] : [{}, named(claimed)];
+  expect(await append(liar, uploadId, 0, header, step)).toBe('ok');
+  await files.uploadResumable(name, bytes.length, (start) => bytes.subarray(start));
+  await expectLikeStored(name);
+});
+
+it('lets a job with a new token continue a delta, although the quota has no room for a second session', async () => {
+  const content = noise(9, 8 * mib);
+  await files.upload('large', content);
+  const listed = Array.from(new WholeChunks(createCutter(chunking), mib).push(content), chunkOf).slice(0, 70);
+  await (await teams.root.client.access()).setNamespace({ namespace: 'job', quotaBytes: 12 * mib });
+  const first = await teams.scoped({ job: everything });
+  const { uploadId } = await (await first.client.files()).createUploadSession('job/file', content.length);
+  const end = sizeOf(listed) + 10;
+  const steps = [named(listed), sent(content.subarray(sizeOf(listed), end))];
+  expect(await append(first, uploadId, 0, { chunksDigest: undefined }, ...steps)).toBe('ok');
+  const progress: number[] = [];
+  const second = await (await teams.scoped({ job: everything })).client.files();
+  await second.uploadResumable('job/file', content.length, (start) => content.subarray(start), {
+    onProgress: (count) => progress.push(count),
+  });
+  expect(progress[0]).toBe(end);
+  expect(content.equals(await files.download('job/file'))).toBe(true);
 });
 
 it.each([
