@@ -1,6 +1,6 @@
 // When a name got its content. Mirrors and caches compare this time, so it must advance with every change of the content,
-// although the content itself may be older: after a move, or the removal of a later version. Every date that HTTP or S3 gives
-// for a file or a tree by its name comes from here.
+// although the content itself may be older: after a move, or the removal of a later version. Every `Last-Modified` and
+// listed date that `/files`, `/trees` or S3 gives for a name comes from here.
 
 import { nextVersionTime } from './version-history.js';
 

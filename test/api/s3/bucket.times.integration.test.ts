@@ -135,6 +135,6 @@ it('advances for all versions of a moved file by its name, and stays by its id',
   const since = { 'if-modified-since': date };
   expect(await s3.outcome('files/to/file', { query: { versionId: '1' }, headers: since })).toBe('200');
   expect([(await http('/files/to/file', since)).status, (await http(byId, since)).status]).toEqual([200, 304]);
-  const remove = async (path: string) => (await http(path, { 'if-unmodified-since': date }, 'DELETE')).status;
-  expect([await remove('/files/to/file'), await remove(byId)]).toEqual([412, 200]);
+  // A write's condition is about the content, which the move has not changed.
+  expect((await http('/files/to/file', { 'if-unmodified-since': date }, 'DELETE')).status).toBe(200);
 });

@@ -74,7 +74,7 @@ async function accessTo(
   const checkRights = await authorizeFile(files, exchange.principal, operation, fileId);
   const when: Condition = (current) => {
     checkRights?.(current);
-    if (operation !== 'read') whenFile(preconditions, ({ modifiedAt }) => modifiedAt)?.(current);
+    if (operation !== 'read') whenFile(preconditions)?.(current);
   };
   return { fileId, when };
 }
