@@ -35,12 +35,17 @@ export function exclusionsOf({
   return { patterns, paths: incomplete ? [] : paths };
 }
 
+/** As a path of an incomplete version, it stands for skipped paths that did not fit. */
+export const anyPath = '';
+
 /** Drops the paths, and then the patterns, that exceed the limit of a version. The changed paths have their own. */
 export function truncateOmissions({ patterns, paths, incomplete, changedPaths }: TreeOmissions): TreeOmissions {
+  const dropsSkipped = incomplete && paths.length > 0 && ![...patterns, ...paths].every(withinLimit());
   const fits = withinLimit();
+  const marks = dropsSkipped ? [anyPath].filter(fits) : [];
   return {
     patterns: patterns.filter(fits),
-    paths: paths.filter(fits),
+    paths: [...paths.filter(fits), ...marks],
     incomplete,
     changedPaths: changedPaths?.filter(withinLimit()),
   };
@@ -55,8 +60,8 @@ function withinLimit(): (text: string) => boolean {
   };
 }
 
-export function omissionsFit(omissions: TreeOmissions): boolean {
-  return countOf(truncateOmissions(omissions)) === countOf(omissions);
+export function omissionsFit({ patterns, paths, changedPaths = [] }: TreeOmissions): boolean {
+  return [...patterns, ...paths].every(withinLimit()) && changedPaths.every(withinLimit());
 }
 
 /** Combines two syncs of the same tree. Returns only the later one if both do not fit. */
@@ -69,7 +74,7 @@ export function mergeOmissions(earlier: TreeOmissions | undefined, later: TreeOm
   return omissionsFit(merged) ? merged : later;
 }
 
-/** Whether `stored` has every pattern and path of `wanted`, and agrees on `incomplete`. */
+/** Whether `stored` has every pattern and path of `wanted`, and agrees on `incomplete`. A server before 0.11.0 records no changed paths. */
 export function coversOmissions(stored: TreeOmissions | undefined, wanted: TreeOmissions): boolean {
   const covers = (key: 'patterns' | 'paths') => {
     const present = new Set(stored?.[key]);
@@ -78,14 +83,16 @@ export function coversOmissions(stored: TreeOmissions | undefined, wanted: TreeO
   return (stored?.incomplete ?? false) === wanted.incomplete && covers('patterns') && covers('paths');
 }
 
-/**
- * Whether a path that the tree lacks may have existed, so that a reader must not take it for absent. A record without room for
- * another path may have dropped some, and then this holds for every path.
- */
+/** Whether a path that the tree lacks may have existed, so that a reader must not take it for absent. */
 export function mayBeSkipped(omissions: TreeOmissions | undefined, path: string): boolean {
   if (!omissions?.incomplete) return false;
-  if (omissions.paths.some((skipped) => `${path}/`.startsWith(`${skipped}/`))) return true;
-  return !omissionsFit({ ...omissions, paths: [...omissions.paths, 'x'.repeat(protocolLimits.treePathBytesMax)] });
+  return omissions.paths.some((skipped) => `${path}/`.startsWith(`${skipped}/`)) || mayBeTruncated(omissions);
+}
+
+/** A client before 0.11.0 leaves no mark. Its record has probably dropped paths if the longest would not fit again. */
+function mayBeTruncated({ patterns, paths }: TreeOmissions): boolean {
+  const longest = paths.reduce((found, path) => (path.length > found.length ? path : found), '');
+  return paths.includes(anyPath) || ![...patterns, ...paths, longest].every(withinLimit());
 }
 
 function countOf({ patterns, paths, changedPaths = [] }: TreeOmissions): number {

@@ -1,6 +1,6 @@
 // The properties of a tree, and of one of its files.
 
-import { exclusionsOf } from '../../base/names/tree-omissions.js';
+import { anyPath, exclusionsOf } from '../../base/names/tree-omissions.js';
 import { formatHash } from '../../client/browser.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
@@ -22,7 +22,9 @@ export function TreeFacts({ named }: { readonly named: NamedTree }) {
       <Fact name={texts.trees.entries}>{format.number(named.itemCount)}</Fact>
       <Fact name={texts.trees.from}>{named.host}</Fact>
       <Fact name={texts.trees.excluded}>{abridge(excluded)}</Fact>
-      <Fact name={texts.trees.incomplete}>{omissions.incomplete ? abridge(omissions.paths) : undefined}</Fact>
+      <Fact name={texts.trees.incomplete}>
+        {omissions.incomplete ? abridge(omissions.paths.map((path) => (path === anyPath ? '…' : path))) : undefined}
+      </Fact>
       <Fact name={texts.trees.changedWhileRead}>{abridge(omissions.changedPaths ?? [])}</Fact>
       <Fact name={texts.digest}>
         <DigestText digest={formatHash(named.tree)} />

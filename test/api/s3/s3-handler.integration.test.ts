@@ -6,6 +6,7 @@ import aws4 from 'aws4';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { s3KeysOf } from '../../../src/api/auth/s3-keys.js';
 import { CairnError } from '../../../src/base/errors.js';
+import { truncateOmissions } from '../../../src/base/names/tree-omissions.js';
 import { connect } from '../../../src/client/connect.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { serverConfig, statelessNodeId } from '../../../src/server/config/config.js';
@@ -165,8 +166,9 @@ describe.each([0, 2])('with %i workers', (workers) => {
   it('gives no 404 for a path that a sync has skipped, nor do /trees and links', async () => {
     const { client, token } = teams.root;
     const tree = await uploadTree(client, { 'c/0': 'chunk', 'c/kept': 'older', link: { link: 'c' } });
-    const many = Array.from({ length: 15 }, (_, at) => `${at}`.padEnd(1000, 'x'));
+    const many = Array.from({ length: 16 }, (_, at) => `${at}`.padEnd(1000, 'x'));
     const paths = ['c/1', 'c/kept', 'locked'];
+    const overflowing = { patterns: [], paths: [...many.slice(2), 'y'.repeat(4000)] };
     const cases = [
       {
         paths,
@@ -174,7 +176,13 @@ describe.each([0, 2])('with %i workers', (workers) => {
         want: { 410: ['c/1', 'link/1', 'locked/a/b'], 404: ['c/10', 'c/7'], 200: ['c/kept'] },
       },
       { paths, incomplete: false, want: { 404: ['c/1'] } },
-      // The record may have dropped further paths.
+      { paths: many.slice(1), incomplete: true, want: { 404: ['c/7'] } },
+      // The record says that it has dropped further paths, or is so full that an older client may have.
+      {
+        paths: truncateOmissions({ ...overflowing, incomplete: true }).paths,
+        incomplete: true,
+        want: { 410: ['c/7'] },
+      },
       { paths: many, incomplete: true, want: { 410: ['c/7'], 200: ['c/0'] } },
     ];
     for (const [at, { want, ...omitted }] of cases.entries()) {

@@ -375,6 +375,7 @@ export type TreeOmissions = Message<"cairn.v1.TreeOmissions"> & {
 
   /**
    * Further paths that were left out, with everything below them. U+FFFD replaces bytes that are not UTF-8.
+   * In an incomplete version, an empty path stands for those that did not fit.
    *
    * @generated from field: repeated string paths = 2;
    */
@@ -435,7 +436,7 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
 
   /**
    * If the latest version already has this tree and is not write-once, it gains these patterns and paths, and takes
-   * these values of `incomplete` and `changed_paths`.
+   * this value of `incomplete`, together with `changed_paths`.
    *
    * @generated from field: cairn.v1.TreeOmissions omissions = 5;
    */

@@ -42,14 +42,16 @@ def test_zarr_does_not_read_a_skipped_chunk_as_zeros(fs, server, options, tmp_pa
     zarr.create_array(tmp_path, shape=3, chunks=(1,), dtype="i8")[:] = [101, 0, 0]
     (tmp_path / "link").symlink_to("c")
     root = b64encode(fs.client.sync(tmp_path).hash).decode()
-    for name, paths in [("skipped", ["c/2"]), ("truncated", ["x" * 1000] * 15)]:
+    for name, paths in [("skipped", ["c/2"]), ("full", ["x" * 1000] * 16), ("truncated", ["x", ""])]:
         omissions = {"paths": paths, "incomplete": True}
         server.call("TreeService/SetNamedTree", {"name": name, "tree": root, "omissions": omissions})
     array = zarr.open_array("cairn://trees/skipped", mode="r", storage_options=options)
     assert list(array[:2]) == [101, 0]
-    for read in (lambda: array[2], lambda: fs.cat("trees/skipped/link/2"), lambda: fs.cat("trees/truncated/c/1")):
+    with pytest.raises(OSError, match="incomplete"):
+        array[2]
+    for path in ("skipped/link/2", "full/c/1", "truncated/c/1"):
         with pytest.raises(OSError, match="incomplete"):
-            read()
+            fs.cat(f"trees/{path}")
     assert not fs.exists("trees/skipped/c/2")
 
 

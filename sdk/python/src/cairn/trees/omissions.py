@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from ..formats.protobuf import Message, field
-from ..limits import TREE_OMISSION_OVERHEAD_BYTES, TREE_OMISSIONS_BYTES_MAX, TREE_PATH_BYTES_MAX
+from ..limits import TREE_OMISSION_OVERHEAD_BYTES, TREE_OMISSIONS_BYTES_MAX
 from .patterns import Patterns
 
 
@@ -52,13 +52,14 @@ def matcher_of(omissions: Omissions) -> Callable[[str, bool], bool]:
 
 
 def may_be_skipped(omissions: Omissions, path: str) -> bool:
-    """Whether a path that the tree lacks may have existed. A record without room for another may have dropped some."""
+    """Whether a path that the tree lacks may have existed. An empty path stands for those that did not fit."""
     if not omissions.incomplete:
         return False
-    if matcher_of(Omissions(paths=omissions.paths))(path, False):
+    if "" in omissions.paths or matcher_of(Omissions(paths=omissions.paths))(path, False):
         return True
-    size = sum(len(text.encode()) + TREE_OMISSION_OVERHEAD_BYTES for text in omissions.patterns + omissions.paths)
-    return size + TREE_PATH_BYTES_MAX + TREE_OMISSION_OVERHEAD_BYTES > TREE_OMISSIONS_BYTES_MAX
+    # A client before 0.11.0 leaves no such mark. It has probably dropped paths if the longest would not fit again.
+    texts = (*omissions.patterns, *omissions.paths, max(omissions.paths, key=len, default=""))
+    return sum(len(text.encode()) + TREE_OMISSION_OVERHEAD_BYTES for text in texts) > TREE_OMISSIONS_BYTES_MAX
 
 
 def _replace_invalid(path: str) -> str:
