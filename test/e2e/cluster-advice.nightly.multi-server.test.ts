@@ -1,8 +1,10 @@
 // Chaos test of the cluster's advice. Links break in one direction or on one port, and nodes freeze. `status` must say that all
 // is well only after the fault, and every node must then accept writes. If `ok-to-stop` agrees, the test stops that node, and writes must continue.
+// At the end it shrinks the cluster with `cluster replicas` and `cluster leave`. What these accept must lose no file, and stop no write.
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'vitest';
+import { decodePlacement, placementKey } from '../../src/store/replicated/placement/placement.js';
 import { RaftProcesses } from '../support/cluster/raft-processes.js';
 import {
   type Host,
@@ -136,6 +138,63 @@ class Trial {
     await expect.poll(async () => (await runCairn(['status'], { server })).stdout, patiently).toContain('all is well');
     await this.expectWrites(group.names, 'while all is well');
   }
+
+  async expectFiles(names: readonly string[], why: string): Promise<void> {
+    for (const file of this.stored) {
+      const response = await fetch(`${this.group.urlOf(this.random.pick(names))}/files/${file}`);
+      expect(await response.text(), why).toBe(file);
+    }
+  }
+
+  /** Lowers the replication factor while a node is stopped, and then restores both. */
+  async lowerReplicas(factor: number): Promise<void> {
+    const { group, random } = this;
+    const stopped = random.pick(group.names);
+    const running = group.names.filter((name) => name !== stopped);
+    const server = group.urlOf(random.pick(running))!;
+    log(`${stopped} stops, and the replication factor becomes ${factor}`);
+    await group.kill(stopped, 'SIGTERM');
+    const offline = async () => (await fetch(`${server}/api/v1/nodes?status=offline`)).text();
+    await expect.poll(offline, patiently).toContain(stopped);
+    await this.setReplicas(factor, server);
+    await this.expectWrites(running, `with ${factor} replicas`);
+    await this.expectFiles(running, `a file with ${factor} replicas`);
+    await group.start(stopped);
+    await this.setReplicas(3, server);
+    await group.settled();
+  }
+
+  /** Waits until no partition has more replicas. */
+  async setReplicas(factor: number, server: string): Promise<void> {
+    expect((await runCairn(['cluster', 'replicas', `${factor}`], { server })).code).toBe(0);
+    const replicasMax = async () => {
+      const { stdout } = await runCairn(['meta', 'get', placementKey], { server });
+      return Math.max(...decodePlacement(Buffer.from(stdout)).partitions.map(({ replicas }) => replicas.length));
+    };
+    await expect.poll(replicasMax, patiently).toBeLessThanOrEqual(factor);
+  }
+
+  /** With two replicas and no drain, removes two nodes at once, each through another node, and stops those that have left. */
+  async leaveTwo(): Promise<void> {
+    const { group, random } = this;
+    const first = random.pick(group.names);
+    const pair = [first, random.pick(group.names.filter((name) => name !== first))];
+    const staying = group.names.filter((name) => !pair.includes(name));
+    const server = group.urlOf(staying[0]!)!;
+    await this.setReplicas(2, server);
+    await expect.poll(async () => (await runCairn(['status'], { server })).stdout, patiently).toContain('all is well');
+    const leave = (name: string, at: number) =>
+      runCairn(['cluster', 'leave', name], { server: group.urlOf(staying[at % staying.length]!)! });
+    const results = await Promise.all(pair.map(leave));
+    log(results.map(({ code, stderr }, at) => `the removal of ${pair[at]} exits with ${code} ${stderr}`).join('\n'));
+    // A removal may take effect although its command fails, if the member was the leader.
+    const { stdout } = await runCairn(['cluster', 'members'], { server });
+    const members = group.names.filter((name) => stdout.includes(name));
+    expect(members.length, 'the remaining members').toBeLessThan(group.names.length);
+    for (const name of pair) if (!members.includes(name)) await group.kill(name, 'SIGTERM');
+    await this.expectWrites(members, 'after the removals');
+    await this.expectFiles(members, 'a file after the removals');
+  }
 }
 
 async function run(directory: string, { seed, seconds }: Chaos): Promise<void> {
@@ -147,9 +206,9 @@ async function run(directory: string, { seed, seconds }: Chaos): Promise<void> {
     await trial.turn(trial.cut(pair, undefined, true), await group.leader());
     const until = Date.now() + 1000 * seconds;
     for (let turn = 0; turn < 2 || Date.now() < until; turn++) await trial.turn(trial.randomFault());
-    for (const file of trial.stored) {
-      expect(await (await fetch(`${trial.random.pick(group.urls)}/files/${file}`)).text()).toBe(file);
-    }
+    await trial.expectFiles(group.names, 'a file after the faults');
+    for (const factor of [2, 1]) await trial.lowerReplicas(factor);
+    await trial.leaveTwo();
   } catch (error) {
     log(group.names.map((name) => `${name}:\n${group.log(name)}`).join('\n'));
     throw error;
@@ -158,7 +217,7 @@ async function run(directory: string, { seed, seconds }: Chaos): Promise<void> {
   }
 }
 
-const title = 'gives advice that is safe to follow while links are broken or a node is frozen';
+const title = 'gives advice that is safe to follow while links are broken or a node is frozen, and shrinks safely';
 const defaultSeconds = 20;
 
 if (isInOwnNetwork) {

@@ -97,7 +97,7 @@ export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[]
     kv && rpcService(MetaService, metaService({ ...deps, kv }), asText),
     cluster && rpcService(ClusterService, clusterService({ ...deps, ...cluster }), asText),
     events && rpcService(EventService, eventService({ ...deps, ...events }), asText),
-    members && rpcService(MemberService, memberService(members, cluster?.health), asText),
+    members && rpcService(MemberService, memberService(members, cluster?.health, deps.clock), asText),
     retention && rpcService(RetentionService, retentionService({ ...deps, ...retention }), asText),
     deps.copies && rpcService(CopyService, copyService({ ...deps, ...deps.copies })),
     scrub && rpcService(ScrubService, scrubService({ ...deps, ...scrub }), asText),

@@ -144,7 +144,7 @@ export function addClusterCommand(program: Command): void {
     );
   add('replicas', {
     summary: 'set the replication factor',
-    details: ['Lowering it deletes the surplus replicas.'],
+    details: ['Lowering it deletes the surplus replicas, first those of offline and stale nodes.'],
     examples: ['cairn cluster replicas 3'],
   })
     .argument('<count>', 'replicas per blob; a cluster with fewer nodes keeps one per node')
@@ -167,7 +167,7 @@ export function addClusterCommand(program: Command): void {
   add('leave', {
     summary: 'permanently remove a member from the Raft group',
     details: [
-      'Prints the remaining members. The node can return only with an empty directory. Fails if the remaining voters would have no running majority, or if the node runs and has the only replica of a blob.',
+      'Prints the remaining members. The node can return only with an empty directory. Fails if the remaining voters would have no running majority, or if the node runs and has the only available replica of a blob.',
     ],
     examples: ['cairn cluster leave node-3'],
   })

@@ -20,7 +20,10 @@ export async function changeMembersAsLeader(
   changes: readonly MemberRequest[],
 ): Promise<void> {
   const { commit, peers } = leader.status();
-  for (const { kind, member, versionMax = newestVersion } of changes) {
+  for (const { kind, member, versionMax = newestVersion, expectedIds = [] } of changes) {
+    // The core refuses a change while another is in its log, so the applied members are the ones that this one changes.
+    if (expectedIds.length > 0 && expectedIds.join() !== group.members.map(({ id }) => id).join())
+      throw new CairnError('conflict', 'another membership change is in progress');
     if (kind === 'update' && !group.members.some(({ id }) => id === member.id)) {
       throw new CairnError('not_found', `${member.name} was removed from the group`);
     }

@@ -11,8 +11,11 @@ export interface MemberInfo extends Member {
 
 export interface Members {
   list(): Promise<readonly MemberInfo[]>;
-  /** Removes a member permanently, and resolves with the remaining ones. Throws `not_found` for an unknown name. */
-  remove(name: string): Promise<readonly MemberInfo[]>;
+  /**
+   * Removes a member permanently, and resolves with the remaining ones. Throws `not_found` for an unknown name, and `conflict`
+   * if the members are no longer the `expected` ones, which `list` has returned.
+   */
+  remove(name: string, expected?: readonly Member[]): Promise<readonly MemberInfo[]>;
   /** Throws `failed_precondition` if this node is not the leader, or the named member is not a voter. */
   transferLeadership(name: string): Promise<void>;
   /**
@@ -31,7 +34,7 @@ export function membersOf(node: RaftNode): Members {
   };
   return {
     list: async () => listed(node.group),
-    async remove(name) {
+    async remove(name, expected) {
       // Release 0.2.0 allowed duplicate member names. The duplicate that lags most is the one without a live node.
       const duplicates = node.group?.members.filter((each) => each.name === name && each.id !== node.self.id) ?? [];
       const progress = duplicates.length > 1 ? await node.requests.progress() : [];
@@ -40,7 +43,9 @@ export function membersOf(node: RaftNode): Members {
       const voters = node.group?.configuration.voters ?? [];
       if (voters.length === 1 && voters[0] === member.id)
         throw new CairnError('invalid_argument', `${name} is the only voter, so it cannot leave the group`);
-      return listed(await node.requests.changeMembers([{ kind: 'remove', member }]));
+      return listed(
+        await node.requests.changeMembers([{ kind: 'remove', member, expectedIds: expected?.map(({ id }) => id) }]),
+      );
     },
     async transferLeadership(name) {
       if (node.requests.transferLeadership(find(name).id)) return;

@@ -197,10 +197,11 @@ const changeNumbers = {
 export function changeRequest(groupId: string, changes: readonly MemberRequest[]) {
   return {
     groupId,
-    changes: changes.map(({ kind, member, versionMax = 0 }) => ({
+    changes: changes.map(({ kind, member, versionMax = 0, expectedIds = [] }) => ({
       kind: changeNumbers[kind],
       member: memberMessage(member),
       versionMax,
+      expectedMemberIds: expectedIds.map(BigInt),
     })),
   };
 }
@@ -224,6 +225,7 @@ const codes: Partial<Record<Code, ErrorCode>> = {
   [Code.InvalidArgument]: 'invalid_argument',
   [Code.FailedPrecondition]: 'failed_precondition',
   [Code.NotFound]: 'not_found',
+  [Code.Aborted]: 'conflict',
   [Code.DeadlineExceeded]: 'timeout',
 };
 

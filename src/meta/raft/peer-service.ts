@@ -30,6 +30,8 @@ export interface MemberRequest {
   readonly member: Member;
   /** The newest entry version that the member understands. */
   readonly versionMax?: number | undefined;
+  /** If not empty, the change fails with `conflict` unless exactly these nodes are the members. */
+  readonly expectedIds?: readonly NodeId[] | undefined;
 }
 
 /** What the service needs from its node. */
@@ -246,12 +248,17 @@ export function peerService(host: PeerHost): PeerHandlers {
 }
 
 function changesOf({ changes }: ChangeMembersRequest): MemberRequest[] {
-  return changes.map(({ kind, member, versionMax }) => {
+  return changes.map(({ kind, member, versionMax, expectedMemberIds }) => {
     if (member === undefined) throw refused('invalid_argument', 'a change must name a member');
     const name = changeKinds.get(kind);
     if (name === undefined) throw refused('invalid_argument', `unknown change kind ${kind}`);
     // A node that sends no version runs the first release.
-    return { kind: name, member: memberOf(member), versionMax: Math.max(versionMax, firstVersion) };
+    return {
+      kind: name,
+      member: memberOf(member),
+      versionMax: Math.max(versionMax, firstVersion),
+      expectedIds: expectedMemberIds.map(safeNumber),
+    };
   });
 }
 
@@ -268,6 +275,7 @@ const connectCodes = {
   permission_denied: Code.PermissionDenied,
   unavailable: Code.Unavailable,
   not_found: Code.NotFound,
+  conflict: Code.Aborted,
 } as const;
 
 function refused(code: keyof typeof connectCodes, message: string): ConnectError {

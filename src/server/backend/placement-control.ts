@@ -23,8 +23,10 @@ export interface PlacementControlDeps extends Pick<MainRuntime, 'clock' | 'tasks
   readonly config: Pick<ServerConfig, 'raft'>;
   readonly kv: KvStore;
   readonly nodeView: NodeView;
-  readonly members: Pick<Members, 'requireReplicas'> | undefined;
+  readonly members: Pick<Members, 'list' | 'requireReplicas'> | undefined;
 }
+
+export type Coordinating = Pick<ClusterMember, 'term' | 'compare' | 'reports'>;
 
 export function placementControl(deps: PlacementControlDeps, map: FollowedMap, rebalancing: ReplicaRebalancing) {
   const { config, tasks, clock, kv } = deps;
@@ -37,25 +39,34 @@ export function placementControl(deps: PlacementControlDeps, map: FollowedMap, r
     clock.monotonic() - openedAt < bootstrapMillisecondsMax;
 
   let controller: PlacementController | undefined;
-  const stateFor = (term: number | undefined): PlacementState | undefined => {
-    const target = placementTargetOf(deps, map);
-    if (term === undefined || target === undefined || !map.isCurrent || awaitsInitialMembers()) return undefined;
+  const stateFor = async (member: Coordinating): Promise<PlacementState | undefined> => {
+    const { term } = member;
+    if (term === undefined) return undefined;
+    const [reports, members] = await Promise.all([member.reports(term), deps.members?.list()]);
+    const registered = placementTargetOf(deps, map);
+    if (registered === undefined || !map.isCurrent || awaitsInitialMembers()) return undefined;
+    const suspects = new Set(reports.filter(({ isSuspect }) => isSuspect).map(({ nodeId }) => nodeId));
+    const names = members && new Set(members.map(({ name }) => name));
+    // A node that has left the Raft group cannot return with its directory, although it may still be registered.
+    const candidates = registered.nodes
+      .filter(({ nodeId }) => names?.has(nodeId) !== false)
+      .map((node) => (suspects.has(node.nodeId) ? { ...node, isSilent: true } : node));
     const holders = nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return {
       row: rows.get(placementKey),
       placement: map.placement,
       reports: map.reports,
-      target,
+      target: { ...registered, nodes: candidates },
       holders: holders.map(({ nodeId }) => nodeId),
     };
   };
 
   return {
-    start(member: Pick<ClusterMember, 'term' | 'compare'>): void {
+    start(member: Coordinating): void {
       controller = new PlacementController({
         kv,
         tasks,
-        state: () => stateFor(member.term),
+        state: () => stateFor(member),
         compare: () => member.compare(),
         beginsPlacing: async () => deps.members?.requireReplicas(),
       });

@@ -38,7 +38,7 @@ import { type ClusterKeyRecords, clusterKeyRecordsOf } from './cluster-key-recor
 import { clusterStore } from './cluster-store.js';
 import { holdSharer } from './hold-sharer.js';
 import { peerAgents } from './peer-agents.js';
-import { placementControl } from './placement-control.js';
+import { type Coordinating, placementControl } from './placement-control.js';
 import { preexistingBlobs } from './preexisting-blobs.js';
 import { type ReplicaMoves, replicaMoves } from './replica-moves.js';
 import type { ThisNode } from './this-node.js';
@@ -103,7 +103,7 @@ export interface Replication
   /** The capabilities that this node registers when it joins. */
   readonly capabilities: readonly string[];
   /** Call this after the node has joined. Resolves when the cluster has a placement, or after a timeout. */
-  start(member: Pick<ClusterMember, 'term' | 'compare' | 'known' | 'whenJoined'>): Promise<void>;
+  start(member: Coordinating & Pick<ClusterMember, 'known' | 'whenJoined'>): Promise<void>;
   /** Call this before the node leaves the cluster. */
   close(): Promise<void>;
 }

@@ -292,6 +292,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const members = await this.deps.members?.list().catch(() => undefined);
     const voters = members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
     const responds = (name: string) => hasResponded(responses, name);
+    const hasLeft = (nodeId: string) => members?.every(({ name }) => name !== nodeId) === true;
     // The others try the nodes that are online, which a stale list does not tell.
     const tried = nodes.list().filter((node) => rows.isCurrent && node.isOnline && this.#isCheapToAsk(node));
     const hasAlwaysBeenAlone = nodes.list().length <= 1 && (rows.get(placementKey)?.version ?? 0) <= 1;
@@ -304,8 +305,10 @@ export class ClusterHealth implements ClusterHealthSource {
       isOnBucket,
       brokenLinks: brokenLinks(links, new Set(tried.map(({ nodeId }) => nodeId)), responds),
       responds,
+      hasLeft,
       votes: (name) => responds(name) && !responses.get(name)!.some(preventsVoting),
       acceptsWrites: (name) =>
+        !hasLeft(name) &&
         nodes.find(name)?.state !== 'maintenance' &&
         responses.get(name)?.some(({ refusesWrites, code }) => refusesWrites || code === 'draining') === false,
     };

@@ -26,6 +26,8 @@ export interface ClusterView {
   readonly coordinatorId?: string | undefined;
   readonly brokenLinks: readonly LinkBetween[];
   responds(nodeId: string): boolean;
+  /** Whether the node is no longer a member of the Raft group. */
+  hasLeft?(nodeId: string): boolean;
   /** What would fail without the node. */
   stopObstacles?(nodeId: string): readonly string[];
   /** Whether a node that is offline has responded nevertheless. */
@@ -128,6 +130,7 @@ export function replicaConditions({
   brokenLinks,
   responds,
   acceptsWrites,
+  hasLeft,
 }: ClusterView): Condition[] {
   if (map === undefined) return [];
   const { partitions } = map.placement;
@@ -175,7 +178,9 @@ export function replicaConditions({
   }
   const fewest = Math.min(...new Set(partitions.map(({ replicas }) => replicas.filter(isKnown).length)));
   if (fewest < replicationFactor) {
-    const candidates = nodes.filter(({ roles, state }) => roles.includes('datanode') && state !== 'draining').length;
+    const candidates = nodes.filter(
+      ({ nodeId, roles, state }) => roles.includes('datanode') && state !== 'draining' && !hasLeft?.(nodeId),
+    ).length;
     const whenEnough =
       candidates - full.length < replicationFactor ? makeSpace : 'wait: the other nodes create the missing replicas';
     const advice =

@@ -5,7 +5,8 @@
 import { count } from '../../base/text/quantities.js';
 import { shellWord } from '../../base/text/shell-word.js';
 import { sharedAddresses } from '../../cluster/shared-addresses.js';
-import { majority } from '../../store/replicated/placement/placement.js';
+import { lostPartitions } from '../../store/replicated/placement/lost-partitions.js';
+import { majority, type Partition } from '../../store/replicated/placement/placement.js';
 import { type ClusterView, partitionsOf } from './replica-conditions.js';
 
 export interface StopView extends ClusterView {
@@ -17,11 +18,12 @@ export interface StopView extends ClusterView {
   votes(nodeId: string): boolean;
 }
 
+const names = (nodeIds: Iterable<string>) => [...new Set(nodeIds)].sort().join(', ');
+
 /** Describes what would fail without the node. Empty if it is safe to stop. */
 export function stopObstacles(view: StopView, nodeId: string): string[] {
   const { nodes, map, voters, isOnBucket, acceptsWrites, votes } = view;
   const isOther = (name: string) => name !== nodeId;
-  const names = (nodeIds: Iterable<string>) => [...new Set(nodeIds)].sort().join(', ');
   if (nodes.length === 1) return [`${nodeId} is the only server`];
   const obstacles: string[] = [];
 
@@ -72,9 +74,10 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
 
 /**
  * Describes why a member must not be removed from the Raft group: the group would stop, or blobs would be lost. The blobs of a
- * member that has failed may be lost already, so they do not count.
+ * member that has failed may be lost already, so they do not count. Nor do the replicas on nodes that have left or are silent.
  */
-export function removalObstacle({ map, voters = [], responds, votes }: StopView, nodeId: string): string | undefined {
+export function removalObstacle(view: StopView, nodeId: string): string | undefined {
+  const { nodes, map, voters = [], replicationFactor, responds, votes } = view;
   // The group itself refuses to remove its last voter.
   if (voters.length === 1 && voters[0] === nodeId) return undefined;
   const remaining = voters.includes(nodeId) ? voters.toSpliced(voters.indexOf(nodeId), 1) : voters;
@@ -82,12 +85,27 @@ export function removalObstacle({ map, voters = [], responds, votes }: StopView,
   if (remaining !== voters && 2 * unavailable.length >= remaining.length)
     return `the remaining voters would have no majority: first start or replace ${unavailable.join(', ')}`;
   // A duplicate of its name stays a member.
-  if (map === undefined || !responds(nodeId) || remaining.includes(nodeId)) return undefined;
+  if (map === undefined || !responds(nodeId) || view.hasLeft?.(nodeId) || remaining.includes(nodeId)) return undefined;
   if (map.withPreexistingBlobs.includes(nodeId))
     return 'it may have blobs that no other node has yet: wait until `cairn status` is well';
-  const hasOnlyReplicas = map.placement.partitions.some(
-    ({ replicas, leaving }) => replicas.length === 1 && [...replicas, ...leaving].includes(nodeId),
+  const members = new Set(nodes.map((node) => node.nodeId).filter((name) => name !== nodeId && !view.hasLeft?.(name)));
+  const lost = new Set(lostPartitions({ map }, (name) => members.has(name) && responds(name)));
+  // With a factor of 1, the coordinator may be about to drop the other replicas.
+  const isSingle = ({ replicas }: Partition) => replicas.length === 1 || replicationFactor === 1;
+  const atRisk = map.placement.partitions.filter(
+    (partition, index) =>
+      [...partition.replicas, ...partition.leaving].includes(nodeId) && (isSingle(partition) || lost.has(index)),
   );
-  if (!hasOnlyReplicas) return undefined;
-  return `it has the only replica of some blobs: first run \`cairn cluster drain ${shellWord(nodeId)} on --wait\``;
+  if (atRisk.length === 0) return undefined;
+  const othersIn = ({ replicas }: Partition) => replicas.filter((name) => members.has(name));
+  if (atRisk.some((partition) => isSingle(partition) || othersIn(partition).length === 0)) {
+    // A drain would wait for the nodes that have left.
+    const steps = nodes
+      .filter((node) => view.hasLeft?.(node.nodeId))
+      .map((node) => `stop ${node.nodeId}, run \`cairn cluster replace ${shellWord(node.nodeId)}\`, and then `);
+    return `it has the only replica of some blobs: first ${steps.join('')}run \`cairn cluster drain ${shellWord(nodeId)} on --wait\``;
+  }
+  const silent = atRisk.flatMap(othersIn).filter((name) => !responds(name));
+  const remedy = silent.length > 0 ? `first start ${names(silent)}` : 'wait until the other replicas have caught up';
+  return `it has the only current replica of some blobs that is available: ${remedy}`;
 }

@@ -18,6 +18,8 @@ interface Situation {
   readonly stale?: string;
   readonly silent?: string;
   readonly full?: string;
+  /** The nodes that have left the Raft group. */
+  readonly left?: string;
   /** The nodes that have a load balancer's address. */
   readonly balanced?: string;
   /** Each names the two ends of a broken link. */
@@ -56,7 +58,8 @@ function viewOf(situation: Situation): StopView {
     responds,
     acceptsWrites: (name) => responds(name) && !full.includes(name) && states[name] !== 'maintenance',
     votes: responds,
-    voters: [...nodes],
+    hasLeft: (name) => situation.left?.includes(name) === true,
+    voters: [...nodes].filter((name) => !situation.left?.includes(name)),
     isOnBucket: false,
     ...situation.view,
   };
@@ -94,6 +97,10 @@ describe('conditions', () => {
     const view = viewOf(situation);
     const found = [...nodeConditions(view), ...replicaConditions(view)];
     expect(found.map(({ code, node }) => (node === undefined ? code : `${code} ${node}`))).toEqual(want);
+  });
+
+  it('expects no replicas from a node that has left', () => {
+    expect(replicaConditions(viewOf({ replicas: 'ab', left: 'c' }))[0]!.advice).toContain('cluster replicas 2');
   });
 
   it('reports voters without a node, and second voters of a name', () => {
@@ -169,6 +176,24 @@ it.each<Situation & { name: string; want?: RegExp }>([
   { name: 'a cluster that it has just begun', withPreexistingBlobs: ['a'], want: /no other node has yet/ },
   { name: 'a cluster to which it still hands off', replicas: 'b', leaving: 'a', want: /only replica/ },
   { name: 'a cluster that has no other replica', replicas: 'a', want: /only replica.*cluster drain a on/ },
+  { name: 'a cluster that is about to keep one replica', view: { replicationFactor: 1 }, want: /only replica/ },
+  {
+    name: 'a cluster whose other replica has left',
+    replicas: 'ac',
+    left: 'c',
+    want: /first stop c, run `cairn cluster replace c`, and then run `cairn cluster drain a on/,
+  },
+  {
+    name: 'a cluster whose other replica is down',
+    nodes: 'abcde',
+    replicas: 'ac',
+    silent: 'c',
+    want: /first start c$/,
+  },
+  { name: 'a cluster whose other replica is stale', replicas: 'ac', stale: 'c', want: /caught up$/ },
+  { name: 'a cluster whose stale replicas are a quorum', stale: 'bc' },
+  { name: 'a cluster with one current replica besides', left: 'c' },
+  { name: 'a group that it has left already', replicas: 'a', left: 'a' },
 ])('decides whether a member can be removed from $name', ({ want, ...situation }) => {
   expect(removalObstacle(viewOf(situation), 'a')).toEqual(want && expect.stringMatching(want));
 });

@@ -22,6 +22,7 @@ export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[
     weight: Math.max(1, node.capacityBytes),
     use: hasDataNodes && !isDataNode(node) ? 'excluded' : useOf(node, now),
     isFull: node.capabilities.includes(lacksSpace),
+    isSilent: !node.isOnline,
   }));
 }
 

@@ -33,7 +33,7 @@ export function drainProgress(
   const kept = left.filter((partition) => partition.replicas.includes(nodeId));
   const unavailable = staying.filter(({ use }) => use !== 'open').map((node) => node.nodeId);
   if (kept.length > 0 && staying.length < wanted) {
-    // With fewer replicas, a node that is away would stop the writes of its partitions.
+    // A lower factor would drop the replicas of a node that is away, and the drain would still wait for it.
     const first = unavailable.length > 0 ? `bring back ${unavailable.join(', ')} and only then ` : '';
     const lower =
       staying.length === 0 ? '' : `, or ${first}accept fewer with \`cairn cluster replicas ${staying.length}\``;

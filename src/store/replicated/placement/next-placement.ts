@@ -11,13 +11,21 @@ import { canSplit, splitPartitions } from './placement-size.js';
 import { type PlacementTarget, possibleReplicas } from './placement-target.js';
 import { settlePartition, urgencyToReplace } from './settle-partition.js';
 
-/** Returns the same object if there is nothing to do but wait for the nodes. */
-export function nextPlacement(placement: Placement, target: PlacementTarget): Placement {
+/**
+ * Returns the same object if there is nothing to do but wait for the nodes. `filled` has the partitions to which
+ * `withFilled` has added a replica since the last step.
+ */
+export function nextPlacement(placement: Placement, target: PlacementTarget, filled?: ReadonlySet<number>): Placement {
   const replicationFactor = possibleReplicas(target);
   if (replicationFactor === 0) return placement;
   const nodes = new Map(target.nodes.map((node) => [node.nodeId, node]));
   const partitions = placement.partitions.map((partition, index) =>
-    settlePartition(partition, { nodes, replicationFactor, isStale: (nodeId) => target.isStale(nodeId, index) }),
+    settlePartition(partition, {
+      nodes,
+      replicationFactor,
+      hasNewReplica: filled?.has(index) === true,
+      isStale: (nodeId) => target.isStale(nodeId, index),
+    }),
   );
   const draft = new PlacementDraft(partitions, replicationFactor, target);
   if (!addReplicas(draft, replicationFactor)) {

@@ -11,14 +11,16 @@ export function countMoves(placement: Placement, target: PlacementTarget): numbe
   let now = placement;
   for (;;) {
     let next = now;
+    const filled = new Set<number>();
     for (const [index, { joining, leaving }] of now.partitions.entries()) {
       for (const nodeId of joining) {
         next = withFilled(next, index, nodeId);
+        filled.add(index);
         moves++;
       }
       for (const nodeId of leaving) next = withLeft(next, index, nodeId);
     }
-    next = nextPlacement(next, target);
+    next = nextPlacement(next, target, filled);
     if (next === now) return moves;
     now = next;
   }

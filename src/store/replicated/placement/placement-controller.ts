@@ -33,7 +33,7 @@ export interface PlacementState {
 export interface PlacementControllerDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** Undefined if the input is incomplete, or this node is not the coordinator. */
-  state(): PlacementState | undefined;
+  state(): Promise<PlacementState | undefined> | PlacementState | undefined;
   /** A condition that holds while this node is the coordinator. */
   compare(): Compare;
   /** Awaited before the first placement is written. Fails while some nodes would ignore a placement. */
@@ -70,7 +70,7 @@ export class PlacementController {
   /** Returns whether the placement was changed. */
   async #step(): Promise<boolean> {
     const { kv, state, compare } = this.deps;
-    const now = state();
+    const now = await state();
     if (now === undefined) return false;
     const { row, target, holders } = now;
     if (row === undefined) await this.deps.beginsPlacing();
@@ -79,12 +79,15 @@ export class PlacementController {
       outcome !== 'filled' || !target.isStale(nodeId, partition);
     const reports = now.reports.filter(isDue).slice(0, moveReportsPerChangeCountMax);
     const reported = after(now, reports);
-    const wanted = row === undefined ? firstPlacement(target, holders) : nextPlacement(reported, target);
+    const filled = reports.filter(({ outcome }) => outcome === 'filled');
+    const wanted =
+      row === undefined
+        ? firstPlacement(target, holders)
+        : nextPlacement(reported, target, new Set(filled.map(({ partition }) => partition)));
     const { placement, joins, losses, whole: current } = withFewMoves(reported, wanted);
     if (placement === now.placement && reports.length === 0) return false;
     const key = textKey(placementKey);
     const deletion = (name: string): Operation => ({ kind: 'delete', range: { start: textKey(name) } });
-    const filled = reports.filter(({ outcome }) => outcome === 'filled');
     const left = reports.filter(({ outcome }) => outcome === 'left');
     const operations = new Map<string, Operation>();
     for (const report of reports) operations.set(movedKey(report), deletion(movedKey(report)));

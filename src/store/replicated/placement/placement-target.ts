@@ -18,6 +18,8 @@ export interface DataNode {
   readonly use: 'open' | 'kept' | 'draining' | 'excluded' | 'lost';
   /** A full node gives partitions away as its `use` says, but receives none. */
   readonly isFull?: boolean;
+  /** Offline, or suspected to be. This decides only which replicas a lower replication factor drops. */
+  readonly isSilent?: boolean;
 }
 
 /** Whether a backfill on the node can make progress. */

@@ -5,9 +5,11 @@ import type { Partition } from './placement.js';
 import { type DataNode, takesReplicas } from './placement-target.js';
 
 export interface PartitionTarget {
-  readonly nodes: ReadonlyMap<string, Pick<DataNode, 'use' | 'isFull'>>;
+  readonly nodes: ReadonlyMap<string, Pick<DataNode, 'use' | 'isFull' | 'isSilent'>>;
   /** At least 1. */
   readonly replicationFactor: number;
+  /** Whether a joining node has just become a replica, in place of the last one. */
+  readonly hasNewReplica: boolean;
   isStale(nodeId: string): boolean;
 }
 
@@ -17,14 +19,14 @@ export function settlePartition(partition: Partition, target: PartitionTarget): 
   const rank = (nodeId: string) => urgencyToReplace(nodes.get(nodeId));
   const ordered = [...partition.replicas].sort((a, b) => rank(a) - rank(b));
   const known = ordered.filter((nodeId) => nodes.has(nodeId)).length;
-  const replicas = ordered.slice(0, countThatStays(ordered, Math.max(1, Math.min(replicationFactor, known)), target));
+  const replicas = replicasThatStay(ordered, Math.max(1, Math.min(replicationFactor, known)), target);
   const joining = partition.joining.filter(
     (nodeId) => rank(nodeId) === 0 && !(nodes.get(nodeId)!.isFull && canWithdrawJoin(partition, target)),
   );
   const leaving = [
     ...partition.leaving,
     ...partition.joining.filter((nodeId) => !joining.includes(nodeId)),
-    ...ordered.slice(replicas.length),
+    ...ordered.filter((nodeId) => !replicas.includes(nodeId)),
   ].filter((nodeId) => nodes.has(nodeId));
   const settled = { replicas, joining, leaving };
   return isSame(settled, partition) ? partition : settled;
@@ -49,9 +51,33 @@ export function urgencyToReplace(node: Pick<DataNode, 'use'> | undefined): numbe
   return { open: 0, kept: 0, draining: 1, excluded: 1, lost: 2 }[node.use];
 }
 
+/** A move drops the replica that it was meant to replace. A lower factor drops those that are of least use now. */
+function replicasThatStay(replicas: readonly string[], wanted: number, target: PartitionTarget): readonly string[] {
+  if (replicas.length <= wanted) return replicas;
+  const isMove = target.hasNewReplica && replicas.length === wanted + 1;
+  const ordered = isMove ? replicas : replicas.toSorted((a, b) => urgencyToDrop(a, target) - urgencyToDrop(b, target));
+  const staying = ordered.slice(0, countThatStays(ordered, wanted, target));
+  return replicas.filter((nodeId) => staying.includes(nodeId));
+}
+
+/** 0 for a current replica that accepts writes, and is meant to stay. */
+function urgencyToDrop(nodeId: string, { nodes, isStale }: PartitionTarget): number {
+  const node = nodes.get(nodeId);
+  const reasons = [
+    isStale(nodeId),
+    node?.isFull,
+    urgencyToReplace(node) > 0,
+    node?.use === 'kept',
+    node?.isSilent,
+    node?.use === 'lost',
+    node === undefined,
+  ];
+  // Each reason outweighs all that precede it.
+  return reasons.reduce((sum, applies, at) => (applies ? sum + 2 ** at : sum), 0);
+}
+
 function countThatStays(replicas: readonly string[], wanted: number, { isStale }: PartitionTarget): number {
   const { length } = replicas;
-  if (length <= wanted) return length;
   if (!mustBeCurrent(length, wanted) || !replicas.slice(0, wanted).some(isStale)) return wanted;
   return mustBeCurrent(length, length - 1) ? length : length - 1;
 }

@@ -30,7 +30,9 @@ describe('dataNodes', () => {
     ['that is to be emptied', { state: 'draining' }, 'draining'],
     ['that is to be emptied, and has been away for long', { isOnline: false, state: 'draining', since: 0 }, 'lost'],
   ])('classifies a node %s', (_, differences, use) => {
-    expect(dataNodes([node(differences)], now)).toEqual([{ nodeId: 'n', zone: '', weight: 500, use, isFull: false }]);
+    expect(dataNodes([node(differences)], now)).toEqual([
+      { nodeId: 'n', zone: '', weight: 500, use, isFull: false, isSilent: differences.isOnline === false },
+    ]);
   });
 
   it('places blobs on masters only if there is no datanode', () => {

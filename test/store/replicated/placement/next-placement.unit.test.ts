@@ -18,6 +18,7 @@ class ModelCluster {
   /** By the first 16 bits of their hashes. */
   readonly #acknowledged = new Map<number, number[]>();
   readonly #blobs = new Map<string, Set<number>>();
+  readonly #filled = new Set<number>();
   #written = 0;
 
   constructor(nodes: readonly DataNode[], replicationFactor: number, holders: readonly string[] = []) {
@@ -53,7 +54,8 @@ class ModelCluster {
 
   step(): boolean {
     const before = this.placement;
-    this.placement = nextPlacement(before, this.target);
+    this.placement = nextPlacement(before, this.target, this.#filled);
+    this.#filled.clear();
     return this.placement !== before;
   }
 
@@ -97,6 +99,7 @@ class ModelCluster {
       for (const nodeId of joining) {
         if (!random.chance(probability) || !this.fill(nodeId, partition)) continue;
         this.placement = withFilled(this.placement, partition, nodeId);
+        this.#filled.add(partition);
         isDone = true;
       }
       for (const nodeId of leaving) {
@@ -260,6 +263,31 @@ describe('moves no more than needed', () => {
     // Twice its share.
     expect(cluster.loads().get('new')).toBe(70);
     expect(moved).toBeLessThan(90);
+  });
+});
+
+describe('a lower replication factor', () => {
+  const silent = { use: 'kept', isSilent: true } as const;
+
+  it.each<{ name: string; factor: number; a: Partial<DataNode>; b?: Partial<DataNode>; isStale?: true }>([
+    { name: 'offline', factor: 2, a: silent },
+    { name: 'offline', factor: 1, a: silent },
+    { name: 'suspect', factor: 2, a: { isSilent: true } },
+    { name: 'in maintenance', factor: 2, a: { use: 'kept' } },
+    { name: 'full', factor: 2, a: { isFull: true } },
+    { name: 'stale', factor: 2, a: {}, isStale: true },
+    { name: 'offline, not the draining one', factor: 2, a: silent, b: { use: 'draining' } },
+    { name: 'offline, not the one in maintenance', factor: 2, a: silent, b: { use: 'kept' } },
+  ])('of $factor drops the node that is $name', ({ factor, a, b = {}, isStale }) => {
+    const cluster = new ModelCluster(nodes(3), 3);
+    cluster.change('n-0', a);
+    cluster.change('n-1', b);
+    if (isStale)
+      for (const partition of cluster.placement.partitions.keys()) cluster.staleMarks.add(`n-0/${partition}`);
+    cluster.replicationFactor = factor;
+    cluster.step();
+    expect(cluster.loads().get('n-0')).toBe(0);
+    expect(cluster.placement.partitions.every(({ replicas }) => replicas.length === factor)).toBe(true);
   });
 });
 

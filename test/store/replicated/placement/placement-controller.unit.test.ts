@@ -160,3 +160,12 @@ it('keeps the replicas of draining nodes that no other node can take', async () 
     'c',
   ]);
 });
+
+it('ends a move by dropping the replica that it replaces, although another is offline', async () => {
+  const { partitions } = await afterChange({
+    placement: { bits: 0, partitions: [{ replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] }] },
+    reports: [{ nodeId: 'a', partition: 0, outcome: 'filled' }],
+    nodes: [...'abcd'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: nodeId === 'b' ? 'kept' : 'open' })),
+  });
+  expect(partitions).toEqual([{ replicas: ['a', 'b', 'c'], joining: [], leaving: ['d'] }]);
+});
