@@ -36,6 +36,8 @@ const unneededWaitMillisecondsMax = 5000;
 /** Names above this fraction of a cache are the cause of a refusal, even if uploads in flight fill the rest. */
 const blamedNamesFraction = 0.5;
 
+const largestOf = (writes: readonly WaitingWrite[]) => writes.reduce((most, { bytes }) => Math.max(most, bytes), 0);
+
 /** The size of the largest blob that a cache of this size accepts. */
 export function capacityOf(bytesMax: number): number {
   return Math.floor(marks.blob * bytesMax);
@@ -211,7 +213,8 @@ export class Evictor implements Quota {
     if (this.#started?.store.diskHeadroomBytes === undefined) return 0;
     const { scan, store } = this.#started;
     await scan.begin();
-    const keptBytes = this.#space.capacityBytes - this.#attainableBytes(await scan.survey());
+    const keptBytes =
+      this.#space.capacityBytes - this.#attainableBytes(await this.#surveyFor(scan, Number.POSITIVE_INFINITY));
     // An evicted blob stops counting as stored before its file is gone, which in `memory` durability takes a flush.
     // Another round may begin during that flush, so the stored bytes are read first.
     await this.#rounds.settled();
@@ -274,19 +277,19 @@ export class Evictor implements Quota {
     const obstacle = this.#reportedObstacleTo(bytes);
     const seconds = Math.min(refusalReportedSecondsMax, secondsUntilRetry(obstacle));
     this.#refused = { bytes, until: this.deps.leases.now + seconds };
-    if (obstacle.cause === 'names' && this.#isMostlyNamed)
+    if (obstacle.cause === 'names' && this.#isMostlyNamed())
       this.#blamedNames = { bytes: obstacle.bytes, until: this.#refused.until };
     this.counts.refusedWrites++;
     return refusalFor(obstacle, this.#started?.obstacle?.());
   }
 
-  get #isMostlyNamed(): boolean {
-    return (this.#survey?.referencedBytes ?? 0) > blamedNamesFraction * this.#space.capacityBytes;
+  #isMostlyNamed(survey = this.#survey): boolean {
+    return (survey?.referencedBytes ?? 0) > blamedNamesFraction * this.#space.capacityBytes;
   }
 
   #reportedObstacleTo(bytes: number): Obstacle {
     const obstacle = this.#obstacleTo(bytes);
-    return obstacle.cause === 'use' && this.#isMostlyNamed
+    return obstacle.cause === 'use' && this.#isMostlyNamed()
       ? { cause: 'names', bytes: this.#survey!.referencedBytes }
       : obstacle;
   }
@@ -343,7 +346,8 @@ export class Evictor implements Quota {
     await scan.begin();
     // The last measurement may have taken an upload that is stored by now for the file of another program.
     if (this.#space.isBoundByDisk) await this.#space.measureDisk();
-    if (reservations.hasLargeWrite) reservations.setAttainable(this.#attainableBytes(await scan.survey()));
+    if (reservations.hasLargeWrite)
+      reservations.setAttainable(this.#attainableBytes(await this.#surveyFor(scan, largestOf(served))));
     if (unneededFinder !== undefined && this.#excessOver(marks.high) > 0) await this.#awaitCheck(unneededFinder);
     const excessOver = (start: number, goal: number) => () => {
       this.#rounds.progress();
@@ -383,6 +387,15 @@ export class Evictor implements Quota {
     return Math.min(gcLimits.evictionPauseSeconds, this.deps.leases.seconds);
   }
 
+  /** Looks beyond the sample before that could refuse a write of this size, or blame the names. */
+  async #surveyFor(scan: EvictionScan, bytes: number): Promise<CacheSurvey> {
+    const survey = await scan.survey();
+    return survey.extend(() => {
+      this.#rounds.progress();
+      return this.#rounds.isClosed || (bytes <= this.#attainableBytes(survey) && !this.#isMostlyNamed(survey));
+    });
+  }
+
   /** The most that eviction could make space for. */
   #attainableBytes(survey: CacheSurvey): number {
     const { leases } = this.deps;
@@ -412,7 +425,7 @@ export class Evictor implements Quota {
   async #recordShortage(scan: EvictionScan, served: readonly WaitingWrite[], pauseSeconds: number): Promise<void> {
     const waiting = served.filter(({ isAdmitted }) => !isAdmitted);
     if (waiting.length === 0 && this.#fits(0)) return;
-    this.#survey = await scan.survey();
+    this.#survey = await this.#surveyFor(scan, largestOf(waiting));
     const bytes = [0, ...waiting.map((write) => write.bytes)].sort((a, b) => a - b).find((size) => !this.#fits(size));
     if (bytes === undefined) return;
     const obstacle = this.#obstacleTo(bytes);

@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { deferred } from '../../../src/base/async/deferred.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../src/base/digest.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
+import { formatBytes } from '../../../src/base/text/quantities.js';
 import type { EvictableStore } from '../../../src/store/eviction/eviction-scan.js';
 import { Evictor } from '../../../src/store/eviction/evictor.js';
 import { Leases, shareLeases } from '../../../src/store/eviction/leases.js';
@@ -31,6 +32,8 @@ class ModelCache implements EvictableStore {
   listedCount = 0;
   /** The size of the next blob. Each is stored in `blobBytes`. */
   size = blobBytes;
+  /** By hex hash: the blobs that are stored in more. */
+  readonly large = new Map<string, number>();
   dead = 0;
   diskHeadroomBytes = async () => Number.POSITIVE_INFINITY;
   compact = async () => this.reclaim(this.dead);
@@ -62,7 +65,7 @@ class ModelCache implements EvictableStore {
   }
 
   get liveBytes(): number {
-    return this.blobs.size * blobBytes;
+    return [...this.large.values()].reduce((sum, size) => sum + size - blobBytes, this.blobs.size * blobBytes);
   }
 
   deadBytes = () => this.dead;
@@ -80,8 +83,22 @@ class ModelCache implements EvictableStore {
   };
 
   async evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
-    this.dead += hashes.length * blobBytes;
+    for (const hex of hashes.map(hashHex)) {
+      this.dead += this.large.get(hex) ?? blobBytes;
+      this.large.delete(hex);
+    }
     return hashes.map((hash) => this.blobs.delete(hashHex(hash)));
+  }
+
+  async writeLarge(size: number, kind?: Set<string>): Promise<void> {
+    const hash = toHash(this.#random.bytes(32));
+    await this.evictor.takeAfterEviction(size);
+    this.blobs.set(hashHex(hash), toDigest(hash, size));
+    this.large.set(hashHex(hash), size);
+    kind?.add(hashHex(hash));
+    this.leases.grant([hash]);
+    this.evictor.settle(size);
+    await this.pass(1);
   }
 
   reclaim(bytes: number): void {
@@ -163,6 +180,19 @@ it('finds the only evictable blob in a store of many runs, and then names the ob
   await cache.evictor.takeAfterEviction(blobBytes);
   cache.evictor.settle(blobBytes);
   await expect(cache.evictor.takeAfterEviction(2 * blobBytes)).rejects.toThrow('names reference them');
+});
+
+it.each([
+  { name: 'small blobs', largeCount: 0 },
+  { name: 'small and large blobs', largeCount: 5 },
+])('makes space for large values that its sample misses among named $name', async ({ largeCount }) => {
+  lowerLimits(gcLimits, { evictionSampleBlobsCount: 20, gcBatchCountMax: 20 });
+  const cache = new ModelCache();
+  await cache.write(100, cache.named);
+  for (let count = 0; count < largeCount; count++) await cache.writeLarge(0.05 * bytesMax, cache.named);
+  for (let count = 0; count < 30; count++) await cache.writeLarge(0.3 * bytesMax);
+  const namedBytes = formatBytes(100 * blobBytes + largeCount * 0.05 * bytesMax);
+  await expect(cache.writeLarge(0.92 * bytesMax)).rejects.toThrow(namedBytes);
 });
 
 it('evicts collectable blobs that nothing references', async () => {
