@@ -182,7 +182,7 @@ export class KeyQuotas {
     });
   }
 
-  /** The largest key with this name that a pass keeps. Undefined without a quota. */
+  /** The largest key with this name that a trim keeps beside others. Undefined without a quota. */
   async limitOf(name: string): Promise<Pick<EntryLimit, 'bytesMax' | 'quotaNamespace'> | undefined> {
     const limits = quotasOf(this.deps.catalog.all, name).map(async ({ namespace, quotaBytes }) => ({
       quotaNamespace: namespace,
@@ -281,7 +281,12 @@ export class KeyQuotas {
       const bytesMax = Math.max(0, quotaBytes - namedBytes);
       const own = members.filter((key) => !deleted.has(key));
       const fill = (limit: number) =>
-        this.#fill(new Share(quotaBytes, isConfigured ? reservedFraction * quotaBytes : 0), own, limit, pause);
+        this.#fill(
+          new Share(quotaBytes, isConfigured ? reservedFraction * quotaBytes : 0),
+          own,
+          { limit, bytesMax },
+          pause,
+        );
       let { share, left } = await fill(bytesMax);
       if (left.length > 0) {
         ({ share, left } = await fill(quotaTrimFraction * bytesMax));
@@ -338,16 +343,22 @@ export class KeyQuotas {
     return keys;
   }
 
-  /** Adds keys in order until one does not fit, and returns that one and the rest. */
-  async #fill(share: Share, keys: readonly LiveCacheKey[], limit: number, pause: () => Promise<void>) {
+  /** Adds keys in order until one does not fit, and returns that one and the rest. A key above `limit` may fill `bytesMax`. */
+  async #fill(
+    share: Share,
+    keys: readonly LiveCacheKey[],
+    { limit, bytesMax }: { readonly limit: number; readonly bytesMax: number },
+    pause: () => Promise<void>,
+  ) {
     const left: LiveCacheKey[] = [];
     for (let at = 0; at < keys.length; at += gatewayLimits.namespaceReadsCountMax) {
       await pause();
       const some = keys.slice(at, at + gatewayLimits.namespaceReadsCountMax);
       for (const [index, blobs] of (await Promise.all(some.map((key) => this.#blobsOf(key)))).entries()) {
-        if (share.add(blobs, quotaKeyBytesMin, limit)) continue;
+        const isOversized = blobs.reduce((sum, { size }) => sum + size, 0) > limit;
+        if (share.add(blobs, quotaKeyBytesMin, isOversized ? bytesMax : limit)) continue;
         // A key that could never fit must not take all older ones with it.
-        if (blobs.reduce((sum, { size }) => sum + size, 0) > limit) left.push(some[index]!);
+        if (isOversized) left.push(some[index]!);
         else return { share, left: left.concat(keys.slice(at + index)) };
       }
     }
