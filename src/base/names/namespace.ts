@@ -83,8 +83,11 @@ export interface WriteRules {
   charge<T>(name: string, bytes: number, commit: () => Promise<T>, movedFrom?: string): Promise<T>;
   /** Returns an empty reservation, or undefined if the name has no quota. */
   reserve(name: string): QuotaReservation | undefined;
-  /** Reports that bytes of this name no longer count, or can be pruned, so that the next write can use them. */
-  onFreed?(name: string): void;
+  /**
+   * Reports that bytes of this name no longer count, or can be pruned, so that the next write can use them. `bytesMax` is
+   * at least their `rowCost`. Without it, the next write that does not fit waits for a count.
+   */
+  onFreed?(name: string, bytesMax?: number): void;
   /** Throws `too_large` for a file or tree that would only displace a whole cache. Undefined without such a bound. */
   readonly checkSize?: ((bytes: number) => void) | undefined;
 }

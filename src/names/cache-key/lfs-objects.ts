@@ -82,7 +82,7 @@ export class LfsObjects {
       success: [key, lfsKeys.uploaders(oid)].map((start) => ({ kind: 'delete', range: { start } })),
     });
     if (!succeeded) return false;
-    this.deps.rules.onFreed?.(repository);
+    this.deps.rules.onFreed?.(repository, row && rowCost(decodeLfsObject(row.value).blob.size));
     await this.deps.index.reached(revision);
     return true;
   }

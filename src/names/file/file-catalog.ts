@@ -265,7 +265,7 @@ export class FileCatalog {
         }),
       ],
     });
-    if (succeeded) this.#rules.onFreed?.(name);
+    if (succeeded) this.#rules.onFreed?.(name, bytes + rowCost(0, versions.length));
     return succeeded ? revision : undefined;
   }
 

@@ -184,7 +184,7 @@ export class FileMover {
         : commit();
     };
     if (!(await chargeFrom(0))) return undefined;
-    for (const { row } of moves) rules.onFreed?.(row.name);
+    for (const { row } of moves) rules.onFreed?.(row.name, rowCost(row.bytes, row.versions));
     return { rows, expiring: expiring.reduce(addExpiring) };
   }
 

@@ -7,7 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../base/digest.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
-import type { WriteRules } from '../../base/names/namespace.js';
+import { rowCost, type WriteRules } from '../../base/names/namespace.js';
 import { localState, readChecked } from '../../meta/commit-retry.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore, Operation, ReadOptions } from '../../meta/kv.js';
@@ -54,7 +54,7 @@ export class FileRemover {
   /** Throws `not_found` if there is no such file. `known` saves a read, and may be outdated. */
   async delete(fileId: string, when?: Condition, known?: FoundFile): Promise<void> {
     const row = await this.#enqueue(fileId, when, known);
-    this.deps.rules.onFreed?.(row.name);
+    this.deps.rules.onFreed?.(row.name, rowCost(row.bytes, row.versions));
     if (!fitsOneTxn(row)) await this.#deleteVersions(fileId);
   }
 

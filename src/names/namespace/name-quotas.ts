@@ -1,6 +1,6 @@
 // Refuses the writes to names that would exceed a quota. A namespace's bytes are those of its last count, plus this
 // server's writes since that count began. That errs only upwards, so a write that does not fit makes the server count
-// again before it refuses, unless a count has just ended and nothing was deleted since. Other servers' changes show in the next count.
+// again before it refuses, unless a count has just ended and too little was deleted since. Other servers' changes show in the next count.
 // Under a keep rule, the server prunes before that count. It also waits for the writes in flight, whose prunes may free space.
 
 import { type Deferred, deferred } from '../../base/async/deferred.js';
@@ -52,6 +52,8 @@ class Tally {
   bytes = 0;
   /** The bytes of the writes that overlapped the last count, which may have seen them too. */
   overlapBytes = 0;
+  /** The most that this server has freed since the last count began. The count may not have seen them, so they are not subtracted. */
+  freedBytes = 0;
   /** The bytes of writes that have not committed yet. */
   pendingBytes = 0;
   /** The sum of all committed writes, to find those that overlap a count. */
@@ -181,12 +183,13 @@ export class NameQuotas implements WriteRules {
     for (const demand of demands) {
       const { quota, tally } = demand;
       const age = clock.monotonic() - tally.countedAt;
+      if (exceedsQuota(demand) && demand.excessBytes <= tally.freedBytes) tally.pausedUntil = Number.NEGATIVE_INFINITY;
       if (exceedsQuota(demand)) await this.#recount(quota.namespace, tally, this.#hasKeepRule(quota));
       else if (!Number.isFinite(age)) await this.#recount(quota.namespace, tally);
       // The next write retries a count that fails.
       else if (age > accessLimits.quotaCountMilliseconds) this.#recount(quota.namespace, tally)?.catch(() => {});
-      // Only another count shows whether the last one has seen the writes that overlapped it.
-      if (exceedsQuota(demand) && demand.excessBytes <= tally.overlapBytes)
+      // Only another count shows whether the last one has seen the writes and deletes that overlapped it.
+      if (exceedsQuota(demand) && demand.excessBytes <= tally.overlapBytes + tally.freedBytes)
         await this.#count(quota.namespace, tally, this.#hasKeepRule(quota));
     }
 
@@ -206,18 +209,20 @@ export class NameQuotas implements WriteRules {
     reserved.bytes = bytes;
   }
 
-  onFreed(name: string): void {
+  onFreed(name: string, bytesMax?: number): void {
     for (const { namespace } of quotasOf(this.deps.catalog.all, name)) {
       const tally = this.#tallyOf(namespace);
+      tally.freedBytes += bytesMax ?? 0;
+      if (bytesMax !== undefined) continue;
       tally.pausedUntil = Number.NEGATIVE_INFINITY;
       tally.changesCount++;
     }
   }
 
-  /** Counts the namespace's bytes, after the pause that follows the last count. */
+  /** Counts the namespace's bytes, after the pause that follows the last count, unless something was deleted since. */
   async bytesOf(namespace: string): Promise<number> {
     const tally = this.#tallyOf(namespace);
-    const pause = tally.pausedUntil - this.deps.clock.monotonic();
+    const pause = tally.freedBytes > 0 ? 0 : tally.pausedUntil - this.deps.clock.monotonic();
     if (pause > 0) await sleep(this.deps.clock, pause);
     await this.#count(namespace, tally);
     return tally.countedBytes;
@@ -239,8 +244,8 @@ export class NameQuotas implements WriteRules {
     if (tally.pruned !== undefined && tally.pruned.changesCount >= changesCount) {
       const unprunedBytes = tally.writtenBytes - tally.pruned.writtenBytes;
       // The tally has a write twice if it overlapped the count.
-      if (excessBytes > 2 * (unprunedBytes + tally.pendingBytes - reserved.bytes)) return false;
-      if (unprunedBytes === 0) {
+      if (excessBytes - tally.freedBytes > 2 * (unprunedBytes + tally.pendingBytes - reserved.bytes)) return false;
+      if (unprunedBytes === 0 && excessBytes > tally.freedBytes) {
         tally.settling ??= deferred();
         return (await resultWithin(this.deps.clock, quotaWriteWaitMillisecondsMax, tally.settling.promise)) ?? false;
       }
@@ -257,10 +262,13 @@ export class NameQuotas implements WriteRules {
     const { clock, count, prune } = this.deps;
     const start = clock.monotonic();
     const { writtenBytes, changesCount } = tally;
-    const measure = async () => ({
-      pruned: prunes ? { writtenBytes, changesCount, sparedBytes: await prune(namespace) } : undefined,
-      ...(await count(namespace)),
-    });
+    const measure = async () => {
+      const pruned = prunes ? { writtenBytes, changesCount, sparedBytes: await prune(namespace) } : undefined;
+      const { freedBytes } = tally;
+      const counted = await count(namespace);
+      tally.freedBytes -= freedBytes;
+      return { pruned, ...counted };
+    };
     tally.counting ??= measure()
       .then(({ pruned, bytes, uploadBytes }) => {
         tally.pruned = pruned;

@@ -83,8 +83,10 @@ export class Pins {
     const { kv, retention, store, rules } = this.deps;
     const range = { start: items[0]!.key, end: nextKey(items.at(-1)!.key) };
     await kv.txn({ success: [{ kind: 'delete', range }] });
-    rules.onFreed?.(decodePin(items[0]!.value).name);
-    for (const { value } of items) retention.release(pinReferrer(store, decodePin(value)));
+    for (const pin of items.map(({ value }) => decodePin(value))) {
+      rules.onFreed?.(pin.name, rowCost(pin.bytes ?? 0));
+      retention.release(pinReferrer(store, pin));
+    }
   }
 
   #rangeOf(name: string | undefined) {

@@ -264,7 +264,6 @@ export class LiveStreams {
   /** Throws `conflict` if `changedAt` is given and is not that of the stream's status. */
   async remove(key: string, changedAt?: number): Promise<void> {
     this.#settle(await this.#catalog.remove(key, changedAt));
-    this.deps.rules.onFreed?.(key);
   }
 
   /** Fails all waiting calls with `unavailable`, so that clients resume on another node. */

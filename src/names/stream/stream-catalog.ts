@@ -192,6 +192,7 @@ export class StreamCatalog {
           ...(row.over === undefined ? [announce('stopped', key)] : []),
         ],
       });
+      if (succeeded) this.deps.rules.onFreed?.(key, rowCost(Math.max(before.end, row.over?.size ?? 0)));
       return succeeded ? row : undefined;
     });
     if (blob !== undefined) {

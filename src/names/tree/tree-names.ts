@@ -2,7 +2,7 @@
 // and is retried on conflict. Removing a version releases its blobs to the collector.
 
 import { agreedTime, type Clock } from '../../base/clock.js';
-import { type BlobHash, hashesEqual } from '../../base/digest.js';
+import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
@@ -63,10 +63,11 @@ export interface ListNamesOptions extends Within {
   readonly limit: number;
 }
 
+type RemovedVersion = Pick<NamedTree, 'tree' | 'fileBytes'>;
+
 interface Removal {
   readonly success: readonly Operation[];
-  /** The trees of the removed versions. */
-  readonly trees: readonly BlobHash[];
+  readonly removed: readonly RemovedVersion[];
 }
 
 export class TreeNames {
@@ -200,8 +201,8 @@ export class TreeNames {
     }
     await untilCommitted(this.deps, async () => {
       const { item, row } = await this.#read(name);
-      const { success, trees } = version === undefined ? await this.#allOf(row) : await this.#oneOf(row, version);
-      return this.#commit(name, item, success, trees);
+      const { success, removed } = version === undefined ? await this.#allOf(row) : await this.#oneOf(row, version);
+      return this.#commit(name, item, success, removed);
     });
   }
 
@@ -220,8 +221,7 @@ export class TreeNames {
         });
         // Rewrite the unchanged row to advance its revision, so that concurrent changes conflict.
         const again = { kind: 'put', key: item.key, value: item.value } as const;
-        const trees = pruned.map(({ tree }) => tree);
-        return this.#commit(name, item, [again, ...deletions], trees);
+        return this.#commit(name, item, [again, ...deletions], pruned);
       };
       return this.#batches.prune({ id: name, revision: item.revision, remove, ...this.history(name) }, rule, options);
     });
@@ -244,9 +244,9 @@ export class TreeNames {
     let from = 1;
     for (; last - from >= metadataLimits.kvDeletedCountMax; from += metadataLimits.kvDeletedCountMax) {
       const range = rangeOfVersions(name, from, from + metadataLimits.kvDeletedCountMax - 1);
-      const trees = await this.#treesIn(range);
+      const removed = await this.#removedIn(range);
       await kv.txn({ success: [{ kind: 'delete', range }] });
-      this.#release(trees);
+      this.#release(name, removed);
     }
     const range = rangeOfVersions(name, from, last);
     return {
@@ -254,7 +254,7 @@ export class TreeNames {
         { kind: 'delete', range: { start: treeNameKeys.name(name) } },
         { kind: 'delete', range },
       ],
-      trees: await this.#treesIn(range),
+      removed: await this.#removedIn(range),
     };
   }
 
@@ -274,34 +274,36 @@ export class TreeNames {
           ? { kind: 'delete', range: { start: nameKey } }
           : { kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last: row.last, namedAt }) },
       ],
-      trees: [decodeVersion(item.value).tree],
+      removed: [decodeVersion(item.value)],
     };
   }
 
-  /** Returns the new revision, or undefined if the name has changed. `trees` are those of the removed versions. */
+  /** Returns the new revision, or undefined if the name has changed. */
   async #commit(
     name: string,
     read: KeyValue | undefined,
     success: readonly Operation[],
-    trees: readonly BlobHash[],
+    removed: readonly RemovedVersion[],
   ): Promise<number | undefined> {
     const compares = [unchanged(treeNameKeys.name(name), read)];
     const { succeeded, revision } = await this.deps.kv.txn({ compares, success });
     if (!succeeded) return undefined;
-    this.#release(trees);
-    this.deps.rules.onFreed?.(name);
+    this.#release(name, removed);
     return revision;
   }
 
-  #release(trees: readonly BlobHash[]): void {
-    const { store, retention } = this.deps;
+  #release(name: string, removed: readonly RemovedVersion[]): void {
+    const { store, retention, rules } = this.deps;
+    const trees = removed.map(({ tree }) => tree);
+    const bytes = removed.reduce((sum, { fileBytes }) => sum + rowCost(fileBytes), 0);
+    rules.onFreed?.(name, bytes);
     if (trees.length > 0) retention.release(treesReferrer(store, trees));
   }
 
-  async #treesIn(range: KeyRange): Promise<BlobHash[]> {
-    const trees: BlobHash[] = [];
-    for await (const { tree } of this.#versionsIn(range)) trees.push(tree);
-    return trees;
+  async #removedIn(range: KeyRange): Promise<RemovedVersion[]> {
+    const removed: RemovedVersion[] = [];
+    for await (const { tree, fileBytes } of this.#versionsIn(range)) removed.push({ tree, fileBytes });
+    return removed;
   }
 
   async #read(name: string): Promise<{ readonly item: KeyValue; readonly row: TreeNameRow }> {

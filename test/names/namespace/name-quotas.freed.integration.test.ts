@@ -1,7 +1,9 @@
-// A server pauses between two counts of a namespace. Whatever frees a part of its quota must end that pause.
+// A server pauses between two counts of a namespace. Whatever frees a part of its quota must say how much, so that
+// a write that may fit now ends that pause.
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { rowCost } from '../../../src/base/names/namespace.js';
 import { NameQuotas } from '../../../src/names/namespace/name-quotas.js';
 import { content, namedOperations, treeNode } from '../../support/access/named-operations.js';
 import { startTeams, type Teams } from '../../support/access/teams.js';
@@ -25,5 +27,8 @@ it.each(rules)('%s tells the quotas', async (rule) => {
   const id = await create(teams.root, name);
   onFreed.mockClear();
   expect(await attempt(teams.root, name, id)).toBe(true);
-  expect(onFreed).toHaveBeenCalledWith(name);
+  expect(onFreed).toHaveBeenCalledWith(
+    name,
+    expect.toSatisfy((bytes) => bytes >= rowCost(0)),
+  );
 });

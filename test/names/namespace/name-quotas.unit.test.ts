@@ -72,3 +72,42 @@ it('counts once more if a concurrent write has overlapped the count that a write
   await quotas.checkQuota('web/a', 60);
   await expect(quotas.checkQuota('web/a', 61)).rejects.toMatchObject({ code: 'no_space' });
 });
+
+it.each([undefined, { last: 1 }])(
+  'counts again after deletes only for a write that may fit: keep rule %o',
+  async (keep) => {
+    const clock = new ManualClock();
+    let bytes = 100;
+    const count = vi.fn(async () => {
+      clock.advance(1000);
+      return { bytes, uploadBytes: 0 };
+    });
+    const catalog = { all: [{ namespace: 'web', quotaBytes: 100, keep }], isWriteOnce: () => false };
+    const quotas = new NameQuotas({ catalog, clock, count, prune: async () => 0 });
+    const expectRefusal = (size: number) =>
+      expect(quotas.checkQuota('web/new', size)).rejects.toMatchObject({ code: 'no_space' });
+    await expectRefusal(30);
+    count.mockClear();
+    for (; bytes > 70; bytes -= 10) {
+      await expectRefusal(30);
+      quotas.onFreed('web/old', 10);
+    }
+    expect(count).not.toHaveBeenCalled();
+    await quotas.checkQuota('web/new', 30);
+    await expectRefusal(31);
+    expect(count).toHaveBeenCalledTimes(1);
+  },
+);
+
+it('accepts a write that fits because of a delete that the running count has missed', async () => {
+  const clock = new ManualClock();
+  const count = vi.fn(async () => ({ bytes: 70, uploadBytes: 0 }));
+  const catalog = { all: [{ namespace: 'web', quotaBytes: 100 }], isWriteOnce: () => false };
+  const quotas = new NameQuotas({ catalog, clock, count, prune: async () => 0 });
+  count.mockImplementationOnce(async () => {
+    quotas.onFreed('web/old', 30);
+    clock.advance(1000);
+    return { bytes: 100, uploadBytes: 0 };
+  });
+  await quotas.checkQuota('web/new', 30);
+});
