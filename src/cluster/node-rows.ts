@@ -38,8 +38,11 @@ export const maintenancePrefix = 'cluster/maintenance/';
 /** Distinguishes a forgotten node from one that has yet to register. */
 export const forgottenPrefix = 'cluster/forgotten/';
 
+/** See `ClockQueries`. A node's row goes with its registration. */
+export const clocksPrefix = 'cluster/clocks/';
+
 export function forgetNodeTxn(nodeId: string): Txn {
-  const keys = [nodesPrefix, maintenancePrefix].map((prefix) => textKey(prefix + nodeId));
+  const keys = [nodesPrefix, maintenancePrefix, clocksPrefix].map((prefix) => textKey(prefix + nodeId));
   return {
     success: [
       ...keys.map((start) => ({ kind: 'delete', range: { start } }) as const),

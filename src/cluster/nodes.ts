@@ -13,6 +13,7 @@ import { textKey, unchanged } from '../meta/keys.js';
 import type { Compare, KvStore, Operation } from '../meta/kv.js';
 import {
   type ClusterNode,
+  clocksPrefix,
   decodeNodeRow,
   encodeNodeRow,
   forgetNodeTxn,
@@ -91,7 +92,7 @@ export class Nodes {
     const key = textKey(nodesPrefix + nodeId);
     await this.deps.kv.txn({
       compares: [...compares, unchanged(key, this.#row(nodeId))],
-      success: [{ kind: 'delete', range: { start: key } }],
+      success: [key, textKey(clocksPrefix + nodeId)].map((start) => ({ kind: 'delete', range: { start } })),
     });
   }
 

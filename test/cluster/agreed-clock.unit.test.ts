@@ -1,12 +1,13 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { CairnError } from '../../src/base/errors.js';
 import { AgreedClock } from '../../src/cluster/agreed-clock.js';
+import { clockCheck } from '../../src/server/health/clock-check.js';
 import { ManualClock } from '../support/time/manual-clock.js';
 import { settle } from '../support/time/settle.js';
 
 const day = 86_400_000;
-/** The error of a clock in days, or why it cannot be read. */
-type Peer = number | 'unreachable' | 'offline' | 'old';
+/** The error of a clock in days, or why it cannot be read. A clock in brackets can be read only through the metadata. */
+type Peer = number | [number] | 'unreachable' | 'offline' | 'old';
 
 async function begin(own: number, ...peers: Peer[]) {
   const [time, clocks] = [new ManualClock(), { own, peers }];
@@ -24,6 +25,11 @@ async function begin(own: number, ...peers: Peer[]) {
       if (typeof peer === 'number') return time.now() + peer * day;
       throw new CairnError(peer === 'old' ? 'unimplemented' : 'unavailable', 'no time');
     },
+    async indirectTimeOf(nodeId) {
+      const peer = clocks.peers[Number(nodeId)];
+      if (Array.isArray(peer)) return time.now() + peer[0] * day;
+      throw new CairnError('unavailable', 'no time');
+    },
   });
   const errors = () => {
     const { now, earliest } = agreed.read();
@@ -33,7 +39,7 @@ async function begin(own: number, ...peers: Peer[]) {
     time.advance(10_000);
     await settle();
   };
-  return { clocks, errors, readAgain };
+  return { clocks, errors, readAgain, reports: () => clockCheck(agreed).read(false) };
 }
 
 it.each<{ own: number; peers: Peer[]; want: unknown[] }>([
@@ -46,6 +52,9 @@ it.each<{ own: number; peers: Peer[]; want: unknown[] }>([
   { own: -8, peers: [0], want: [0, -8] },
   { own: 8, peers: ['offline', 'offline', 'offline', 'offline', 0, 0], want: [0, 0] },
   { own: 8, peers: ['unreachable'], want: [8, 'never'] },
+  { own: 0, peers: [[0]], want: [0, 0] },
+  { own: 8, peers: [[0]], want: [8, 0] },
+  { own: 8, peers: [[0], [0]], want: [0, 0] },
   { own: 0, peers: ['offline', 'old'], want: [0, 0] },
   { own: 0, peers: [2 ** -12, 2 ** -12], want: [0, 0] },
 ])('starts with the error $own beside $peers', async ({ own, peers, want }) => {
@@ -72,4 +81,18 @@ it.each([
   Object.assign(clocks, { own, peers: [peer] });
   await readAgain();
   expect(errors()).toEqual(want);
+});
+
+it.each<{ peer: Peer; cause: string }>([
+  { peer: 'unreachable', cause: 'compare its clock with no other' },
+  { peer: [-8], cause: 'clocks of the nodes disagree' },
+])('reports why expiry is suspended beside $peer, unless that is brief', async ({ peer, cause }) => {
+  const { clocks, readAgain, reports } = await begin(0, peer);
+  await readAgain();
+  expect(reports()).toEqual([]);
+  await readAgain();
+  expect(reports()).toMatchObject([{ code: 'expiry_suspended', message: expect.stringContaining(cause) }]);
+  clocks.peers = [[0]];
+  await readAgain();
+  expect(reports()).toEqual([]);
 });

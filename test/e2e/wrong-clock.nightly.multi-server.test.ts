@@ -50,6 +50,11 @@ function commandsIn(directory: string) {
       await cairn(server, `namespace set ${last} --keep-last 1 --yes`);
       await expect.poll(() => statusOf(`${server}/files/${last}/file?version=1`)).toBe(404);
     },
+    async expectExpiry(server: string) {
+      await cairn(server, 'namespace set brief --keep-last 1 --keep-within 2s --yes');
+      for (const text of ['1', '2']) await put(server, 'brief/file', text);
+      await expect.poll(() => statusOf(`${server}/files/brief/file?version=1`)).toBe(404);
+    },
     async expectKept(server: string) {
       const paths = [1, 2].flatMap((version) => [
         `files/docs/file?version=${version}`,
@@ -85,36 +90,51 @@ const needed = etcdProgram && postgresPrograms && weedProgram;
 
 describeWith('two servers on a bucket', 'weed, etcd and PostgreSQL', needed, (weed) => {
   it.each([
-    { meta: 'etcd', days: 8 },
-    { meta: 'postgres', days: -8 },
-  ])('keep the versions with $meta, also after a restart: $days days', async ({ meta, days }) => {
-    const directory = await testDirectory();
-    const { set, env } = await skewOf(directory, 'wrong');
-    const bucket = await startSeaweed(weed);
-    onTestFinished(() => bucket.stop());
-    const database = await (meta === 'etcd' ? startEtcd(etcdProgram!, 1) : startPostgres(postgresPrograms!));
-    onTestFinished(() => database.stop());
-    const address = 'url' in database ? database.url : database.endpoints[0]!;
-    const flags = ['--store', 's3://cairn/clocks', '--meta', meta, `--${meta}`, address, '--workers', '1'];
-    const [ports, variables] = [await freePorts(2), { ...bucket.variables, ...env }];
-    const start = async (nodeId: string, port: number) => {
-      const server = cairnServer(bundledCairn, nodeId, { directory, flags, variables, port });
-      onTestFinished(() => server.kill());
-      await server.start();
-      return server;
-    };
-    // The first server is the coordinator, and so runs the scans.
-    const [wrong, right] = [await start('wrong', ports[0]!), await start('right', ports[1]!)];
-    const { cairn, addVersions, scan, expectKept } = commandsIn(directory);
-    await cairn(right.url, rule);
-    for (const text of ['1', '2']) await addVersions(right.url, text);
-    await set(days);
-    await scan(right.url, 'later');
-    await expectKept(right.url);
-    await wrong.kill('SIGTERM');
-    await wrong.start();
-    await addVersions(wrong.url, '3');
-    await scan(right.url, 'last');
-    await expectKept(right.url);
-  });
+    { meta: 'etcd', days: 8, areCut: false },
+    { meta: 'postgres', days: -8, areCut: false },
+    { meta: 'postgres', days: 8, areCut: true },
+  ])(
+    'keep the versions with $meta, also after a restart: $days days, without calls: $areCut',
+    async ({ meta, days, areCut }) => {
+      const directory = await testDirectory();
+      const { set, env } = await skewOf(directory, 'wrong');
+      const bucket = await startSeaweed(weed);
+      onTestFinished(() => bucket.stop());
+      const database = await (meta === 'etcd' ? startEtcd(etcdProgram!, 1) : startPostgres(postgresPrograms!));
+      onTestFinished(() => database.stop());
+      const address = 'url' in database ? database.url : database.endpoints[0]!;
+      const flags = ['--store', 's3://cairn/clocks', '--meta', meta, `--${meta}`, address, '--workers', '1'];
+      const [ports, variables] = [await freePorts(2), { ...bucket.variables, ...env }];
+      const start = async (nodeId: string, port: number) => {
+        const advertise = areCut ? ['--advertise', `127.0.0.1:${(await freePorts(1))[0]}`] : [];
+        const server = cairnServer(bundledCairn, nodeId, {
+          directory,
+          flags: [...flags, ...advertise],
+          variables,
+          port,
+        });
+        onTestFinished(() => server.kill());
+        await server.start();
+        return server;
+      };
+      // The first server is the coordinator, and so runs the scans.
+      const [wrong, right] = [await start('wrong', ports[0]!), await start('right', ports[1]!)];
+      const { cairn, addVersions, scan, expectKept, expectExpiry } = commandsIn(directory);
+      await expectExpiry(right.url);
+      await cairn(right.url, rule);
+      for (const text of ['1', '2']) await addVersions(right.url, text);
+      await set(days);
+      await scan(right.url, 'later');
+      await expectKept(right.url);
+      await wrong.kill('SIGTERM');
+      await wrong.start();
+      await addVersions(wrong.url, '3');
+      await scan(right.url, 'last');
+      await expectKept(right.url);
+      if (areCut)
+        await expect
+          .poll(async () => (await runCairn(['status'], { server: wrong.url })).stdout, { interval: 2000 })
+          .toContain('expire only by the earliest clock');
+    },
+  );
 });

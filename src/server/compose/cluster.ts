@@ -9,6 +9,7 @@ import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { StreamClient } from '../../client/services/stream-client.js';
 import type { ClockPeers } from '../../cluster/agreed-clock.js';
+import type { ClockQueries } from '../../cluster/clock-queries.js';
 import { type ClusterHealthSource, type NodeRole, nodeRoles, type RecoveryTask } from '../../cluster/cluster.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { ClusterMember } from '../../cluster/cluster-member.js';
@@ -144,11 +145,12 @@ function coordinatorCalls(client: ClusterClient): CoordinatorCalls {
   };
 }
 
-export function clockPeers({ nodes, peers }: NodeView, nodeId: string): ClockPeers {
+export function clockPeers({ nodes, peers }: NodeView, nodeId: string, queries: ClockQueries): ClockPeers {
   return {
     others: () => nodes.list().filter((node) => node.nodeId !== nodeId),
     onChange: (listener) => nodes.onChange(listener),
     timeOf: async (other, signal) => new ClusterClient(transportOver(peers.transportTo(other))).time(signal),
+    indirectTimeOf: (other, signal) => queries.timeOf(other, signal),
   };
 }
 

@@ -16,6 +16,7 @@ import { Listeners } from '../../base/async/listeners.js';
 import { withAgreedTime } from '../../base/clock.js';
 import { kib } from '../../base/units.js';
 import { AgreedClock } from '../../cluster/agreed-clock.js';
+import { ClockQueries } from '../../cluster/clock-queries.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { shareEvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { storedSizes } from '../../savings/stored-sizes.js';
@@ -36,6 +37,7 @@ import {
   issuersReloadCheck,
   lockoutCheck,
 } from '../health/access-check.js';
+import { clockCheck } from '../health/clock-check.js';
 import { type Finding, HealthMonitor } from '../health/health-monitor.js';
 import { quotaCheck } from '../health/quota-check.js';
 import { followMaintenance, maintenanceGuard } from '../threads/maintenance.js';
@@ -174,7 +176,10 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { nodes } = nodeView;
   closers.add(() => nodeView.close());
   closers.add(() => agreedClock.close());
-  await agreedClock.follow(clockPeers(nodeView, config.nodeId));
+  const clockQueries = new ClockQueries({ kv, clock, rows: nodeView.rows, nodeId: config.nodeId });
+  closers.add(clockQueries.serve());
+  await agreedClock.follow(clockPeers(nodeView, config.nodeId, clockQueries));
+  monitor.add(clockCheck(agreedClock));
   const clusterClosers = closers.reserve();
   const backend = await storage.openBackend(nodeView);
   const { replication } = backend;
