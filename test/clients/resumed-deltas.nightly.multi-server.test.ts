@@ -2,6 +2,7 @@
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { mib } from '../../src/base/units.js';
 import { FileClient } from '../../src/client/client.js';
@@ -25,12 +26,17 @@ let seed = 0;
 
 afterAll(() => rmSync(path, { force: true }));
 
-/** Each has 80 new MiB. `stored` is the name under which the server has the rest. */
+/** Each has 80 new MiB. `stored` is the name under which the server has the rest, and `sharedFirst` MiB of it come first. */
 const shapes = {
-  'by chunks': { stored: 'other', join: (old: Buffer, fresh: Buffer) => [old.subarray(0, 20 * mib), fresh] },
-  'by chunks that come last': { stored: 'other', join: (old: Buffer, fresh: Buffer) => [fresh, old] },
+  'by chunks': {
+    stored: 'other',
+    sharedFirst: 20,
+    join: (old: Buffer, fresh: Buffer) => [old.subarray(0, 20 * mib), fresh],
+  },
+  'by chunks that come last': { stored: 'other', sharedFirst: 0, join: (old: Buffer, fresh: Buffer) => [fresh, old] },
   'against a base': {
     stored: 'new',
+    sharedFirst: 50,
     join: (old: Buffer, fresh: Buffer) => [old.subarray(0, 50 * mib), fresh, old.subarray(50 * mib)],
   },
 };
@@ -69,16 +75,28 @@ async function prepare(url: string, shape: Shape, folder = ''): Promise<(url: st
 }
 
 /** Lets an upload send 60 MiB. Then it loses its server for good, and can clean up nothing. */
-async function interrupt(url: string, upload: (url: string) => Promise<unknown>, name = 'new'): Promise<void> {
+async function interrupt(
+  url: string,
+  shape: Shape,
+  upload: (url: string) => Promise<unknown>,
+  name = 'new',
+): Promise<void> {
   const proxy = await proxyOf(url);
   proxy.stallAfterBytesToServer = 60 * mib;
   const failing = expect(upload(proxy.url)).rejects.toThrow();
   await expect.poll(() => proxy.bytesToServer).toBeGreaterThan(59.5 * mib);
-  proxy.refuses = true;
-  proxy.cutAll();
+  await breakWhenRead(proxy);
   await failing;
   const files = filesAt(url);
-  await expect.poll(async () => (await files.listUploadSessions({ name }))[0]?.uploadedSize).toBeGreaterThan(50 * mib);
+  const savedBytes = async () => (await files.listUploadSessions({ name }))[0]?.uploadedSize;
+  await expect.poll(savedBytes).toBeGreaterThan((shapes[shape].sharedFirst + 50) * mib);
+}
+
+/** The server stops granting flow-control credit once it has read all that has arrived. */
+async function breakWhenRead(proxy: CuttingProxy): Promise<void> {
+  for (let seen = -1; seen !== proxy.bytesToClient; await setTimeout(1000)) seen = proxy.bytesToClient;
+  proxy.refuses = true;
+  proxy.cutAll();
 }
 
 async function sentBy(url: string, upload: (url: string) => Promise<unknown>): Promise<number> {
@@ -101,7 +119,7 @@ for (const { client, needs, prepare: prepareClient } of clients) {
         const data = await testDirectory();
         const first = await startServer(data);
         const expectStored = await prepare(first.url, shape);
-        await interrupt(first.url, put);
+        await interrupt(first.url, shape, put);
         await first.stop('SIGKILL');
         const { url } = await startServer(data);
         expect((await runCairn(['gc'], { server: url })).code).toBe(0);
@@ -176,7 +194,7 @@ describe('three replicas', () => {
           const [transfer, folder] = [await prepareClient(), `${client} ${shape}/`];
           const put = (url: string) => transfer(url, ['put', `${folder}new`, path]);
           const expectStored = await prepare(first, shape, folder);
-          await interrupt(first, put, `${folder}new`);
+          await interrupt(first, shape, put, `${folder}new`);
           expect(await sentBy(second, put)).toBeLessThanOrEqual(30 * mib);
           await expectStored(second);
         },
@@ -193,8 +211,7 @@ describe('three replicas', () => {
     const putting = finished(spawnCairn(['file', 'put', path, '--name', 'failover/new'], { server }));
     const busy = () => proxies.find(({ bytesToServer }) => bytesToServer > 59.5 * mib);
     await expect.poll(busy).toBeDefined();
-    busy()!.refuses = true;
-    busy()!.cutAll();
+    await breakWhenRead(busy()!);
     expect(await putting).toMatchObject({ code: 0 });
     expect(proxies[0].bytesToServer + proxies[1].bytesToServer).toBeLessThanOrEqual(100 * mib);
     await expectStored(second);
@@ -220,7 +237,7 @@ for (const wanted of ['0.9.0', '0.10.0'] as const) {
       const [data, program] = [await testDirectory(), await compileRelease(release)];
       const first = await startServer(data);
       const expectStored = await prepare(first.url, 'by chunks');
-      await interrupt(first.url, command);
+      await interrupt(first.url, 'by chunks', command);
       await first.stop();
       const { url } = await startServer(data, { program });
       expect(await sentBy(url, (proxy) => command(proxy, program))).toBeLessThanOrEqual(30 * mib);

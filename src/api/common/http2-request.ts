@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import { Readable, Writable } from 'node:stream';
 import { formatHttpDate, systemClock } from '../../base/clock.js';
 import { memoryLimits } from '../../base/limits/memory.js';
+import { kib } from '../../base/units.js';
 import { HeaderBlock, type HeaderFields } from '../../lib/http2/header-block.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
@@ -14,6 +15,12 @@ import { RunList } from '../flow/run-list.js';
 import { isTrailersOnly } from './trailers-only.js';
 
 type Callback = (error?: Error | null) => void;
+
+/**
+ * A reader gets its backlog in portions of about this size. If it got a whole window at once, a slow reader would look fast
+ * to the window's estimate, and a broken connection would lose two full windows of a resumable upload.
+ */
+const passedBytesMin = 256 * kib;
 
 /** Must be called synchronously when the stream opens. */
 export function requestOf(stream: ServerStream): { request: Http2Request; response: Http2Response } {
@@ -42,6 +49,8 @@ export class Http2Request extends Readable {
   receivedBytes = 0;
   /** Bytes that no reader has wanted yet. Unlike a Readable's buffer, this list coalesces short pieces. */
   #held = new RunList();
+  /** Those that go to the reader first. */
+  #older: Uint8Array[] = [];
   #heldBytes = 0;
   #isWanted = false;
   /** Bytes handed to the reader. Their flow-control credit is returned when the reader wants more. */
@@ -67,7 +76,7 @@ export class Http2Request extends Readable {
     if (piece.length === 0) return;
     // The reader owns what it gets, as with HTTP/1.1.
     const copy = Buffer.from(piece);
-    if (this.#isWanted) {
+    if (this.#isWanted && this.#heldBytes === 0) {
       this.#pass([copy]);
       return;
     }
@@ -83,11 +92,12 @@ export class Http2Request extends Readable {
   override _read(): void {
     this.#grant();
     if (this.#heldBytes === 0) return;
-    const { runs } = this.#held;
-    this.#held = new RunList();
-    this.#heldBytes = 0;
-    this.#pass(runs);
-    if (this.complete) this.push(null);
+    if (this.#older.length === 0) [this.#older, this.#held] = [[...this.#held.runs], new RunList()];
+    let [count, bytes] = [0, 0];
+    while (count < this.#older.length && bytes < passedBytesMin) bytes += this.#older[count++]!.length;
+    this.#heldBytes -= bytes;
+    this.#pass(this.#older.splice(0, count));
+    if (this.complete && this.#heldBytes === 0) this.push(null);
   }
 
   #pass(runs: readonly Uint8Array[]): void {

@@ -125,8 +125,11 @@ async def _append(
     after: str | None,
 ) -> None:
     start, steps = steps_from(plan.steps, offset)
-    session = field(1, upload_id) + field(2, offset) + field(3, sender) + field(4, after)
-    header = field(9, session) + field(6, start) + (plan.digest_field if plan.is_of_chunks else b"")
+    session = field(1, upload_id) + field(2, offset) + field(3, sender)
+    # A request learns of a stale offset only after it has sent all of its body, so one without steps goes first.
+    probe = field(9, session + field(4, after)) + field(6, offset)
+    await assemble(calls, content, None, None, probe, [], offset, is_repeatable=False)
+    header = field(9, session + field(4, sender)) + field(6, start) + (plan.digest_field if plan.is_of_chunks else b"")
     await assemble(calls, content, None, plan.base, header, steps, start, watched.check, is_repeatable=False)
 
 

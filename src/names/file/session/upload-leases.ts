@@ -17,6 +17,8 @@ export interface UploadLease {
 interface Held {
   lastMoved: number;
   isBorrowed?: true;
+  /** The holder's. Once it has aborted, the holder only saves what has arrived. */
+  readonly signal: AbortSignal | undefined;
   interrupt: (reason: unknown) => void;
   interrupted: { readonly reason: unknown } | undefined;
   readonly released: Promise<void>;
@@ -39,16 +41,22 @@ export class UploadLeases {
   }
 
   /** Throws `conflict` while another request holds the session and has not stalled. */
-  async take(uploadId: string): Promise<UploadLease> {
+  async take(uploadId: string, signal?: AbortSignal): Promise<UploadLease> {
     const held = this.#held.get(uploadId);
-    if (held?.isBorrowed) return held.released.then(() => this.take(uploadId));
+    if (held?.isBorrowed || held?.signal?.aborted) return held.released.then(() => this.take(uploadId, signal));
     if (held !== undefined) {
       if (this.isActive(uploadId)) throw changedByAnother(uploadId);
       await this.interrupt(uploadId, changedByAnother(uploadId));
       // Another request that also waited may have taken the session first.
       if (this.#held.has(uploadId)) throw changedByAnother(uploadId);
     }
-    return this.#grant(uploadId);
+    return this.#grant(uploadId, signal);
+  }
+
+  /** Waits for a holder whose client is gone, since that is about to advance the session's offset. */
+  async untilSaved(uploadId: string): Promise<void> {
+    const held = this.#held.get(uploadId);
+    if (held?.signal?.aborted) await held.released;
   }
 
   /** Holds a session for a moment, unless it is held. Its own requests wait meanwhile, instead of failing. */
@@ -72,9 +80,15 @@ export class UploadLeases {
     await Promise.all([...this.#held.keys()].map((uploadId) => this.interrupt(uploadId, reason)));
   }
 
-  #grant(uploadId: string): UploadLease {
+  #grant(uploadId: string, signal?: AbortSignal): UploadLease {
     const { promise: released, resolve } = deferred();
-    const held: Held = { lastMoved: this.clock.monotonic(), interrupt: () => {}, interrupted: undefined, released };
+    const held: Held = {
+      lastMoved: this.clock.monotonic(),
+      interrupt: () => {},
+      interrupted: undefined,
+      released,
+      signal,
+    };
     this.#held.set(uploadId, held);
     return {
       moved: () => {

@@ -256,6 +256,7 @@ export class UploadSessions {
 
   /** Throws `not_found` if there is no such session, or it is complete. */
   async info(uploadId: string): Promise<UploadInfo> {
+    await this.#leases.untilSaved(uploadId);
     return this.#info((await readUpload(this.deps.kv, uploadId)).row);
   }
 
@@ -324,7 +325,7 @@ export class UploadSessions {
   async beginPart(uploadId: string, offset: number, options: AppendOptions): Promise<PartSink> {
     const { when, sender, after, claimant, chunksDigest } = options;
     this.deps.refuseWrites();
-    const { release, ...lease } = await this.#takeLease(uploadId);
+    const { release, ...lease } = await this.#takeLease(uploadId, options.signal);
     try {
       const held = await readUpload(this.deps.kv, uploadId);
       when?.(this.#info(held.row));
@@ -550,9 +551,9 @@ export class UploadSessions {
     return work().finally(release);
   }
 
-  async #takeLease(uploadId: string): Promise<UploadLease> {
+  async #takeLease(uploadId: string, signal?: AbortSignal): Promise<UploadLease> {
     if (this.#closed) throw closedError();
-    const lease = await this.#leases.take(uploadId);
+    const lease = await this.#leases.take(uploadId, signal);
     if (!this.#closed) return lease;
     // `close` was called while this request waited for the previous holder.
     lease.release();

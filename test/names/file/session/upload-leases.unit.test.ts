@@ -16,3 +16,19 @@ it('delivers an interrupt that arrived before the callback was registered', asyn
   expect(reasons).toEqual([expect.objectContaining({ code: 'canceled' })]);
   expect(leases.isHeld('u')).toBe(false);
 });
+
+it('makes requests wait for a holder whose client is gone, instead of refusing them', async () => {
+  const leases = new UploadLeases(new ManualClock());
+  const client = new AbortController();
+  const lease = await leases.take('u', client.signal);
+  await expect(leases.take('u')).rejects.toMatchObject({ code: 'conflict' });
+  await leases.untilSaved('u');
+  client.abort();
+  const events: string[] = [];
+  const waiting = [leases.untilSaved('u'), leases.take('u')].map((call) => call.then(() => events.push('went on')));
+  await new Promise(setImmediate);
+  events.push('saved');
+  lease.release();
+  await Promise.all(waiting);
+  expect(events).toEqual(['saved', 'went on', 'went on']);
+});
