@@ -43,11 +43,15 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
     const release = await holdParts(client, signal);
     let isNaming = false;
     try {
-      const { result, named } = await syncAndPublish({ ...deps, name, asParts: true }, async (result) => {
-        isNaming = true;
-        const isOld = last !== undefined && hashesEqual(last, result.tree);
-        return { result, named: isOld ? undefined : await setName(deps, name, result) };
-      });
+      const { lastChangedPaths = latest?.omissions?.changedPaths } = deps;
+      const { result, named } = await syncAndPublish(
+        { ...deps, name, lastChangedPaths, asParts: true },
+        async (result) => {
+          isNaming = true;
+          const isOld = last !== undefined && hashesEqual(last, result.tree);
+          return { result, named: isOld ? undefined : await setName(deps, name, result) };
+        },
+      );
       const removed = named === undefined ? nothingRemoved : await reportReplaced(deps, named, latest);
       return { result: { ...result, ...removed }, named };
     } catch (error) {

@@ -28,7 +28,7 @@ import { inRunsOf } from '../transport/wire.js';
 import { refuseMisreadExcludes } from './check-excludes.js';
 import { dryRunCalls } from './dry-run-calls.js';
 import { isGone, keptEntries } from './kept-entries.js';
-import { wasRewritten } from './rewritten-file.js';
+import { mayBeUnfinished, untilQuiet, wasRewritten } from './rewritten-file.js';
 import { StatCache, writeStatCache } from './stat-cache.js';
 import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
 import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
@@ -132,6 +132,9 @@ class SyncRun {
   #doubtfulBytes = 0;
   /** Files that were written to while they were read; what was read is in the tree. */
   readonly #changing = new Set<Slot>();
+  /** Files whose writers may only have paused while they were read. */
+  readonly #suspects = new Set<Slot>();
+  readonly #lastChanged: ReadonlySet<string>;
   /** Files that changed between hashing and upload, and were rejected by the server. */
   #refused: Slot[] = [];
   /** The files that followed links lead to, by the path of the link. */
@@ -147,6 +150,7 @@ class SyncRun {
   #failure: { readonly error: unknown } | undefined;
 
   constructor(private readonly deps: SyncDeps) {
+    this.#lastChanged = new Set(deps.lastChangedPaths);
     this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
     this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
     this.#entries = new SyncEntries((path) => this.#absolute(path), this.#memory, deps.times ?? false);
@@ -346,6 +350,7 @@ class SyncRun {
     slot.isReliable = !hasChanged && this.#reliableTimes.has(stats, slot.absolute);
     if (hasChanged) this.#changing.add(slot);
     else this.#changing.delete(slot);
+    if (this.#lastChanged.has(slot.path) || mayBeUnfinished(digest, this.#lastSizeOf(slot))) this.#suspects.add(slot);
   }
 
   *#rememberedItems(): Generator<SlotItem> {
@@ -441,17 +446,21 @@ class SyncRun {
     const found = await keptEntries(client, last, this.#unread, this.deps);
     const kept = found.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory'));
     this.#entries.insert(kept);
-    const changed = new Set(this.deps.lastChangedPaths);
-    for (const { path } of kept) if (changed.has(path)) this.#changedPaths.push(path);
+    for (const { path } of kept) if (this.#lastChanged.has(path)) this.#changedPaths.push(path);
   }
 
   async #reportChanging(): Promise<void> {
-    const { signal, onChanged } = this.deps;
+    const { clock, signal, onChanged } = this.deps;
+    for (const slot of this.#suspects) {
+      if (slot.stats && !(await untilQuiet(clock, slot.absolute, slot.stats, signal))) this.#changing.add(slot);
+    }
     for (const slot of this.#changing) {
       const { path, absolute, item } = slot;
       if (item?.kind !== 'file') continue;
       onChanged(path);
-      if (await wasRewritten(absolute, item.digest, this.#lastSizeOf(slot), signal)) this.#changedPaths.push(path);
+      // A rewrite that outlasts one sync looks like growth to the next.
+      if (this.#lastChanged.has(path) || (await wasRewritten(absolute, item.digest, this.#lastSizeOf(slot), signal)))
+        this.#changedPaths.push(path);
     }
   }
 

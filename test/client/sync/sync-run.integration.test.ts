@@ -7,6 +7,7 @@ import {
   mkdirSync,
   mkdtempSync,
   rmSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
@@ -15,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { systemClock } from '../../../src/base/clock.js';
+import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import type { PutItem, PutManyOptions, PutPack, PutSummary } from '../../../src/client/blobs/put-many.js';
@@ -212,6 +213,27 @@ describe('syncDirectory', () => {
       await run();
       writeFileSync(path(), new Uint8Array(100_000));
       expect((await runBeside(append)).changedPaths).toEqual(['large']);
+    });
+
+    it('keeps the mark while the rewrite goes on', async () => {
+      await run();
+      append();
+      expect((await runBeside(append, { lastChangedPaths: ['large'] })).changedPaths).toEqual(['large']);
+    });
+
+    it('marks a large one that was truncated, if its writer has only paused', async () => {
+      for (const [goOn, changedPaths] of [
+        [append, ['large']],
+        [() => {}, []],
+      ] as const) {
+        writeFileSync(path(), new Uint8Array(2 ** 20));
+        await run();
+        writeFileSync(path(), 'begun');
+        const now = () => statSync(path()).mtimeMs;
+        const after: Clock['after'] = (_, wake) => systemClock.after(0, () => [goOn(), wake()]);
+        const clock = { now, after, monotonic: () => systemClock.monotonic() };
+        expect((await run({ clock })).changedPaths).toEqual(changedPaths);
+      }
     });
 
     it('keeps the mark while a watch carries the file over', async () => {
