@@ -48,7 +48,7 @@ export function addGcCommand(program: Command): void {
     .addOption(
       new Option(
         '--delete-standalone <which>',
-        'with --erase, delete standalone blobs that no key or name references: those of removed cache keys and git-lfs objects, all (also those of `cairn put`), or none',
+        'with --erase, delete standalone blobs that no key or name references: those of removed cache keys and git-lfs objects (even if `cairn put` has stored the same bytes), all, or none',
       ).choices(['removed', 'all', 'none']),
     )
     .action(withContext(gc));

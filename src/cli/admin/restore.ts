@@ -268,6 +268,7 @@ function failItem({ signal, fail }: CommandContext, name: string): (error: unkno
 async function restoreTree(context: NamesContext, from: CopySource, tree: BackedUpTree): Promise<void> {
   const { client, signal, fail, startProgress } = context;
   const { name, omissions } = tree;
+  if (omissions?.incomplete) context.log(`warning: this version of ${formatPath(name)} is incomplete`);
   const progress = startProgress(formatPath(name));
   const onLost = ({ hash }: Digest) =>
     fail(new CairnError('corrupt', `${formatHash(hash)} is damaged or missing in the backup`));

@@ -220,6 +220,7 @@ function report(
     removed = 0,
     removedPaths = [],
   } = result;
+  const isIncomplete = problems + result.changedPaths.length > 0;
   if (json) {
     output.line(
       JSON.stringify({
@@ -227,6 +228,7 @@ function report(
         // Each has been reported in a line of its own.
         skippedPaths: undefined,
         changedPaths: undefined,
+        incomplete: isIncomplete || undefined,
         tree: formatHash(tree),
         name: named?.name,
         version: named?.version,
@@ -240,7 +242,7 @@ function report(
   if (removed > removedPathsShownCountMax)
     log(`removed ${removed - removedPathsShownCountMax} more; \`${commandName()} diff\` lists all`);
   const leftOut = (problems === 0 ? '' : `, ${problems} left out`) + (removed === 0 ? '' : `, ${removed} removed`);
-  const mark = problems + result.changedPaths.length === 0 ? '' : ' (incomplete)';
+  const mark = isIncomplete ? ' (incomplete)' : '';
   const asVersion = named === undefined ? '' : `, as ${named.name}@${named.version}${mark}`;
   log(
     `sync ${files} ${files === 1 ? 'file' : 'files'} (${formatBytes(bytes)})${leftOut}: ` +
