@@ -99,6 +99,8 @@ export function removalObstacle(view: StopView, nodeId: string): string | undefi
   if (atRisk.length === 0) return undefined;
   const othersIn = ({ replicas }: Partition) => replicas.filter((name) => members.has(name));
   if (atRisk.some((partition) => isSingle(partition) || othersIn(partition).length === 0)) {
+    if (replicationFactor !== 1 && members.size > 0 && nodes.some((node) => view.hasLeft?.(node.nodeId)))
+      return 'it has the only replica of some blobs: wait until the other nodes have rebuilt those of the nodes that have left';
     // A drain would wait for the nodes that have left.
     const steps = nodes
       .filter((node) => view.hasLeft?.(node.nodeId))

@@ -177,10 +177,12 @@ it.each<Situation & { name: string; want?: RegExp }>([
   { name: 'a cluster to which it still hands off', replicas: 'b', leaving: 'a', want: /only replica/ },
   { name: 'a cluster that has no other replica', replicas: 'a', want: /only replica.*cluster drain a on/ },
   { name: 'a cluster that is about to keep one replica', view: { replicationFactor: 1 }, want: /only replica/ },
+  { name: 'a cluster whose other replica has left', replicas: 'ac', left: 'c', want: /wait until the other nodes/ },
   {
-    name: 'a cluster whose other replica has left',
-    replicas: 'ac',
+    name: 'a cluster with a factor of 1 that another node has left',
+    replicas: 'a',
     left: 'c',
+    view: { replicationFactor: 1 },
     want: /first stop c, run `cairn cluster replace c`, and then run `cairn cluster drain a on/,
   },
   {
