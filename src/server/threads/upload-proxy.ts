@@ -81,6 +81,8 @@ export interface UploadService extends SessionCalls, Pick<BlobEdits, 'manifestOf
   save(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[], tail: Tail | undefined): Promise<UploadInfo>;
   renew(id: number): Promise<void>;
   moved(id: number): void;
+  /** The client of a part is gone, so the worker only saves what has arrived. */
+  abandoned(id: number): void;
   /** Rejects with the reason if the part is interrupted, and resolves when its sink is closed. */
   watch(id: number): Promise<void>;
 }
@@ -90,6 +92,7 @@ interface OpenSink {
   /** The call in flight, which must end before the sink is closed. */
   call?: Promise<unknown>;
   watch?: Deferred<void>;
+  readonly client?: AbortController;
 }
 
 /** Serves one worker. */
@@ -127,9 +130,15 @@ export function uploadService({ files, sessions, edits }: SharedUploads): Upload
     },
     beginVersion: (id, name, options, when) =>
       sinks.set(id, { sink: files.beginVersion(name, { when: receivedCondition(when), ...options }) }),
+    abandoned: (id) => sinks.get(id)?.client?.abort(),
     async beginPart(id, uploadId, offset, options, when) {
-      const sink = await sessions.beginPart(uploadId, offset, { when: whenUpload(when), ...options });
-      sinks.set(id, { sink });
+      const client = new AbortController();
+      const sink = await sessions.beginPart(uploadId, offset, {
+        when: whenUpload(when),
+        signal: client.signal,
+        ...options,
+      });
+      sinks.set(id, { sink, client });
       if (hasExited) await close(id);
       return sink.row;
     },
@@ -228,8 +237,11 @@ export function uploadProxy(
   const beginPart = async (uploadId: string, offset: number, options: AppendOptions): Promise<PartSink> => {
     const id = nextId();
     let reportedAt = deps.clock.monotonic();
+    const row = await remote.beginPart(id, uploadId, offset, sent(options), sentCondition(options.when));
+    const onAbort = () => notifier.abandoned(id);
+    options.signal?.addEventListener('abort', onAbort, { once: true });
     return {
-      row: await remote.beginPart(id, uploadId, offset, sent(options), sentCondition(options.when)),
+      row,
       readTail: (position) => remote.readTail(id, position),
       save: (last, tail) => remote.save(id, memoryOf(last), last.chunks.map(sentChunk), tail),
       renew: () => remote.renew(id),
@@ -239,7 +251,10 @@ export function uploadProxy(
         reportedAt = deps.clock.monotonic();
         notifier.moved(id);
       },
-      close: () => remote.close(id),
+      close() {
+        options.signal?.removeEventListener('abort', onAbort);
+        return remote.close(id);
+      },
       ...sinkOf(id),
     };
   };
