@@ -347,7 +347,7 @@ export class Evictor implements Quota {
     // The last measurement may have taken an upload that is stored by now for the file of another program.
     if (this.#space.isBoundByDisk) await this.#space.measureDisk();
     if (reservations.hasLargeWrite)
-      reservations.setAttainable(this.#attainableBytes(await this.#surveyFor(scan, largestOf(served))));
+      reservations.setAttainable(this.#attainableBytes(await this.#surveyFor(scan, largestOf(served), false)));
     if (unneededFinder !== undefined && this.#excessOver(marks.high) > 0) await this.#awaitCheck(unneededFinder);
     const excessOver = (start: number, goal: number) => () => {
       this.#rounds.progress();
@@ -388,11 +388,13 @@ export class Evictor implements Quota {
   }
 
   /** Looks beyond the sample before that could refuse a write of this size, or blame the names. */
-  async #surveyFor(scan: EvictionScan, bytes: number): Promise<CacheSurvey> {
+  async #surveyFor(scan: EvictionScan, bytes: number, mayBlame = true): Promise<CacheSurvey> {
     const survey = await scan.survey();
     return survey.extend(() => {
       this.#rounds.progress();
-      return this.#rounds.isClosed || (bytes <= this.#attainableBytes(survey) && !this.#isMostlyNamed(survey));
+      return (
+        this.#rounds.isClosed || (bytes <= this.#attainableBytes(survey) && !(mayBlame && this.#isMostlyNamed(survey)))
+      );
     });
   }
 
