@@ -8,6 +8,7 @@ import { type CairnClient, connect, digestBlob } from '../../src/client/client.j
 import { statFile } from '../../src/client/local/file-stats.js';
 import { writeDelay } from '../../src/client/local/reliable-times.js';
 import { isUnfinished } from '../../src/client/local/temporary-name.js';
+import { unfinishedIn } from '../../src/client/sync/rewritten-file.js';
 import { checkoutRecordPath, StatCache, statCachePath, writeStatCache } from '../../src/client/sync/stat-cache.js';
 import { jobWith } from '../support/build-caches/cache-jobs.js';
 import { snapshot } from '../support/disk/file-tree.js';
@@ -93,6 +94,20 @@ describe('a sync', () => {
     });
     const contents = ['labels', 'notes'].map((name) => readFileSync(join(ann, name), 'utf8'));
     expect(contents).toEqual(['a week of labels', 'of bob']);
+  });
+
+  it('takes a marked file for unfinished until it has regained its size, or an hour has passed', async () => {
+    const names = await client.namedTrees();
+    const omissions = { patterns: [], paths: [], incomplete: true, changedPaths: ['short', 'long'] };
+    await client.sync(await jobWith({ short: 'whole', long: 'whole' }), { name: 'unfinished' });
+    const { tree } = await client.sync(await jobWith({ short: 'wh', long: 'whole, and more' }));
+    const latest = await names.set('unfinished', tree, { omissions });
+    const unfinishedAfter = (milliseconds: number) =>
+      unfinishedIn(
+        { client, clock: { now: () => latest.storedAt + milliseconds }, signal: new AbortController().signal },
+        latest,
+      );
+    expect([await unfinishedAfter(60_000), await unfinishedAfter(3_700_000)]).toEqual([new Set(['short']), new Set()]);
   });
 
   it('marks a version with a rewritten file, so that readers are warned and the last good version stays', async () => {

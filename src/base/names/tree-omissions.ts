@@ -70,7 +70,11 @@ export function mergeOmissions(earlier: TreeOmissions | undefined, later: TreeOm
     const repeated = new Set(later[key]);
     return [...(earlier?.[key] ?? []).filter((text) => !repeated.has(text)), ...later[key]];
   };
-  const merged = { ...later, patterns: union('patterns'), paths: union('paths') };
+  const merged = {
+    ...later,
+    patterns: union('patterns'),
+    paths: union('paths').filter((path) => later.incomplete || path !== anyPath),
+  };
   return omissionsFit(merged) ? merged : later;
 }
 

@@ -19,6 +19,7 @@ import {
   removedEntries,
   warnOfLostWork,
 } from './replaced-version.js';
+import { unfinishedIn } from './rewritten-file.js';
 import { omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncAndPublish } from './sync-run.js';
 
@@ -43,9 +44,9 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
     const release = await holdParts(client, signal);
     let isNaming = false;
     try {
-      const { lastChangedPaths = latest?.omissions?.changedPaths } = deps;
+      const unfinishedPaths = await unfinishedIn(deps, latest);
       const { result, named } = await syncAndPublish(
-        { ...deps, name, lastChangedPaths, asParts: true },
+        { ...deps, name, unfinishedPaths, asParts: true },
         async (result) => {
           isNaming = true;
           const isOld = last !== undefined && hashesEqual(last, result.tree);

@@ -4,15 +4,53 @@
 import { type Clock, sleep } from '../../base/clock.js';
 import { type Digest, hashesEqual } from '../../base/digest.js';
 import { mib } from '../../base/units.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import { treeSource } from '../blobs/tree-source.js';
+import { orFallBack } from '../delta/fall-back.js';
+import type { DirectoryClient } from '../directory-client.js';
 import { type FileStats, statFile } from '../local/file-stats.js';
 import { hashFile } from '../local/hash-file.js';
+import type { NamedTree } from '../services/named-tree-client.js';
 
 /** A writer that pauses for this long counts as finished. */
 const quietMilliseconds = 1000;
+/** A sync that comes this long after a marked version takes that version's rewrites for finished. */
+const rewriteMillisecondsMax = 3_600_000;
 
 /** Whether a large file has shrunk, as when a program has truncated it to write it again. */
 export function mayBeUnfinished(read: Digest, lastSize: number): boolean {
   return lastSize >= mib && read.size < lastSize;
+}
+
+/**
+ * A rewrite that outlasts one sync looks like growth to the next. Returns the files that a recent version has marked, and that
+ * are smaller there than in the newest complete version. The two conditions end the marks of a log that was rotated.
+ */
+export async function unfinishedIn(
+  {
+    client,
+    clock,
+    signal,
+  }: { readonly client: DirectoryClient; readonly clock: Pick<Clock, 'now'>; readonly signal: AbortSignal },
+  latest: NamedTree | undefined,
+): Promise<ReadonlySet<string>> {
+  const [unfinished, marked] = [new Set<string>(), latest?.omissions?.changedPaths ?? []];
+  if (latest === undefined || marked.length === 0 || clock.now() - latest.storedAt > rewriteMillisecondsMax)
+    return unfinished;
+  const find = async () => {
+    for await (const version of (await client.namedTrees()).versions(latest.name, { signal })) {
+      if (version.omissions?.incomplete) continue;
+      const open = ({ tree }: NamedTree) => TreeReader.open(treeSource(client, signal), tree);
+      const trees = await Promise.all([open(latest), open(version)]);
+      for (const path of marked) {
+        const [now, good] = await Promise.all(trees.map((tree) => tree.find(path)));
+        if (now?.kind === 'file' && good?.kind === 'file' && now.digest.size < good.digest.size) unfinished.add(path);
+      }
+      break;
+    }
+    return unfinished;
+  };
+  return (await orFallBack(find(), signal)) ?? new Set(marked);
 }
 
 /** Waits if the file was written a moment ago. Returns false if it has been written again since it had these attributes. */

@@ -11,6 +11,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
 import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { type PutItem, type PutManyOptions, type PutOutcome, type PutPack, putMany } from '../blobs/put-many.js';
@@ -68,6 +69,8 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOpt
   readonly last?: BlobHash | undefined;
   /** The `changedPaths` of the previous tree. */
   readonly lastChangedPaths?: readonly string[] | undefined;
+  /** The files that a program may still be rewriting, although they only seem to grow. */
+  readonly unfinishedPaths?: ReadonlySet<string> | undefined;
   /** Selects readable files that keep their state from the previous tree. */
   readonly isResting?: ((path: string, absolute: string) => boolean) | undefined;
   /** Called for an entry that was left out of the tree. */
@@ -134,7 +137,6 @@ class SyncRun {
   readonly #changing = new Set<Slot>();
   /** Files whose writers may only have paused while they were read. */
   readonly #suspects = new Set<Slot>();
-  readonly #lastChanged: ReadonlySet<string>;
   /** Files that changed between hashing and upload, and were rejected by the server. */
   #refused: Slot[] = [];
   /** The files that followed links lead to, by the path of the link. */
@@ -150,7 +152,6 @@ class SyncRun {
   #failure: { readonly error: unknown } | undefined;
 
   constructor(private readonly deps: SyncDeps) {
-    this.#lastChanged = new Set(deps.lastChangedPaths);
     this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
     this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
     this.#entries = new SyncEntries((path) => this.#absolute(path), this.#memory, deps.times ?? false);
@@ -350,7 +351,8 @@ class SyncRun {
     slot.isReliable = !hasChanged && this.#reliableTimes.has(stats, slot.absolute);
     if (hasChanged) this.#changing.add(slot);
     else this.#changing.delete(slot);
-    if (this.#lastChanged.has(slot.path) || mayBeUnfinished(digest, this.#lastSizeOf(slot))) this.#suspects.add(slot);
+    if (this.deps.unfinishedPaths?.has(slot.path) || mayBeUnfinished(digest, this.#lastSizeOf(slot)))
+      this.#suspects.add(slot);
   }
 
   *#rememberedItems(): Generator<SlotItem> {
@@ -446,20 +448,22 @@ class SyncRun {
     const found = await keptEntries(client, last, this.#unread, this.deps);
     const kept = found.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory'));
     this.#entries.insert(kept);
-    for (const { path } of kept) if (this.#lastChanged.has(path)) this.#changedPaths.push(path);
+    const changed = new Set(this.deps.lastChangedPaths);
+    for (const { path } of kept) if (changed.has(path)) this.#changedPaths.push(path);
   }
 
   async #reportChanging(): Promise<void> {
-    const { clock, signal, onChanged } = this.deps;
-    for (const slot of this.#suspects) {
-      if (slot.stats && !(await untilQuiet(clock, slot.absolute, slot.stats, signal))) this.#changing.add(slot);
+    const { clock, signal, unfinishedPaths, onChanged, onWarning } = this.deps;
+    for (const { path, absolute, item, stats } of this.#suspects) {
+      if (item === undefined || stats === undefined || (await untilQuiet(clock, absolute, stats, signal))) continue;
+      onWarning(path, `${formatPath(path)} has shrunk, and a program is still writing it`);
+      this.#changedPaths.push(path);
     }
     for (const slot of this.#changing) {
       const { path, absolute, item } = slot;
       if (item?.kind !== 'file') continue;
       onChanged(path);
-      // A rewrite that outlasts one sync looks like growth to the next.
-      if (this.#lastChanged.has(path) || (await wasRewritten(absolute, item.digest, this.#lastSizeOf(slot), signal)))
+      if (unfinishedPaths?.has(path) || (await wasRewritten(absolute, item.digest, this.#lastSizeOf(slot), signal)))
         this.#changedPaths.push(path);
     }
   }

@@ -218,7 +218,7 @@ describe('syncDirectory', () => {
     it('keeps the mark while the rewrite goes on', async () => {
       await run();
       append();
-      expect((await runBeside(append, { lastChangedPaths: ['large'] })).changedPaths).toEqual(['large']);
+      expect((await runBeside(append, { unfinishedPaths: new Set(['large']) })).changedPaths).toEqual(['large']);
     });
 
     it('marks a large one that was truncated, if its writer has only paused', async () => {
