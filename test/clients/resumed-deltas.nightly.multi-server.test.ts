@@ -85,17 +85,17 @@ async function interrupt(
   proxy.stallAfterBytesToServer = 60 * mib;
   const failing = expect(upload(proxy.url)).rejects.toThrow();
   await expect.poll(() => proxy.bytesToServer).toBeGreaterThan(59.5 * mib);
-  await breakWhenRead(proxy);
+  await breakLater(proxy);
   await failing;
   const files = filesAt(url);
   const savedBytes = async () => (await files.listUploadSessions({ name }))[0]?.uploadedSize;
   await expect.poll(savedBytes).toBeGreaterThan((shapes[shape].sharedFirst + 50) * mib);
 }
 
-/** The server stops granting flow-control credit once it has read all that has arrived. */
-async function breakWhenRead(proxy: CuttingProxy): Promise<void> {
-  for (let seen = -1; seen !== proxy.bytesToClient; await setTimeout(1000)) seen = proxy.bytesToClient;
+/** A stalled link breaks later, so the server can read what has arrived. A link that breaks at once may lose one window. */
+async function breakLater(proxy: CuttingProxy): Promise<void> {
   proxy.refuses = true;
+  await setTimeout(2000);
   proxy.cutAll();
 }
 
@@ -211,7 +211,7 @@ describe('three replicas', () => {
     const putting = finished(spawnCairn(['file', 'put', path, '--name', 'failover/new'], { server }));
     const busy = () => proxies.find(({ bytesToServer }) => bytesToServer > 59.5 * mib);
     await expect.poll(busy).toBeDefined();
-    await breakWhenRead(busy()!);
+    await breakLater(busy()!);
     expect(await putting).toMatchObject({ code: 0 });
     expect(proxies[0].bytesToServer + proxies[1].bytesToServer).toBeLessThanOrEqual(100 * mib);
     await expectStored(second);
