@@ -27,7 +27,7 @@ export async function readWhole(
     }
     return bytes;
   } catch (error) {
-    if (errorCode(error) === 'corrupt') return undefined;
+    if (['corrupt', 'not_found'].includes(errorCode(error))) return undefined;
     throw error;
   } finally {
     await handle.close();

@@ -116,10 +116,12 @@ async function measure(store: ReadHoldsDeps['store'], { kind, hash }: HeldConten
     return { referrer: treeReferrer(store, hash), blobsCount: itemCount, bytes: fileBytes };
   }
   const [found] = await store.stat([hash]);
-  if (found === undefined) throw new CairnError('not_found', `there is no ${kind} ${formatHash(hash)}`);
+  const missing = () => new CairnError('not_found', `there is no ${kind} ${formatHash(hash)}`);
+  if (found === undefined) throw missing();
   if (kind === 'blob') return { referrer: referrerOf([hash]), blobsCount: 1, bytes: found.size };
   const { chunkCount, bytes } = await loadManifestNode(store, hash).catch((cause: unknown) => {
     if (!(cause instanceof CairnError) || cause.code !== 'corrupt') throw cause;
+    if (cause.reason === 'content_lost') throw missing();
     throw new CairnError('invalid_argument', `${formatHash(hash)} is not a file manifest`, { cause });
   });
   return { referrer: manifestsReferrer(store, [hash]), blobsCount: chunkCount, bytes };

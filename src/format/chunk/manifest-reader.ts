@@ -3,7 +3,7 @@
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
-import { damagedContent, lostContent } from '../../base/errors.js';
+import { damagedContent, lostContent, rethrowAsLost } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { ByteRange } from '../../base/range.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
@@ -107,6 +107,9 @@ export async function readManifestNode(
       throw damagedContent(`${formatHash(hash)} is too large for a manifest node: ${size} bytes`);
     }
     return await handle.read({ start: 0, end: size }, scratch);
+  } catch (error) {
+    // GC may delete the replicas of an open blob on other nodes.
+    return rethrowAsLost(error, `manifest node ${formatHash(hash)}`);
   } finally {
     await handle.close();
   }

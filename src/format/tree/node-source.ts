@@ -1,7 +1,7 @@
 // The interface through which tree nodes are read.
 
 import { type BlobHash, formatHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 
@@ -23,6 +23,10 @@ export function nodesOf(store: Pick<BlobStore, 'open'>): NodeSource {
         throw new CairnError('invalid_argument', `${formatHash(hash)} is too large for a tree node: ${size} bytes`);
       }
       return await handle.read({ start: 0, end: size });
+    } catch (error) {
+      // GC may delete the replicas of an open blob on other nodes.
+      if (errorCode(error) === 'not_found') return undefined;
+      throw error;
     } finally {
       await handle.close();
     }

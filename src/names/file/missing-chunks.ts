@@ -44,8 +44,8 @@ export async function storeAgain(store: Store, hash: BlobHash): Promise<Digest> 
     await store.write(blobPieces(copy), { expect: copy.digest, collectable: true }).finally(() => copy.close());
     return copy.digest;
   } catch (error) {
-    // Treat a damaged blob as missing.
-    throw errorCode(error) === 'corrupt' ? deleted(hash) : error;
+    // Treat a blob that is damaged, or deleted during the read, as missing.
+    throw ['corrupt', 'not_found'].includes(errorCode(error)) ? deleted(hash) : error;
   }
 }
 

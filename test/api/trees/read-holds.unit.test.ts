@@ -5,6 +5,7 @@ import { encodeNode } from '../../../src/format/tree/tree-node.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { makeItem } from '../../support/content/upload-tree.js';
 import { openRetained } from '../../support/servers/retained.js';
+import { vanishing } from '../../support/stores/vanishing.js';
 import { ManualClock } from '../../support/time/manual-clock.js';
 
 async function start(cacheBytes?: number) {
@@ -43,6 +44,15 @@ it.each(['blob', 'manifest', 'tree'] as const)('refuses to hold a %s that is abs
   const { holds } = await start();
   const { hash } = digestBlob(Buffer.from('absent'));
   await expect(holds.take('a', { kind, hash }, false)).rejects.toMatchObject({ code: 'not_found' });
+});
+
+it('refuses to hold a manifest that vanishes while it is read', async () => {
+  const { plain, holds } = await start();
+  const { digest } = await plain.write(Buffer.from('manifest'), { collectable: true });
+  vanishing(plain);
+  await expect(holds.take('a', { kind: 'manifest', hash: digest.hash }, false)).rejects.toMatchObject({
+    code: 'not_found',
+  });
 });
 
 it('ends a hold that is not renewed', async () => {

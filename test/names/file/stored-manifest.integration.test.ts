@@ -12,6 +12,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { storedManifest } from '../../../src/names/file/stored-manifest.js';
 import { bytesOf, withFiles } from '../../support/servers/file-service.js';
 import { MemoryStore } from '../../support/stores/memory-store.js';
+import { vanishing } from '../../support/stores/vanishing.js';
 
 const chunkOf = (bytes: Uint8Array): Chunk => ({
   digest: digestBlob(bytes),
@@ -52,6 +53,21 @@ describe('a file of stored chunks', () => {
     expect(await storedManifest(blobs, root)).toMatchObject({ chunkCount: protocolLimits.manifestRowsCountMax + 1 });
     const parts = open.mock.calls.map(([hash]) => formatHash(hash)).filter((name) => name !== formatHash(root));
     expect([parts.length, new Set(parts).size]).toEqual([2, 2]);
+  });
+
+  it.each([
+    ['its root', 1],
+    ['its root, in the walk', 2],
+    ['another node', 3],
+  ])('is rejected as missing if GC deletes %s between the opening and the read', async (_, opensCount) => {
+    const blobs = new MemoryStore();
+    const root = await store(
+      blobs,
+      ...Array.from({ length: protocolLimits.manifestRowsCountMax + 1 }, (_, i) => `${i}`),
+    );
+    await expect(storedManifest(vanishing(blobs, opensCount), root)).rejects.toMatchObject({
+      code: 'failed_precondition',
+    });
   });
 
   it('is rejected unless all blobs are present and match the manifest', () =>

@@ -55,7 +55,7 @@ async function addPin(deps: Deps, { name, hash }: AddPinRequest, context: Handle
     // This also checks that the blob still exists.
     const kind = await pinnedKind(deps.store, blob);
     const found = await holdBlob(deps.store, blob);
-    if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted concurrently`);
+    if (found === undefined) throw deletedConcurrently(blob);
     if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
     if (kind !== 'file') return;
     await refuseMissingChunks(deps.store, { root: blob }, signal);
@@ -68,8 +68,15 @@ async function addPin(deps: Deps, { name, hash }: AddPinRequest, context: Handle
 
 async function pinnedBytes({ store }: Deps, kind: PinnedKind, blob: BlobHash, signal: AbortSignal): Promise<number> {
   if (kind === 'tree') return (await TreeReader.open(callNodes(store, signal), blob)).fileBytes;
-  if (kind === 'file') return (await loadManifestNode(store, blob)).bytes;
-  return (await store.stat([blob]))[0]?.size ?? 0;
+  if (kind === 'blob') return (await store.stat([blob]))[0]?.size ?? 0;
+  const { bytes } = await loadManifestNode(store, blob).catch((error: unknown) => {
+    throw error instanceof CairnError && error.reason === 'content_lost' ? deletedConcurrently(blob) : error;
+  });
+  return bytes;
+}
+
+function deletedConcurrently(blob: BlobHash): CairnError {
+  return new CairnError('not_found', `${formatHash(blob)} was deleted concurrently`);
 }
 
 async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsRequest, within: string[] | undefined) {
