@@ -22,7 +22,7 @@ import { serve } from '../support/servers/served.js';
 import { MemoryStore } from '../support/stores/memory-store.js';
 import { startRecordingProxy } from './recording-proxy.js';
 import { installed } from './toolchains.js';
-import { type Transfer, transferClients } from './transfer-clients.js';
+import { type Transfer, targetOf, transferClients } from './transfer-clients.js';
 
 const size = 64 * mib;
 const serverBytesMax = 0.02 * size + 16 * mib;
@@ -74,8 +74,12 @@ async function overwriteLocal(at: number): Promise<void> {
 }
 
 /** The reads of a resident process would not count as those of this one. */
-const ownCommand: Transfer = async (url, [, name, local]) => {
-  const options = { server: url, ownProcess: true, env: { XDG_CACHE_HOME: join(directory, `cache-${name}`) } };
+const ownCommand: Transfer = async (target, [, name, local]) => {
+  const options = {
+    server: targetOf(target).url,
+    ownProcess: true,
+    env: { XDG_CACHE_HOME: join(directory, `cache-${name}`) },
+  };
   const { code, stderr } = await runCairn(['file', 'put', local, '--name', name, '--json'], options);
   if (code !== 0) throw new Error(stderr);
 };

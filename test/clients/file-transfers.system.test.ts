@@ -220,7 +220,7 @@ for (const { client, needs, prepare } of transferClients) {
       expect(await otherFiles.info(name)).toMatchObject({ version: client === 'browser' ? 1 : 2 });
     });
 
-    // A browser's `upload` continues no session, and the tests of `BlobReader` change its files.
+    // A browser's `upload` continues no session.
     if (client !== 'browser') {
       it('begins with the bytes of a live upload, and leaves that to its sender', async () => {
         const { path, bytes } = await localFile(2 * mib);
@@ -234,14 +234,6 @@ for (const { client, needs, prepare } of transferClients) {
         await expectLatest(1, bytes);
         await files.resume(live, 'first');
         await expectLatest(2, Buffer.concat([bytes.subarray(0, -5), Buffer.from('first')]));
-      });
-
-      it.each([2 * mib, mib])('stores nothing if the file is saved again meanwhile, with %i bytes', async (size) => {
-        const { path } = await localFile(2 * mib);
-        const faults = [{ meanwhile: () => writeFile(path, Buffer.alloc(size)) }];
-        const { url } = await startRecordingProxy(other.url, (line) => isPart(line) && (faults.pop() ?? false));
-        await expect(transfer(url, ['put', name, path])).rejects.toThrow(/changed|early|truncated/);
-        expect(await otherFiles.find(name)).toBeUndefined();
       });
     }
 

@@ -19,8 +19,8 @@ import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { serve } from '../support/servers/served.js';
 import { MemoryStore } from '../support/stores/memory-store.js';
 import { startRecordingProxy } from './recording-proxy.js';
-import { installed, pythonProgram, run } from './toolchains.js';
-import { type Transfer, transferClients } from './transfer-clients.js';
+import { installed } from './toolchains.js';
+import { fsspecClient, type Transfer, transferClients } from './transfer-clients.js';
 
 const directory = suiteDirectory('new-files');
 const [first] = shardsOf(tensorsOf(1), [0]) as [Buffer];
@@ -64,24 +64,9 @@ async function command(server: string, ...args: string[]): Promise<void> {
   expect(code, stderr).toBe(0);
 }
 
-const openFsspec = `
-import sys, fsspec
-fs = fsspec.filesystem("cairn", server=sys.argv[1])`;
-const fsspecPut = `${openFsspec}
-for name, path in zip(sys.argv[3::3], sys.argv[4::3]):
-    fs.put(path, f"files/{name}")`;
-
-async function prepareFsspec(): Promise<Transfer> {
-  const python = await pythonProgram();
-  return (url, ...steps) => run(python, ['-c', fsspecPut, url, ...steps.flat()]);
-}
-
 const libraries = transferClients.filter(({ client }) => client !== 'browser' && client !== 'command');
 
-for (const { client, needs, prepare } of [
-  ...libraries,
-  { client: 'fsspec', needs: 'python3', prepare: prepareFsspec },
-]) {
+for (const { client, needs, prepare } of [...libraries, fsspecClient]) {
   describeWith(client, needs, installed(needs), () => {
     let transfer: Transfer;
     const putShifted = (url: string) => transfer(url, ['put', 'new', pathOf('shifted')]);
@@ -99,17 +84,8 @@ for (const { client, needs, prepare } of [
       }
     });
 
-    if (client === 'fsspec') {
-      it('looks in the store for a file that must be new', async () => {
-        const { sentBy, expectFile } = await startServer(stored);
-        const create = `${openFsspec}\nfs.put_file(sys.argv[2], "files/new", mode="create")`;
-        const python = await pythonProgram();
-        expect(await sentBy((url) => run(python, ['-c', create, url, pathOf('shifted')]))).toBeLessThan(3 * mib);
-        await expectFile('new', shifted);
-      });
-      // The other cases are those of Python's `upload`.
-      return;
-    }
+    // The other cases are those of Python's `upload`.
+    if (client === 'fsspec') return;
 
     it('asks about a sample of unrelated content, and then sends it in a session', async () => {
       // The server has one chunk of the sample, as it may have that of empty space.
@@ -166,21 +142,6 @@ for (const { client, needs, prepare } of [
       await putShifted(proxy.url);
       expect(faults).toEqual([]);
       await expectFile('new', shifted);
-    });
-
-    it('stores nothing if the file is saved again after the lookup', async () => {
-      const { url, files } = await startServer(stored);
-      const path = join(directory, 'changing');
-      writeFileSync(path, shifted);
-      const meanwhile = async () => writeFileSync(path, Buffer.from(shifted).fill(0, 9 * mib, 10 * mib));
-      // After ListChunks come the lookups of the sample, and of all chunks.
-      const faults: (false | { meanwhile: typeof meanwhile })[] = [];
-      const proxy = await startRecordingProxy(url, (line) => {
-        if (line.endsWith('/ListChunks')) faults.push(false, { meanwhile });
-        return line.endsWith('/FindMissing') && (faults.shift() ?? false);
-      });
-      await expect(transfer(proxy.url, ['put', 'new', path])).rejects.toThrow('digest_mismatch');
-      expect(await files.find('new')).toBeUndefined();
     });
 
     if (client === 'Node') return;

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 
-interface Fault {
+export interface Fault {
   /** Responds with this status and a page of its own, or resets the connection, instead of forwarding the request. */
   readonly refusal?: number | 'reset';
   /** Responds with a 301 to the target. */
@@ -17,9 +17,9 @@ interface Fault {
   readonly before?: () => Promise<unknown>;
   /** Flips a bit in the middle of the request's body. */
   readonly damages?: boolean;
-  /** Runs once the server has responded. */
+  /** Runs once the server has responded, or has lost the connection. */
   readonly meanwhile?: () => Promise<unknown>;
-  readonly loses?: 'response' | 'half of the body';
+  readonly loses?: 'half of the request' | 'response' | 'half of the body';
 }
 
 interface RecordedRequest {
@@ -28,6 +28,8 @@ interface RecordedRequest {
   readonly headers: IncomingHttpHeaders;
   /** What the connection had delivered when the head was complete. */
   readonly receivedBytes: number;
+  /** Set once the body has arrived. */
+  bodyBytes?: number;
 }
 
 /** The proxy closes when the test ends. */
@@ -39,6 +41,7 @@ export async function startRecordingProxy(
   const server = createServer(async (incoming, response) => {
     const { method, url: path, headers } = incoming;
     const line = `${method} ${path!.split('?')[0]}`;
+    const recorded: RecordedRequest = { line, headers, receivedBytes: incoming.socket.bytesRead };
     const {
       refusal,
       redirects,
@@ -47,15 +50,24 @@ export async function startRecordingProxy(
       damages,
       meanwhile,
       loses,
-    } = faultOf(line, requests.push({ line, headers, receivedBytes: incoming.socket.bytesRead }) - 1, headers) || {};
+    } = faultOf(line, requests.push(recorded) - 1, headers) || {};
     if (refusal === 'reset') return void response.destroy();
     try {
       const sent = await buffer(incoming);
+      recorded.bodyBytes = sent.length;
       if (damages) sent[sent.length >> 1]! ^= 1;
       if (refusal) return void response.writeHead(refusal, { 'content-type': 'text/html' }).end('<html>');
       if (redirects) return void response.writeHead(301, { location: target + path }).end();
       if (sent.length > bodyBytesMax) return void response.writeHead(413).end();
       await before?.();
+      if (loses === 'half of the request') {
+        const cut = request(target, { method, path, headers, agent: false }).on('error', () => {});
+        // A reset would discard the bytes that the server has not read yet.
+        cut.write(sent.subarray(0, sent.length >> 1), () => cut.socket!.end());
+        await new Promise((resolve) => cut.on('response', (upstream) => upstream.resume()).once('close', resolve));
+        await meanwhile?.();
+        return void response.destroy();
+      }
       const [upstream] = (await once(request(target, { method, path, headers }).end(sent), 'response')) as [
         IncomingMessage,
       ];

@@ -41,7 +41,8 @@ export async function discardOnCancel<T>(
   } catch (error) {
     const isDiscarded = signal?.aborted
       ? !keepOnCancel && !isClosedError(signal.reason)
-      : error instanceof ChangedBlobError || ['too_large', 'already_exists'].includes(errorCode(error));
+      : error instanceof ChangedBlobError ||
+        ['too_large', 'already_exists', 'digest_mismatch'].includes(errorCode(error));
     if (!isDiscarded) throw error;
     const stop = systemClock.after(discardMillisecondsMax, () => overdue.abort());
     // If that fails, the session expires.

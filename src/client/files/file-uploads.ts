@@ -18,7 +18,7 @@ import type { BasicFileClient, SessionOptions, UploadFileOptions } from './basic
 import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
 import { type DeltaSource, type FileDeltas, hashedFileBytesMax } from './file-deltas.js';
 import type { UploadedFile } from './file-shapes.js';
-import { firstBytes, type ReadFrom, type ResumableSession } from './rereadable-session.js';
+import { changedContent, firstBytes, type ReadFrom, type ResumableSession } from './rereadable-session.js';
 import { type ResumableUpload, resumeOrStart } from './resume-or-start.js';
 
 /** Smallest file that is sent as a delta, if the caller asks for one. */
@@ -140,6 +140,11 @@ export class FileUploads {
     if (tried !== undefined && !('append' in tried)) return tried;
     // If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
     const deltas = tried === undefined ? [] : [tried];
+    // A local file that ends early has been truncated.
+    const readRest: ReadFrom =
+      isInMemory || source.isCostly
+        ? read
+        : (start, end = size) => firstBytes(piecesArgument(read(start, end), 'content'), end - start, changedContent);
     return resumeOrStart({
       name,
       size,
@@ -157,8 +162,8 @@ export class FileUploads {
         if (!isInMemory || session.uploadedSize > 0) options.onProgress?.(session.uploadedSize);
         for (const delta of deltas.splice(0)) await session.uploadDelta(delta, options);
         // Gzip needs each part in memory.
-        if (usesGzip) return files.resume(session, read(session.uploadedSize), options);
-        await session.uploadRest(read, options);
+        if (usesGzip) return files.resume(session, readRest(session.uploadedSize), options);
+        await session.uploadRest(readRest, options);
         return files.resume(session, [], options);
       },
     });
@@ -210,7 +215,6 @@ function inMemory(bytes: Uint8Array): Rereadable {
 
 async function gather(content: ContentInput, size: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(size);
-  if (size === 0) return bytes;
   let at = 0;
   for await (const piece of firstBytes(piecesArgument(content, 'content'), size)) {
     bytes.set(piece, at);

@@ -7,8 +7,9 @@ import { throwIfCanceled } from '../../base/async/interruptible.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
+import type { ByteRange } from '../../base/range.js';
 import { mib } from '../../base/units.js';
-import { type ContentInput, piecesArgument } from '../content-argument.js';
+import { type BytesInput, bytesArgument, type ContentInput, piecesArgument } from '../content-argument.js';
 import type { SessionDelta } from '../transport/delta-calls.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 import type { UploadFileOptions } from './basic-file-client.js';
@@ -31,6 +32,11 @@ export interface ResumableSessionDeps extends UploadSessionDeps {
   readonly clock: Pick<Clock, 'monotonic'>;
 }
 
+interface SentRange extends ByteRange {
+  /** CRC-32. */
+  readonly checksum: number;
+}
+
 export class ResumableSession extends UploadSession {
   readonly #calls: HttpCaller;
   readonly #sender: string;
@@ -38,6 +44,8 @@ export class ResumableSession extends UploadSession {
   #expected: { readonly read: ReadFrom; mayHaveChanged(): Promise<boolean> } | undefined;
   /** The server is known to have received this many bytes as they were read. */
   #confirmedBytes = 0;
+  /** What each attempt has read, since the server may have kept the beginning of one that failed, and what the server has reported instead. */
+  readonly #sent: SentRange[] = [];
 
   constructor(deps: ResumableSessionDeps, state: SessionState) {
     super(deps, state);
@@ -121,23 +129,38 @@ export class ResumableSession extends UploadSession {
   #sendFrom(read: ReadFrom, length: number, signal: AbortSignal | undefined): Promise<void> {
     const first = this.uploadedSize;
     const put = async (start: number, end: number, call: PutCall) => {
-      let checksum = 0;
+      const ranges = this.#sent;
+      let sent = { start: first + start, end: first + start, checksum: 0 };
       async function* body(): AsyncGenerator<Uint8Array> {
-        checksum = 0;
+        const own = { start: first + start, end: first + start, checksum: 0 };
+        sent = own;
+        ranges.push(own);
         for await (const piece of firstBytes(
           piecesArgument(read(first + start, first + end), 'the result of read()'),
           end - start,
         )) {
-          if (piece.length > 0) checksum = crc32(piece, checksum);
+          if (piece.length > 0) own.checksum = crc32(piece, own.checksum);
+          own.end += piece.length;
           yield piece;
         }
       }
       const headers = { ...octets, 'content-length': end - start };
       const response = await this.#calls.data<SessionState>({ ...call, headers, body });
-      this.#confirm(checksum, response);
+      this.#confirm(sent.checksum, response);
       return response;
     };
     return this.sendPart(length, put, signal);
+  }
+
+  override async uploadChunk(
+    chunk: BytesInput,
+    signal?: AbortSignal,
+    onProgress?: (bytes: number) => void,
+  ): Promise<void> {
+    const [bytes, start] = [bytesArgument(chunk, 'bytes'), this.uploadedSize];
+    if (this.#expected !== undefined && bytes.length > 0)
+      this.#sent.push({ start, end: start + bytes.length, checksum: crc32(bytes) });
+    return super.uploadChunk(bytes, signal, onProgress);
   }
 
   protected override onAccepted(part: Uint8Array, response: SessionState): void {
@@ -147,6 +170,8 @@ export class ResumableSession extends UploadSession {
   #confirm(checksum: number, { part_crc32, uploaded_size }: SessionState): void {
     const isConfirmed = part_crc32 === checksum && this.#confirmedBytes === this.uploadedSize;
     this.#confirmedBytes = isConfirmed ? uploaded_size : 0;
+    if (part_crc32 !== undefined && part_crc32 !== checksum)
+      this.#sent.push({ start: this.uploadedSize, end: uploaded_size, checksum: part_crc32 });
   }
 
   /**
@@ -174,21 +199,33 @@ export class ResumableSession extends UploadSession {
   override async complete(signal?: AbortSignal, options?: CompleteOptions): Promise<UploadedFile> {
     const expected = this.#expected;
     const isInDoubt = expected && (this.#confirmedBytes < this.fileSize || (await expected.mayHaveChanged()));
-    if (isInDoubt && (await this.#differsFrom(expected.read(0), signal))) {
-      const message = 'the content changed during the upload, or was damaged on its way';
-      await this.#abortFor(new CairnError('digest_mismatch', message));
-    }
+    if (isInDoubt && (await this.#differsFrom(expected.read, signal))) await this.#abortFor(changedContent());
     return super.complete(signal, options);
   }
 
-  async #differsFrom(content: ContentInput, signal: AbortSignal | undefined): Promise<boolean> {
+  async #differsFrom(read: ReadFrom, signal: AbortSignal | undefined): Promise<boolean> {
     try {
-      return (await this.#compare(content, signal)) === undefined;
+      return (await this.#compare(read(0), signal)) === undefined;
     } catch (error) {
       // The checksums need the right to read, and a server since 0.2.0.
-      if (['permission_denied', 'not_found'].includes(errorCode(error))) return false;
+      if (['permission_denied', 'not_found'].includes(errorCode(error))) return this.#differsFromSent(read, signal);
       throw error;
     }
+  }
+
+  async #differsFromSent(read: ReadFrom, signal: AbortSignal | undefined): Promise<boolean> {
+    for (const { start, end, checksum } of this.#sent) {
+      let [left, again] = [end - start, 0];
+      for await (const piece of piecesArgument(read(start, end), 'the result of read()')) {
+        throwIfCanceled(signal);
+        const taken = piece.subarray(0, left);
+        if (taken.length > 0) again = crc32(taken, again);
+        left -= taken.length;
+        if (left === 0) break;
+      }
+      if (left > 0 || again !== checksum) return true;
+    }
+    return false;
   }
 
   /** Returns the size of the uploaded chunks, or undefined unless the content begins with them. */
@@ -214,16 +251,22 @@ export class ResumableSession extends UploadSession {
   }
 }
 
-/** Yields the first `count` bytes. Throws `invalid_argument` if the content is shorter. */
+export function changedContent(): CairnError {
+  return new CairnError('digest_mismatch', 'the content changed during the upload, or was damaged on its way');
+}
+
+/** Yields the first `count` bytes. If the content is shorter, throws the result of `tooShort`, or else `invalid_argument`. */
 export async function* firstBytes(
   content: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   count: number,
+  tooShort?: () => CairnError,
 ): AsyncGenerator<Uint8Array> {
+  if (count === 0) return;
   let left = count;
   for await (const piece of content) {
     yield piece.subarray(0, left);
     left -= piece.length;
     if (left <= 0) return;
   }
-  throw new CairnError('invalid_argument', `the content ended ${left} bytes early`);
+  throw tooShort?.() ?? new CairnError('invalid_argument', `the content ended ${left} bytes early`);
 }

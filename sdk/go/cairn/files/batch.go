@@ -89,6 +89,7 @@ func (c *Client) UploadBatch(ctx context.Context, files []NamedContent, ifExists
 		},
 		size:   -1,
 		isOnce: true,
+		isSlow: true,
 	}
 	var found struct {
 		Results []itemResult `json:"results"`

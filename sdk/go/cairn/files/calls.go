@@ -88,7 +88,9 @@ type call struct {
 	isInMemory bool
 	// isOnce marks a non-idempotent call, which is not retried if a server may have received it.
 	isOnce bool
-	// servesDownload marks a call that a download depends on. Downloads can exhaust the first pool.
+	// isSlow marks a call that the server may work on for long. It outlasts the timeout while the server is alive.
+	isSlow bool
+	// servesDownload marks a call that a download or a slow call depends on. Those can exhaust the first pool.
 	servesDownload bool
 	// isBridged marks a call of package cairn. Its body can be sent again even without a size, and its errors have names.
 	isBridged bool
@@ -209,6 +211,10 @@ func (c *calls) pause(ctx context.Context, earlier int) error {
 func (c *calls) attempt(ctx context.Context, address string, call call) (*http.Response, error) {
 	// The sum overflows for the longest timeout.
 	ctx, watch := newIdleTimer(ctx, max(c.config.Timeout, c.config.Timeout+call.work))
+	if call.isSlow {
+		probeCtx := ctx
+		watch.isAlive = func() bool { return c.isAlive(probeCtx, address) }
+	}
 	var wasConnected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
 		wasConnected.Store(true)
@@ -267,6 +273,17 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 		return response, nil
 	}
 	return nil, refusal(response, call.isBridged)
+}
+
+// isAlive accepts any status, except that of a proxy whose server is gone.
+func (c *calls) isAlive(ctx context.Context, address string) bool {
+	response, err := c.attempt(ctx, address, call{method: http.MethodGet, path: "/livez", servesDownload: true})
+	if err == nil {
+		_, _ = textOf(response)
+		return true
+	}
+	var refused *Error
+	return errors.As(err, &refused) && refused.Status != 0 && refused.Status < http.StatusInternalServerError
 }
 
 // refusal decodes an error response.

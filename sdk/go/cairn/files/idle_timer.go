@@ -17,24 +17,61 @@ type idleTimer struct {
 	limit  time.Duration
 	timer  *time.Timer
 	cancel context.CancelCauseFunc
+	// isAlive is the liveness probe of a slow call. It must be set before the timer first runs.
+	isAlive func() bool
 
 	mutex       sync.Mutex
 	hasResponse bool
+	probes      int
+	// events counts the restarts and stops of the timer before the response.
+	events int
 }
 
 func newIdleTimer(ctx context.Context, limit time.Duration) (context.Context, *idleTimer) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	watch := &idleTimer{limit: limit, cancel: cancel}
-	watch.timer = time.AfterFunc(limit, func() { cancel(errIdle) })
+	watch.timer = time.AfterFunc(limit, watch.expire)
 	// Time spent waiting for a pooled connection does not count.
 	watch.timer.Stop()
 	return ctx, watch
+}
+
+// expire cancels the request, unless its server passes a probe, or the request moves on during the probe.
+func (s *idleTimer) expire() {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if s.isAlive == nil || s.hasResponse || s.probes == livenessProbesMax {
+		s.cancel(errIdle)
+		return
+	}
+	s.probes++
+	before := s.events
+	s.mutex.Unlock()
+	isAlive := s.isAlive()
+	s.mutex.Lock()
+	if s.events != before {
+		return
+	}
+	if isAlive {
+		s.timer.Reset(s.limit)
+	} else {
+		s.cancel(errIdle)
+	}
+}
+
+// pause stops the timer while the request waits for its content.
+func (s *idleTimer) pause() {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.events++
+	s.timer.Stop()
 }
 
 // sent restarts the timer, unless the response has already started.
 func (s *idleTimer) sent() {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
+	s.events++
 	if !s.hasResponse {
 		s.timer.Reset(s.limit)
 	}
@@ -43,6 +80,7 @@ func (s *idleTimer) sent() {
 func (s *idleTimer) responded() {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
+	s.events++
 	s.hasResponse = true
 	s.timer.Stop()
 }
@@ -83,7 +121,7 @@ func (b *sentBody) Read(buffer []byte) (int, error) {
 	if b.isClosed {
 		return 0, io.ErrClosedPipe
 	}
-	b.watch.timer.Stop()
+	b.watch.pause()
 	count, err := b.content.Read(buffer)
 	b.left -= int64(count)
 	b.watch.sent()

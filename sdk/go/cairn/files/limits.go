@@ -38,6 +38,8 @@ const (
 	skippedCalls = 100
 	// The maximum retry delay.
 	pauseMax = 10 * time.Second
+	// The timeouts that a slow call may outlast. A server can be alive although the call is stuck.
+	livenessProbesMax = 10
 	// Consecutive transfer attempts without progress.
 	stallsMax = 5
 	// A delta that breaks this often without progress, while its session responds, probably meets a proxy that refuses it.

@@ -3,6 +3,7 @@ package files
 import (
 	"bytes"
 	"compress/gzip"
+	"errors"
 	"hash/crc32"
 	"io"
 	"sync/atomic"
@@ -48,6 +49,9 @@ func (s section) open(start, end int64) (io.Reader, error) {
 	return &exactReader{content: s.content, left: end - start}, nil
 }
 
+// errTruncated is the cause of the failure of an exactReader.
+var errTruncated = errors.New("the content was truncated")
+
 // exactReader fails if the content is shorter than expected.
 type exactReader struct {
 	content io.Reader
@@ -61,21 +65,23 @@ func (r *exactReader) Read(buffer []byte) (int, error) {
 	count, err := r.content.Read(buffer[:min(int64(len(buffer)), r.left)])
 	r.left -= int64(count)
 	if err == io.EOF && r.left > 0 {
-		err = ErrInvalidParameter.withMessage("the content ended %d bytes early", r.left)
+		err = ErrInvalidParameter.withMessage("the content ended %d bytes early", r.left).causedBy(errTruncated)
 	}
 	return count, err
 }
 
-// checksumReader computes the CRC-32 of what it has read. The HTTP transport reads in a goroutine of its own.
-type checksumReader struct {
-	content  io.Reader
+// sentRange keeps the length and the CRC-32 of what is written to it. The HTTP transport writes in a goroutine of its own.
+type sentRange struct {
+	// start is the file offset of the first byte.
+	start    int64
+	count    atomic.Int64
 	checksum atomic.Uint32
 }
 
-func (r *checksumReader) Read(buffer []byte) (int, error) {
-	count, err := r.content.Read(buffer)
-	r.checksum.Store(crc32.Update(r.checksum.Load(), crc32.IEEETable, buffer[:count]))
-	return count, err
+func (r *sentRange) Write(bytes []byte) (int, error) {
+	r.checksum.Store(crc32.Update(r.checksum.Load(), crc32.IEEETable, bytes))
+	r.count.Add(int64(len(bytes)))
+	return len(bytes), nil
 }
 
 // compressed returns the gzip encoding, or nil if that is not smaller.

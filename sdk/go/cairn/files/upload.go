@@ -126,6 +126,9 @@ func (c *Client) uploadInSession(
 			return "", err
 		}
 		fileID, err := session.uploadMissing(whole, delta, mayHaveChanged, options.IfMatch)
+		if errors.Is(err, errTruncated) {
+			return "", session.abortAsChanged()
+		}
 		// If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
 		delta = nil
 		// Another process may have resumed or ended the same session.

@@ -39,6 +39,8 @@ type UploadSession struct {
 	acceptedBytes, partLimit int64
 	// confirmedBytes is how many bytes the server is known to have received as they were read.
 	confirmedBytes int64
+	// sent has what each attempt has read. The server may have kept the beginning of one that failed.
+	sent []*sentRange
 }
 
 type sessionState struct {
@@ -285,12 +287,30 @@ func (s *UploadSession) isBeginningOf(whole section) (bool, error) {
 func (s *UploadSession) verify(whole section) error {
 	_, matches, err := s.compare(whole)
 	// The checksums need the right to read, and a server since 0.2.0.
-	if matches || errors.Is(err, ErrPermissionDenied) || errors.Is(err, ErrFileNotFound) {
-		return nil
+	if errors.Is(err, ErrPermissionDenied) || errors.Is(err, ErrFileNotFound) {
+		matches, err = s.equalsSent(whole)
 	}
-	if err != nil {
+	if matches || err != nil {
 		return err
 	}
+	return s.abortAsChanged()
+}
+
+func (s *UploadSession) equalsSent(whole section) (bool, error) {
+	for _, sent := range s.sent {
+		content, err := whole.open(sent.start, sent.start+sent.count.Load())
+		if err != nil {
+			return false, err
+		}
+		var again sentRange
+		if _, err := io.Copy(&again, content); err != nil || again.checksum.Load() != sent.checksum.Load() {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func (s *UploadSession) abortAsChanged() error {
 	_ = s.Abort()
 	mismatch := ErrInvalidParameter.withMessage("the content changed during the upload, or was damaged on its way")
 	mismatch.Details = map[string]string{"code": "digest_mismatch"}
@@ -458,11 +478,12 @@ func (s *UploadSession) put(part section, start, end int64) error {
 	if s.state.Sender != nil {
 		query.Set("after", *s.state.Sender)
 	}
-	var sent *checksumReader
+	var sent *sentRange
 	open := func() (io.Reader, error) {
 		content, err := part.open(start, end)
-		sent = &checksumReader{content: content}
-		return sent, err
+		sent = &sentRange{start: s.UploadedSize}
+		s.sent = append(s.sent, sent)
+		return io.TeeReader(content, sent), err
 	}
 	put := call{
 		method: http.MethodPut,
@@ -495,6 +516,10 @@ func (s *UploadSession) put(part section, start, end int64) error {
 		s.confirmedBytes = state.UploadedSize
 	} else {
 		s.confirmedBytes = 0
+	}
+	// The server's own checksum also shows damage on the way.
+	if state.PartCRC32 != nil {
+		sent.checksum.Store(*state.PartCRC32)
 	}
 	s.learn(state)
 	return nil

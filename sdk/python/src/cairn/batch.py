@@ -67,7 +67,7 @@ async def upload_batch(
         "POST",
         path_of("files", "batch", if_exists=if_exists),
         headers={"content-type": f"multipart/form-data; boundary={boundary}"},
-        body=Body(None, form),
+        body=Body(None, form, is_slow=True),
         is_repeatable=False,
     )
     return [

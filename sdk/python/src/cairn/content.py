@@ -21,6 +21,10 @@ BlockingContent = Union[bytes, bytearray, memoryview, BinaryIO, Iterable[bytes]]
 Content = Union[BlockingContent, AsyncIterable[bytes]]
 
 
+class Truncated(InvalidParameter):
+    """A file has become shorter than it was when its upload began."""
+
+
 class Part(Protocol):
     """A section of the content that can be reread from any offset."""
 
@@ -87,7 +91,7 @@ class FilePart:
         while start < end:
             piece = _piece(await self._wire.read(self._file, min(PIECE_BYTES, end - start)))
             if not piece:
-                raise InvalidParameter(f"the file was truncated during the upload: it ends at {start}")
+                raise Truncated(f"the file was truncated during the upload: it ends at {start}")
             start += len(piece)
             yield piece
 

@@ -24,7 +24,7 @@ from .formats.digest import Digest, encode_digest, hash_of
 from .formats.protobuf import Message, field
 from .named_files import find_file
 from .rpc import unary
-from .upload_session import SessionDelta, list_sessions
+from .upload_session import OnProgress, SessionDelta, list_sessions
 
 
 class _FilePlan(NamedTuple):
@@ -123,14 +123,23 @@ async def _append(
     offset: int,
     sender: str,
     after: str | None,
+    on_progress: OnProgress,
 ) -> None:
     start, steps = steps_from(plan.steps, offset)
-    session = field(1, upload_id) + field(2, offset) + field(3, sender)
-    # A request learns of a stale offset only after it has sent all of its body, so one without steps goes first.
-    probe = field(9, session + field(4, after)) + field(6, offset)
-    await assemble(calls, content, None, None, probe, [], offset, is_repeatable=False)
-    header = field(9, session + field(4, sender)) + field(6, start) + (plan.digest_field if plan.is_of_chunks else b"")
-    await assemble(calls, content, None, plan.base, header, steps, start, watched.check, is_repeatable=False)
+    session = field(1, upload_id) + field(2, offset) + field(3, sender) + field(4, after)
+    header = field(9, session) + field(6, start) + (plan.digest_field if plan.is_of_chunks else b"")
+    await assemble(
+        calls,
+        content,
+        None,
+        plan.base,
+        header,
+        steps,
+        start,
+        watched.check,
+        is_repeatable=False,
+        on_reached=on_progress,
+    )
 
 
 async def _may_resume(calls: Calls, name: str, size: int, resumes: bool) -> bool:

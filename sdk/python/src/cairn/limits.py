@@ -58,6 +58,8 @@ BATCH_HEAD_BYTES_MAX = 16 * KIB
 PAUSE_SECONDS_MAX = 10.0
 """The maximum retry delay."""
 
+LIVENESS_PROBES_MAX = 10
+"""The timeouts that a slow call may outlast. A server can be alive although the call is stuck."""
 STANDSTILLS_MAX = 5
 """Consecutive transfer attempts without progress."""
 DELTA_BREAKS_MAX = 3

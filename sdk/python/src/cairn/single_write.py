@@ -11,6 +11,7 @@ from contextvars import ContextVar
 from typing import Any
 
 from .limits import SINGLE_WRITE_BYTES_MAX
+from .liveness import note_stream
 
 _body_follows = ContextVar("body_follows", default=False)
 
@@ -36,6 +37,7 @@ def _wrap_write(stream: Any) -> None:
 
     def joined_write(buffer: bytes, timeout: float | None = None) -> Any:
         nonlocal held
+        note_stream(stream)
         ready, held = (b"", buffer) if _body_follows.get() else (held + buffer, b"")
         # An empty write sends nothing, and gives an asynchronous caller something to await.
         return write(ready, timeout)

@@ -13,10 +13,11 @@ import uuid
 import zlib
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any, NamedTuple, NoReturn
 
 from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
-from .content import BytesPart, Content, Part, WholePart, gathered, pieces_of, whole_part
+from .content import BytesPart, Content, Part, Truncated, WholePart, gathered, pieces_of, whole_part
 from .errors import CairnError, FileNotFound, InvalidParameter, NetworkError, PermissionDenied
 from .if_match import cannot_match, match_header
 from .limits import (
@@ -32,12 +33,26 @@ from .limits import (
 from .per_process import PerProcess
 from .wire import Body
 
+OnProgress = Callable[[int], None]
+"""Takes the offset that an upload has reached. After a failure, that may be less than before."""
+
+
+def ignore_progress(_: int) -> None: ...
+
+
+@dataclass
+class _SentRange:
+    start: int
+    end: int
+    checksum: int = 0
+    """CRC-32."""
+
 
 class SessionDelta(NamedTuple):
     """The delta of a file, as the sender of a session's remaining bytes."""
 
-    append: Callable[[str, int, str, str | None], Awaitable[None]]
-    """Makes one attempt, given the session's id and offset, the sender, and the last sender."""
+    append: Callable[[str, int, str, str | None, OnProgress], Awaitable[None]]
+    """Makes one attempt, given the session's id and offset, the sender, the last sender, and the callback."""
     check: Callable[[], Awaitable[None]]
     """Raises if the content has changed since the delta was planned."""
     is_verified: bool
@@ -58,8 +73,9 @@ class AsyncUploadSession:
         self._part_bytes_max = PART_BYTES_MAX
         # The server is known to have received this many bytes as they were read.
         self._confirmed_bytes = 0
-        # The start, end and CRC-32 of each part that this object has sent.
-        self._sent: list[tuple[int, int, int]] = []
+        # What each attempt has read. The server may have kept the beginning of one that failed.
+        self._sent: list[_SentRange] = []
+        self._on_progress: OnProgress = ignore_progress
 
     @property
     def upload_id(self) -> str:
@@ -115,12 +131,19 @@ class AsyncUploadSession:
         async for part in gathered(pieces_of(content, self._calls.wire)):
             await self._send(part, self.uploaded_size)
 
-    async def upload_missing(self, whole: Part, delta: SessionDelta | None = None) -> bool:
-        """
-        Uploads the remaining bytes, given the whole file. The caller has compared the earlier ones.
+    async def upload_missing(
+        self, whole: WholePart, delta: SessionDelta | None = None, on_progress: OnProgress = ignore_progress
+    ) -> None:
+        """Uploads the remaining bytes, given the whole file, and verifies them. The caller has compared the earlier ones."""
+        self._on_progress = on_progress
+        try:
+            if not await self._send_missing(whole, delta):
+                await self.verify(whole)
+        except Truncated:
+            await self._abort_as_changed()
 
-        Returns whether the server has verified the whole content.
-        """
+    async def _send_missing(self, whole: Part, delta: SessionDelta | None) -> bool:
+        """Returns whether the server has verified the whole content."""
         self._confirmed_bytes = self.uploaded_size
         if delta is not None and await self._send_delta(delta):
             return delta.is_verified
@@ -140,7 +163,7 @@ class AsyncUploadSession:
             # No checksum confirms the bytes of a delta one by one.
             self._confirmed_bytes = 0
             try:
-                await delta.append(self.upload_id, at, sender, self._state.get("sender"))
+                await delta.append(self.upload_id, at, sender, self._state.get("sender"), self._on_progress)
                 self._state = {**self._state, "uploaded_size": self.file_size, "sender": sender}
                 return True
             except CairnError as error:
@@ -207,8 +230,11 @@ class AsyncUploadSession:
                 return
         except (PermissionDenied, FileNotFound):
             # The server's checksums need the right to read, and a server since 0.2.0.
-            if not whole.may_have_changed() or await self._equals_sent(whole):
+            if await self._equals_sent(whole):
                 return
+        await self._abort_as_changed()
+
+    async def _abort_as_changed(self) -> NoReturn:
         with suppress(CairnError):
             await self.abort()
         mismatch = InvalidParameter("the content changed during the upload, or was damaged on its way")
@@ -216,11 +242,11 @@ class AsyncUploadSession:
         raise mismatch
 
     async def _equals_sent(self, whole: Part) -> bool:
-        for start, end, sent in self._sent:
+        for sent in self._sent:
             checksum = 0
-            async for piece in whole.pieces(start, end):
+            async for piece in whole.pieces(sent.start, sent.end):
                 checksum = zlib.crc32(piece, checksum)
-            if checksum != sent:
+            if checksum != sent.checksum:
                 return False
         return True
 
@@ -276,6 +302,7 @@ class AsyncUploadSession:
                     self._part_bytes_max = min(self._part_bytes_max, max(self._accepted_bytes, PROXIED_PART_BYTES))
                 if stalls > 0:
                     await self._calls.pause(stalls - 1)
+            self._on_progress(self.uploaded_size)
 
     async def _catch_up(self, error: CairnError, first: int, end: int) -> None:
         """Fetches the state, because a part without a response may still have been applied, fully or partly."""
@@ -301,13 +328,12 @@ class AsyncUploadSession:
             after=self._state.get("sender"),
         )
         headers = {"content-type": "application/octet-stream"}
-        checksum = 0
+        at = self.uploaded_size
 
         async def checksummed() -> AsyncGenerator[bytes, None]:
-            nonlocal checksum
-            checksum = 0
+            self._sent.append(sent := _SentRange(at, at))
             async for piece in part.pieces(start, end):
-                checksum = zlib.crc32(piece, checksum)
+                sent.end, sent.checksum = sent.end + len(piece), zlib.crc32(piece, sent.checksum)
                 yield piece
 
         body = Body(end - start, checksummed)
@@ -317,11 +343,13 @@ class AsyncUploadSession:
                 headers["content-encoding"] = "gzip"
                 body = body_of(shorter)
                 # gzip ends with the CRC-32 and the size of its content.
-                checksum = int.from_bytes(shorter[-8:-4], "little")
+                self._sent.append(_SentRange(at, at + end - start, int.from_bytes(shorter[-8:-4], "little")))
         # Not retried here, because a retry must first fetch the server's offset.
         state: dict[str, Any] = await self._calls.data("PUT", path, headers=headers, body=body, is_repeatable=False)
-        self._sent.append((self.uploaded_size, self.uploaded_size + end - start, checksum))
-        is_confirmed = state.get("part_crc32") == checksum and self._confirmed_bytes == self.uploaded_size
+        sent = self._sent[-1]
+        is_confirmed = state.get("part_crc32") == sent.checksum and self._confirmed_bytes == at
+        # The server's own checksum also shows damage on the way.
+        sent.checksum = state.get("part_crc32", sent.checksum)
         self._confirmed_bytes = state["uploaded_size"] if is_confirmed else 0
         return state
 

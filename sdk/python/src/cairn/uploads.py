@@ -17,7 +17,7 @@ from .direct_upload import NewVersion, upload_direct
 from .errors import CairnError, FileNotFound, PermissionDenied
 from .file_delta import upload_changes
 from .limits import RESUMED_UPLOADS_MAX, SMALL_FILE_BYTES_MAX
-from .upload_session import AsyncUploadSession, SessionDelta, create_session, list_sessions
+from .upload_session import AsyncUploadSession, OnProgress, SessionDelta, create_session, ignore_progress, list_sessions
 
 
 class Uploads:
@@ -34,29 +34,34 @@ class Uploads:
         size: int | None,
         resume: bool | None,
         delta: bool | None,
+        on_progress: OnProgress = ignore_progress,
     ) -> str:
+        """`on_progress` is called during a session."""
         if isinstance(content, os.PathLike):
             with open_path(content) as file:
-                return await self.upload(new, file, size, resume, delta)
+                return await self.upload(new, file, size, resume, delta, on_progress)
         whole = whole_part(content, self._calls.wire)
         if whole is None:
             return await self._upload_stream(new, content, size)
         if size not in (None, whole.size):
             raise wrong_argument("size", f"is {size}, but the content has {whole.size} bytes")
-        file_id = await self._upload_whole(new, whole, resume, delta)
+        file_id = await self._upload_whole(new, whole, resume, delta, on_progress)
         whole.seek_end()
         return file_id
 
-    async def _upload_whole(self, new: NewVersion, whole: WholePart, resume: bool | None, delta: bool | None) -> str:
+    async def _upload_whole(
+        self, new: NewVersion, whole: WholePart, resume: bool | None, delta: bool | None, on_progress: OnProgress
+    ) -> str:
         is_large = whole.size > SMALL_FILE_BYTES_MAX
         if is_large:
             await whole.watch()
+        tried = None
         if is_large if delta is None else delta:
             tried = await upload_changes(self._calls, new, whole, resumes=resume is not False)
-            if tried is not None:
-                return tried if isinstance(tried, str) else await self._upload_in_session(new, whole, resume, tried)
-        if is_large or resume:
-            return await self._upload_in_session(new, whole, resume)
+        if isinstance(tried, str):
+            return tried
+        if is_large or resume or tried is not None:
+            return await self._upload_in_session(new, whole, resume, tried, on_progress)
         return await self._upload_small(new, whole.pieces(0, whole.size), whole.size)
 
     async def _upload_stream(self, new: NewVersion, content: Content, size: int | None) -> str:
@@ -89,7 +94,12 @@ class Uploads:
         )
 
     async def _upload_in_session(
-        self, new: NewVersion, whole: WholePart, resume: bool | None, delta: SessionDelta | None = None
+        self,
+        new: NewVersion,
+        whole: WholePart,
+        resume: bool | None,
+        delta: SessionDelta | None = None,
+        on_progress: OnProgress = ignore_progress,
     ) -> str:
         attempt = 1
         while True:
@@ -103,8 +113,7 @@ class Uploads:
                     session = await self._create_session(new, whole.size, copy_of)
                 # If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
                 once, delta = delta, None
-                if not await session.upload_missing(whole, once):
-                    await session.verify(whole)
+                await session.upload_missing(whole, once, on_progress)
                 return await _finish(session, new.if_match)
             except CairnError as error:
                 # Another process may have resumed or ended the same session.

@@ -8,7 +8,8 @@ request. Connections are per process, so a client may be used after a fork.
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from time import sleep
 from typing import Any, BinaryIO, Protocol, TypeVar
@@ -21,7 +22,8 @@ from .blocking import iterate
 from .concurrency import Worker, raise_if_cancelled, run_in_tasks, run_in_threads
 from .config import ClientConfig, addresses_of, authorization_of, tls_context_of
 from .errors import CairnError, ConnectionRefused, InvalidParameter, NetworkError, Timeout
-from .limits import DIRECT_BYTES_MIN, DIRECT_RANGE_BYTES_MIN, PIECE_BYTES
+from .limits import DIRECT_BYTES_MIN, DIRECT_RANGE_BYTES_MIN, LIVENESS_PROBES_MAX, PIECE_BYTES
+from .liveness import LivenessWatch
 from .per_process import PerProcess
 from .proxies import proxy_for
 from .single_write import async_trace, trace
@@ -39,6 +41,8 @@ class Body:
     """It can be sent again although its size is unknown."""
     work_seconds: float = 0
     """How much longer than the timeout the server may be silent, while it works on this body."""
+    is_slow: bool = False
+    """The server may work on it for long. The request outlasts the timeout while the server passes a liveness probe."""
 
 
 @dataclass(frozen=True)
@@ -104,12 +108,6 @@ def _headers(request: Request) -> dict[str, str]:
     return {"accept-encoding": "identity", **request.headers, **({} if size is None else {"content-length": str(size)})}
 
 
-def _timeout(request: Request, usual: httpx.Timeout) -> httpx.Timeout:
-    if request.body is None or usual.read is None:
-        return usual
-    return httpx.Timeout(usual.read + request.body.work_seconds, connect=usual.connect, pool=None)
-
-
 class _Settings:
     """The httpx settings that both wires share."""
 
@@ -121,7 +119,41 @@ class _Settings:
         self.limits = httpx.Limits(
             max_connections=config.max_connections, max_keepalive_connections=config.max_connections
         )
-        self._proxies = {_origin_of(address): proxy_for(address) for address in addresses_of(config)}
+        self._addresses = addresses_of(config)
+        self._proxies = {_origin_of(address): proxy_for(address) for address in self._addresses}
+
+    @contextmanager
+    def sending(self, request: Request) -> Iterator[tuple[AsyncGenerator[bytes, None] | None, dict[str, float | None]]]:
+        """Yields the body of a request and its extension `timeout`, and converts the errors of sending it."""
+        body, usual, watch = request.body, self.timeout.read, None
+        timeouts = self.timeout.as_dict()
+        try:
+            if body is None or usual is None:
+                yield None if body is None else body.pieces(), timeouts
+            elif not body.is_slow:
+                yield body.pieces(), timeouts | dict.fromkeys(("read", "write"), usual + body.work_seconds)
+            else:
+                watch = LivenessWatch(usual, lambda: self._is_alive(request.url))
+                timeouts["read"] = timeouts["write"] = (1 + LIVENESS_PROBES_MAX) * usual
+                with watch:
+                    yield watch.watched(body.pieces()), timeouts
+                # httpcore looks this up again for the body of the response.
+                timeouts["read"] = usual
+        except httpx.TransportError as error:
+            cause = httpx.ReadTimeout("") if watch is not None and watch.has_given_up else error
+            raise _failure(cause, request.url, self.proxy_of(request.url)) from error
+
+    def _is_alive(self, url: str) -> bool:
+        """Blocks. Any status will do, except that of a proxy whose server is gone."""
+        address = max((each for each in self._addresses if url.startswith(f"{each}/")), key=len)
+        try:
+            with (
+                httpx.Client(**self.options(httpx.HTTPTransport)) as http,
+                http.stream("GET", f"{address}/livez") as response,
+            ):
+                return response.status_code < 500
+        except httpx.TransportError:
+            return False
 
     def proxy_of(self, url: str) -> str | None:
         """The proxy's host, for messages."""
@@ -217,21 +249,17 @@ class BlockingWire:
 
     async def send(self, request: Request) -> Answer:
         raise_if_cancelled()
-        content = None if request.body is None else iterate(request.body.pieces())
         http = self._pools.get()[request.serves_download]
-        proxy = self._settings.proxy_of(request.url)
-        prepared = http.build_request(
-            request.method,
-            request.url,
-            headers=_headers(request),
-            content=content,
-            timeout=_timeout(request, http.timeout),
-            extensions={"trace": trace},
-        )
-        try:
-            return _BlockingResponse(http.send(prepared, stream=True), self._timeout, proxy)
-        except httpx.TransportError as error:
-            raise _failure(error, request.url, proxy) from error
+        with self._settings.sending(request) as (pieces, timeouts):
+            prepared = http.build_request(
+                request.method,
+                request.url,
+                headers=_headers(request),
+                content=None if pieces is None else iterate(pieces),
+                extensions={"trace": trace, "timeout": timeouts},
+            )
+            response = http.send(prepared, stream=True)
+        return _BlockingResponse(response, self._timeout, self._settings.proxy_of(request.url))
 
     async def read(self, file: BinaryIO, size: int) -> bytes:
         raise_if_cancelled()
@@ -299,21 +327,17 @@ class WaitingWire:
         self._pools = PerProcess(lambda: (create(), create()))
 
     async def send(self, request: Request) -> Answer:
-        content = None if request.body is None else request.body.pieces()
         http = self._pools.get()[request.serves_download]
-        proxy = self._settings.proxy_of(request.url)
-        prepared = http.build_request(
-            request.method,
-            request.url,
-            headers=_headers(request),
-            content=content,
-            timeout=_timeout(request, http.timeout),
-            extensions={"trace": async_trace},
-        )
-        try:
-            return _AsyncResponse(await http.send(prepared, stream=True), self._timeout, proxy)
-        except httpx.TransportError as error:
-            raise _failure(error, request.url, proxy) from error
+        with self._settings.sending(request) as (pieces, timeouts):
+            prepared = http.build_request(
+                request.method,
+                request.url,
+                headers=_headers(request),
+                content=pieces,
+                extensions={"trace": async_trace, "timeout": timeouts},
+            )
+            response = await http.send(prepared, stream=True)
+        return _AsyncResponse(response, self._timeout, self._settings.proxy_of(request.url))
 
     async def read(self, file: BinaryIO, size: int) -> bytes:
         return await anyio.to_thread.run_sync(file.read, size)

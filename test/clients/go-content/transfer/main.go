@@ -1,22 +1,37 @@
-// This program transfers files with one client: transfer URL [put|get|sync NAME PATH | cp NAME NEW_NAME | like BASE PATH]...
+// This program transfers files with one client:
+//
+//	transfer TARGET_AS_JSON [put|batch|get|sync NAME PATH | cp NAME NEW_NAME | like BASE PATH]...
 package main
 
 import (
 	"context"
+	"encoding/json"
 	"log"
 	"os"
 	"slices"
 	"time"
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn"
+	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 )
 
 func main() {
 	ctx := context.Background()
-	client := must(cairn.ConnectWith(os.Args[1], cairn.Config{RetryInterval: time.Millisecond}))
+	var target struct {
+		URL, Token, IfExists, IfMatch string
+		TimeoutMilliseconds           time.Duration
+	}
+	must(0, json.Unmarshal([]byte(os.Args[1]), &target))
+	client := must(cairn.ConnectWith(target.URL, cairn.Config{
+		Token: target.Token, Timeout: target.TimeoutMilliseconds * time.Millisecond, RetryInterval: time.Millisecond,
+	}))
 	for step := range slices.Chunk(os.Args[2:], 3) {
 		if step[0] == "put" {
-			must(client.UploadFrom(ctx, step[1], must(os.Open(step[2])), cairn.UploadOptions{}))
+			options := cairn.UploadOptions{IfExists: target.IfExists, IfMatch: target.IfMatch}
+			must(client.UploadFrom(ctx, step[1], must(os.Open(step[2])), options))
+		} else if step[0] == "batch" {
+			batch := []files.NamedContent{{FileName: step[1], Content: must(os.Open(step[2]))}}
+			must(0, must(client.UploadBatch(ctx, batch, target.IfExists))[0].Err)
 		} else if step[0] == "sync" {
 			must(client.Sync(ctx, step[2], cairn.SyncOptions{Name: step[1]}))
 		} else if step[0] == "like" {

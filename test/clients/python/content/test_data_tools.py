@@ -159,28 +159,18 @@ def test_put_needs_no_temporary_space(fs, tmp_path):
     assert list(fs.cat("files/checkpoint/*").values()) == [data] * 3
 
 
-@pytest.mark.parametrize("operations", ["write", "read,write"])
-def test_put_refuses_a_file_that_is_overwritten_meanwhile(server, fs, options, proxy, tmp_path, operations):
-    token = server.cairn("token", "create", "--user", "root", "--allow", operations)
+def test_put_of_a_caller_that_may_only_write_accepts_a_file_that_is_touched(server, fs, options, proxy, tmp_path):
+    token = server.cairn("token", "create", "--user", "root", "--allow", "write")
     writer, source = fsspec.filesystem("cairn", **options | {"token": token}), tmp_path / "weights"
-    name, data = f"files/overwritten/{operations}", Random(operations).randbytes(20 * MIB)
+    data = Random("touched").randbytes(20 * MIB)
     source.write_bytes(data)
-
-    def overwrite(path):
-        if "offset=0" in path:
-            with source.open("r+b") as file:
-                file.write(data[::-1])
-
-    proxy.delay = overwrite
-    with pytest.raises(OSError, match="changed during the upload"):
-        writer.put_file(str(source), name)
-    assert not fs.exists(name)
     proxy.delay = lambda path: source.touch()
-    writer.put_file(str(source), name)
-    assert fs.cat(name) == data[::-1]
+    with local_files_of_at_most(MIB):
+        writer.put_file(str(source), "files/touched")
+    assert fs.cat("files/touched") == data
 
 
-@pytest.mark.parametrize("change", ["appended", "replaced", "deleted"])
+@pytest.mark.parametrize("change", ["replaced", "deleted"])
 def test_put_stores_the_first_content_of_a_file_that_is_not_overwritten(fs, proxy, tmp_path, change):
     source, name, data = tmp_path / "log", f"files/changed/{change}", Random(change).randbytes(20 * MIB)
     source.write_bytes(data)
@@ -188,9 +178,8 @@ def test_put_stores_the_first_content_of_a_file_that_is_not_overwritten(fs, prox
     def apply(path):
         if "offset=0" not in path:
             return
-        if change != "appended":
-            source.unlink()
-        if change != "deleted":
+        source.unlink()
+        if change == "replaced":
             with source.open("ab") as file:
                 file.write(b"more")
 

@@ -55,11 +55,12 @@ async def assemble(
     offset: int = 0,
     check: Callable[[], Awaitable[None]] | None = None,
     is_repeatable: bool = True,
+    on_reached: Callable[[int], None] = lambda _: None,
 ) -> Message:
     """
     `base` is an encoded StoredContent, or None if the steps name stored chunks. `target` has the header's further fields.
     The steps start at `offset` of the content. `check` runs before the last message, so the server stores nothing if it
-    raises. Returns the call's result.
+    raises. `on_reached` gets the end of each message with data. Returns the call's result.
     """
 
     async def check_if_last(end: int) -> None:
@@ -83,6 +84,7 @@ async def assemble(
                 data = b"".join([piece async for piece in content.pieces(at, stop)])
                 await check_if_last(stop)
                 yield field(2, field(1, len(data))) + field(3, data)
+                on_reached(stop)
 
     copy_seconds = saved_bytes(steps) / limits.COPY_BYTES_PER_SECOND_MIN
     response = await send_stream(calls, "DeltaService/Assemble", messages, copy_seconds, is_repeatable)

@@ -6,7 +6,8 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timezone
-from shutil import SameFileError
+from shutil import SameFileError, copyfileobj
+from tempfile import TemporaryFile
 from typing import Any, BinaryIO, cast
 
 from fsspec.callbacks import DEFAULT_CALLBACK
@@ -19,6 +20,8 @@ from ..blocking import run
 from ..calls import path_of
 from ..config import ClientConfig
 from ..connection import connect
+from ..content import Truncated
+from ..direct_upload import NewVersion
 from ..errors import CairnError, FileAlreadyExists, FileNotFound, InvalidParameter, referenced_content
 from ..limits import FILE_BLOCK_BYTES, PIECE_BYTES, SHORT_REQUESTS_MAX, SMALL_FILE_BYTES_MAX
 from .bulk_operations import BulkOperations, plan_of
@@ -132,15 +135,45 @@ class CairnFileSystem(BulkOperations):
         ):
             refuse_restrictions(kwargs)
             with open(lpath, "rb") as source:
-                callback.set_size(os.path.getsize(lpath))
-                self._store(self._target_name(rpath), source, is_exclusive=is_exclusive(mode))
-                callback.relative_update(source.tell())
+                self._put_in_place(self._target_name(rpath), source, callback, is_exclusive=is_exclusive(mode))
             return
         with open(lpath, "rb") as source, self.open(rpath, "xb" if is_exclusive(mode) else "wb", **kwargs) as target:
             callback.set_size(os.path.getsize(lpath))
             while piece := source.read(PIECE_BYTES):
                 target.write(piece)
                 callback.relative_update(len(piece))
+
+    def _put_in_place(self, name: str, source: BinaryIO, callback: Any, *, is_exclusive: bool) -> None:
+        """If the file changes meanwhile, uploads a temporary copy of it, which cannot change."""
+        new = NewVersion(name, None, "fail" if is_exclusive else "version", None)
+        reported = 0
+
+        def report(offset: int) -> None:
+            nonlocal reported
+            if offset > reported:
+                callback.relative_update(offset - reported)
+                reported = offset
+
+        def upload(file: BinaryIO) -> None:
+            size = file.seek(0, os.SEEK_END)
+            file.seek(0)
+            callback.set_size(size)
+            # The callback gets the last byte only when the file is stored.
+            run(self.client._client._uploads.upload(new, file, None, None, None, lambda at: report(min(at, size - 1))))
+            callback.relative_update(file.tell() - reported)
+
+        with os_errors(f"files/{name}"):
+            try:
+                upload(source)
+            except InvalidParameter as error:
+                if error.error_code != "digest_mismatch" and not isinstance(error, Truncated):
+                    raise
+                with TemporaryFile() as copy:
+                    # The buffer of `source` may have bytes of the earlier content.
+                    with open(source.fileno(), "rb", buffering=0, closefd=False) as unbuffered:
+                        unbuffered.seek(0)
+                        copyfileobj(unbuffered, copy, PIECE_BYTES)
+                    upload(cast(BinaryIO, copy))
 
     def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
         """Copying a file moves no bytes, unless it comes from a tree."""
