@@ -62,6 +62,8 @@ LIVENESS_PROBES_MAX = 10
 """The timeouts that a slow call may outlast. A server can be alive although the call is stuck."""
 STANDSTILLS_MAX = 5
 """Consecutive transfer attempts without progress."""
+SAVE_WAITS_MAX = 12
+"""The pauses for which a client waits until the server has saved the beginning of a broken request."""
 DELTA_BREAKS_MAX = 3
 """A delta that breaks this often without progress, while its session responds, probably meets a proxy that refuses it."""
 

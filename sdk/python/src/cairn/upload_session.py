@@ -27,11 +27,14 @@ from .limits import (
     PART_BYTES_MAX,
     PROXIED_PART_BYTES,
     REFUSED_PART_BYTES_MIN,
+    SAVE_WAITS_MAX,
     SESSIONS_PAGE,
     STANDSTILLS_MAX,
 )
 from .per_process import PerProcess
 from .wire import Body
+
+_OCTETS = {"content-type": "application/octet-stream"}
 
 OnProgress = Callable[[int], None]
 """Takes the offset that an upload has reached. After a failure, that may be less than before."""
@@ -307,9 +310,30 @@ class AsyncUploadSession:
     async def _catch_up(self, error: CairnError, first: int, end: int) -> None:
         """Fetches the state, because a part without a response may still have been applied, fully or partly."""
         before, at = self._state.get("sender"), self.uploaded_size
+        if has_lost_server(error) and error.status is None:
+            await self._wait_until_saved()
         await self.refresh()
         if not self._is_only_sender(before, at) or not first <= self.uploaded_size <= end:
             raise NetworkError("another sender has changed the upload", 409) from error
+
+    async def _wait_until_saved(self) -> None:
+        """
+        Waits while the server saves what has arrived of a broken request, and refuses even an empty part.
+
+        httpx would send all of a part before it reads that refusal.
+        """
+        at, path = self.uploaded_size, self._part_path()
+        for earlier in range(SAVE_WAITS_MAX):
+            try:
+                await self._calls.data("PUT", path, headers=_OCTETS, body=body_of(b""), is_repeatable=False)
+                return
+            except CairnError as error:
+                if not is_conflict(error):
+                    return
+            await self.refresh()
+            if self.uploaded_size != at:
+                return
+            await self._calls.pause(earlier)
 
     def _is_only_sender(self, before: str | None, at: int) -> bool:
         """Whether no other sender has written since the upload was at offset `at` with last sender `before`."""
@@ -319,15 +343,17 @@ class AsyncUploadSession:
         sender = self._state["sender"]
         return bool(sender == self._sender.get() or (sender == before and self.uploaded_size <= at))
 
-    async def _put(self, part: Part, start: int, end: int) -> dict[str, Any]:
-        path = path_of(
+    def _part_path(self) -> str:
+        return path_of(
             "uploads",
             self.upload_id,
             offset=self.uploaded_size,
             sender=self._sender.get(),
             after=self._state.get("sender"),
         )
-        headers = {"content-type": "application/octet-stream"}
+
+    async def _put(self, part: Part, start: int, end: int) -> dict[str, Any]:
+        path, headers = self._part_path(), dict(_OCTETS)
         at = self.uploaded_size
 
         async def checksummed() -> AsyncGenerator[bytes, None]:
