@@ -55,7 +55,7 @@ export class Pins {
     return items.map(({ value }) => decodePin(value));
   }
 
-  count(name: string | undefined, { within }: Within = {}): Promise<number> {
+  async count(name: string | undefined, { within }: Within = {}): Promise<number> {
     return this.#rows(within).count(this.#rangeOf(name));
   }
 

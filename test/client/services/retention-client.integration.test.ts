@@ -70,6 +70,7 @@ it('lists more than one page of pins, and removes one or all', async () => {
   expect(await all(retention.pins('many'))).toHaveLength(119);
   await retention.unpin('many');
   expect(await codeOf(retention.unpin('many'))).toBe('not_found');
+  expect(await codeOf(all(retention.pins('many@1')))).toBe('not_found');
 });
 
 it('extends leases in a cache, and reports missing blobs', async () => {
