@@ -22,6 +22,7 @@ export interface BackedUpTree {
   readonly name: string;
   readonly tree: BlobHash;
   readonly omissions: TreeOmissions | undefined;
+  readonly message: string | undefined;
   /** Yields the tree's nodes, also lost ones, and file contents. Throws `corrupt` if the root is lost. */
   blobs(): AsyncGenerator<Digest>;
 }
@@ -43,11 +44,13 @@ export async function findTree(
   if (name === undefined || before !== undefined) return undefined;
   const row = await rows.get(version === undefined ? treeNameKeys.name(name) : treeNameKeys.version(name, version));
   if (row === undefined) return undefined;
-  const { tree, omissions } = version === undefined ? decodeTreeName(row.value).latest : decodeVersion(row.value);
+  const { tree, omissions, message } =
+    version === undefined ? decodeTreeName(row.value).latest : decodeVersion(row.value);
   return {
     name,
     tree,
     omissions,
+    message,
     async *blobs() {
       const read = orMissing(nodesOf(store));
       if ((await read(tree)) === undefined)

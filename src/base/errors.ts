@@ -60,6 +60,8 @@ export const errorReasons = [
   'content_lost',
   /** The version of the tree is incomplete, and its sync could not store this path. HTTP responds with 410. */
   'not_stored',
+  /** A new version of a tree would lack more entries than its writer has allowed. */
+  'too_many_removed',
   /** The server's file system failed or refused an operation. */
   'disk_failed',
   /** The server's object store refused a request. */

@@ -28,10 +28,13 @@ export function addDiffCommand(program: Command): void {
 }
 
 async function diff(context: CommandContext, before: string, after: string): Promise<void> {
-  const { client, signal, json, output } = context;
   const [from, to] = [await readTree(context, before), await readTree(context, after)];
-  const source = treeSource(client, signal);
-  for await (const change of diffTrees(source, from.tree, to.tree)) {
+  await showChanges(context, diffTrees(treeSource(context.client, context.signal), from.tree, to.tree));
+}
+
+export async function showChanges(context: CommandContext, changes: AsyncIterable<TreeChange>): Promise<void> {
+  const { json, output } = context;
+  for await (const change of changes) {
     context.endWith(exitCodes.different);
     output.line(json ? JSON.stringify(changeJson(change)) : formatChange(change));
     await output.ready();

@@ -21,6 +21,7 @@ import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command
 import { parseRange, rangeHelp } from './command/range-argument.js';
 import { addReplicasOption, minReplicasOf } from './command/replicas-option.js';
 import { showFields } from './command/show-fields.js';
+import { addVersionOptions, logRemoved, type VersionFlags, versionOptionsOf } from './command/version-options.js';
 import { expiringOf, warnExpiring } from './command/warn-expiring.js';
 import { withFileClient } from './command/with-service.js';
 import { type WriterFlags, writerColumn, writerOption } from './command/writer-option.js';
@@ -138,18 +139,24 @@ export function addFileCommand(program: Command): void {
         show(context, copy, `${copy.file_id}\t${formatPath(name)}`);
       }),
     );
-  add('snapshot', {
-    summary: 'store a folder as the next version of a named tree',
-    details: [
-      'The server does this without a transfer. Prints "name@version<tab>digest". "cairn trees open" does the reverse.',
-    ],
-    examples: ['cairn file snapshot drafts/site site'],
-  })
+  addVersionOptions(
+    add('snapshot', {
+      summary: 'store a folder as the next version of a named tree',
+      details: [
+        'The server does this without a transfer. Prints "name@version<tab>digest". "cairn trees open" does the reverse.',
+      ],
+      examples: ['cairn file snapshot drafts/site site', 'cairn file snapshot inbox/today sales --into 2026/01/05'],
+    }),
+  )
+    .option('--into <path>', 'replace only this folder of the latest version, and keep the rest')
     .argument('<folder>', folderHelp)
     .argument('<name>', 'tree name')
-    .action((folder: string, name: string, _: object, command: Command) =>
+    .action((folder: string, name: string, flags: VersionFlags & { readonly into?: string }, command: Command) =>
       run(command, async (client, context) => {
-        const stored = await client.snapshot(folderPrefix(folder), name, context);
+        const options = { ...versionOptionsOf(flags), into: flags.into, signal: context.signal };
+        const stored = await client.snapshot(folderPrefix(folder), name, options);
+        const { removed = 0, removed_paths: removedPaths = [] } = stored;
+        if (!context.json) logRemoved(context, { removed, removedPaths });
         show(context, stored, `${formatPath(`${name}@${stored.version}`)}\t${stored.tree}`);
       }),
     );

@@ -29,6 +29,7 @@ const commandGroups: Readonly<Record<string, Readonly<Record<string, Loader>>>> 
   },
   'Store and read directories:': {
     sync: async () => (await import('./sync/sync.js')).addSyncCommand,
+    changes: async () => (await import('./sync/changes.js')).addChangesCommand,
     checkout: async () => (await import('./checkout/checkout.js')).addCheckoutCommand,
     cat: async () => (await import('./cat.js')).addCatCommand,
     diff: async () => (await import('./diff.js')).addDiffCommand,

@@ -1,21 +1,28 @@
 // cairn trees: manages named trees and their versions, which `cairn sync --name` creates.
 
+import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
-import { formatHash } from '../base/digest.js';
-import { CairnError, withMessage } from '../base/errors.js';
+import { formatHash, hashKey } from '../base/digest.js';
+import { CairnError, errorCode, withMessage } from '../base/errors.js';
 import type { KeepRule } from '../base/names/keep-rule.js';
+import { unstoredMessageWarning } from '../base/names/version-message.js';
+import { commandName } from '../base/node/command-name.js';
+import { folderArgument } from '../client/arguments.js';
+import { treeSource } from '../client/blobs/tree-source.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
+import { changingVersions } from '../format/tree/path-history.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { defaultListing } from './command/default-listing.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { readTree } from './command/read-tree.js';
 import { resolveTree, treeHelp } from './command/tree-argument.js';
+import { addVersionOptions, logRemoved, type VersionFlags, versionOptionsOf } from './command/version-options.js';
 import { withFileClient, withService } from './command/with-service.js';
 import { type WriterFlags, writerColumn, writerOption } from './command/writer-option.js';
 import { folderHelp, folderPrefix } from './folder/folder-argument.js';
-import { count, formatPath, parseCount } from './terminal/format.js';
+import { count, formatPath } from './terminal/format.js';
 
 const withNames = withService(({ client }) => client.namedTrees());
 
@@ -50,24 +57,38 @@ export function addTreesCommand(program: Command): void {
         }
       }),
     );
-  addClientCommand(trees, 'set', {
-    summary: 'store an existing tree as the next version of a name',
-    details: ['Prints the new version in the format of "trees ls".'],
-    examples: ['cairn trees set live site@3 --if-version 7'],
+  addClientCommand(trees, 'log', {
+    summary: 'show who changed a tree or one of its paths, when and why',
+    details: [
+      'Prints "name@version<tab>time<tab>writer<tab>message", newest first. With a path, it prints only the versions that differ there from the next older one that still exists.',
+    ],
+    examples: ['cairn trees log sales', 'cairn trees log sales 2026/01'],
   })
+    .argument('<name>', 'tree name')
+    .argument('[path]', 'a file or folder of the tree')
+    .action(withNames(log));
+  addVersionOptions(
+    addClientCommand(trees, 'set', {
+      summary: 'store an existing tree as the next version of a name',
+      details: [
+        'Prints the new version in the format of "trees ls". Use it to roll a name back, or to tag a version with a second name.',
+      ],
+      examples: ['cairn trees set live site@3 --if-version 7'],
+    }),
+  )
     .argument('<name>', 'name to set')
     .argument('<tree>', treeHelp)
-    .option(
-      '--if-version <number>',
-      'compare-and-swap: fail unless this is the latest version; 0 means that the name must not exist',
-    )
-    .action(
-      withNames(async (names, context, name: string, text: string, { ifVersion }: { readonly ifVersion?: string }) => {
-        const expectedVersion = ifVersion === undefined ? undefined : parseCount(ifVersion, 'version');
-        const { tree, omissions } = await resolveTree(context, text);
-        show(context, await names.set(name, tree, { expectedVersion, omissions, signal: context.signal }));
-      }),
-    );
+    .action(withNames(set));
+  addVersionOptions(
+    addClientCommand(trees, 'rm-path', {
+      summary: 'store the next version of a name without one file or folder',
+      details: ['Prints the new version in the format of "trees ls". The earlier versions keep the path.'],
+      examples: ['cairn trees rm-path sales 2025/01 --message "Drop old days"'],
+    }),
+  )
+    .argument('<name>', 'tree name')
+    .argument('<path>', 'the file or folder to remove')
+    .action(withNames(removePath));
   addClientCommand(trees, 'open', {
     summary: 'create the files of a tree in a stored folder',
     details: [
@@ -107,6 +128,62 @@ export function addTreesCommand(program: Command): void {
     );
 }
 
+async function log(
+  names: NamedTreeClient,
+  context: CommandContext,
+  name: string,
+  path: string | undefined,
+): Promise<void> {
+  const { client, signal, json, output } = context;
+  const all = names.versions(name, { signal });
+  const versions =
+    path === undefined ? all : changingVersions(treeSource(client, signal), all, folderArgument(path, 'the path'));
+  let isFound = false;
+  for await (const version of versions) {
+    isFound = true;
+    const row = { NAME: formatPath(`${name}@${version.version}`), TIME: formatTime(version.storedAt) };
+    if (json) show(context, version);
+    else
+      output.row({
+        ...row,
+        ...writerColumn({ writer: true }, version.writer),
+        MESSAGE: formatPath(version.message ?? ''),
+      });
+    await output.ready();
+  }
+  if (!isFound && path !== undefined)
+    throw new CairnError('not_found', `no version of ${formatPath(name)} has ${formatPath(path)}`);
+}
+
+async function set(
+  names: NamedTreeClient,
+  context: CommandContext,
+  name: string,
+  text: string,
+  flags: VersionFlags,
+): Promise<void> {
+  const options = { ...versionOptionsOf(flags), signal: context.signal };
+  const { tree, omissions } = await resolveTree(context, text);
+  const named = await names.set(name, tree, { omissions, ...options });
+  if (options.message && named.message !== options.message) context.log(`warning: ${unstoredMessageWarning}`);
+  show(context, named);
+}
+
+async function removePath(
+  names: NamedTreeClient,
+  context: CommandContext,
+  name: string,
+  path: string,
+  flags: VersionFlags,
+): Promise<void> {
+  const options = { ...versionOptionsOf(flags), host: hostname(), signal: context.signal };
+  const edited = await names.removePath(name, folderArgument(path, 'the path'), options);
+  if (!edited.isAdded)
+    throw new CairnError('not_found', `${formatPath(`${name}@${edited.version}`)} has no ${formatPath(path)}`);
+  if (!context.json) logRemoved(context, edited);
+  show(context, edited);
+}
+
 async function open(
   context: CommandContext,
   text: string,
@@ -135,9 +212,31 @@ async function prune(
   rule: KeepRule,
   { dryRun }: KeepFlags,
 ): Promise<void> {
+  const removed = new Map<string, number>();
   for await (const tree of names.prune(name, rule, { dryRun, signal: context.signal })) {
+    removed.set(hashKey(tree.tree), tree.version);
     show(context, tree);
     await context.output.ready();
+  }
+  if (removed.size > 0) await warnOfPinned(context, name, removed);
+}
+
+/** Users take a pin for a tag. `removed` has the numbers of the versions by their trees. */
+async function warnOfPinned(
+  { client, signal, log }: CommandContext,
+  name: string,
+  removed: ReadonlyMap<string, number>,
+): Promise<void> {
+  try {
+    for await (const pin of (await client.retention()).pins(undefined, { signal })) {
+      const version = removed.get(hashKey(pin.hash));
+      if (version === undefined) continue;
+      log(
+        `warning: the pin ${formatPath(pin.name)} keeps only the content of ${formatPath(`${name}@${version}`)}, not its number: name it with \`${commandName()} trees set NAME ${formatHash(pin.hash)}\``,
+      );
+    }
+  } catch (error) {
+    if (!['permission_denied', 'unimplemented'].includes(errorCode(error))) throw error;
   }
 }
 

@@ -32,6 +32,19 @@ export function pathArgument(value: string, name: string): string {
   return value;
 }
 
+/** A folder of a tree. Accepts the `./` and the final slash that a shell adds. */
+export function folderArgument(value: string, name: string): string {
+  const folder = stringArgument(value, name).replace(/^(\.\/+)+|\/+$/g, '');
+  if (folder === '' || folder.split('/').some((part) => ['', '.', '..'].includes(part)))
+    throw wrongArgument(name, `must be a path inside the tree, such as "2026/01", not ${JSON.stringify(value)}`);
+  return folder;
+}
+
+export function countArgument(value: number, name: string): number {
+  if (Number.isSafeInteger(value) && value >= 0) return value;
+  throw wrongArgument(name, 'must be a whole number of at least 0');
+}
+
 type Sequence<T> = Iterable<T> | AsyncIterable<T>;
 
 /** Wraps a `ReadableStream` that cannot be iterated, as in WebKit. Returns any other value unchanged. */

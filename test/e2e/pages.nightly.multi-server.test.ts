@@ -313,6 +313,22 @@ describeWith('the examples of the manual', 'curl', curl, () => {
     expect(await bash('cairn du', 'docs/operating/sizing.md')).toMatch(/\ttree\tsite\n.*\ttotal\n$/s);
   });
 
+  it('follow a team through the life of a data set', async () => {
+    const page = 'docs/guides/data-sets.md';
+    const steps = examples.filter((example) => example.page === page).map(({ code }) => exampleWith(code, page));
+    const output = await run(
+      'bash',
+      strict,
+      `cd $(mktemp -d)\n${steps.join('')}cat paper/*/orders.csv; cairn diff sales-paper sales || :`,
+    );
+    expect(output).toContain('M 2026-01-04/orders.csv\nThe directory has changes\n');
+    expect(output.match(/(?<=^sales@\d\t\S+\t-\t).*/gm)).toEqual([
+      ...['Name the currency', 'Add a late order', 'Add January 5', 'The first day'],
+      ...['Add a late order', 'The first day'],
+    ]);
+    expect(output).toMatch(/\nid,total\n1,10\n3,5\nid,total\n2,25\nD 2026-01-04\/orders.csv\n$/);
+  });
+
   it('publish and follow a stream on the command line', async () => {
     expect(await bash('cairn stream publish', 'docs/guides/streams.md')).toMatch(/^blake3:\S+ 8\none two key\tnews\n/);
   });

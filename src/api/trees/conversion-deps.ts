@@ -14,7 +14,7 @@ const convertedFileChunksCountMax = 500_000;
 export interface ConversionDeps {
   readonly store: BlobStore;
   readonly files: NamedFiles;
-  readonly treeNames: Pick<TreeNames, 'find' | 'set' | 'checkQuota'>;
+  readonly treeNames: Pick<TreeNames, 'find' | 'edit' | 'checkQuota'>;
   readonly rules: WriteRules;
   /** Undefined if the store cannot share chunks. */
   readonly savings: Pick<Savings, 'splice' | 'shareChunks'> | undefined;

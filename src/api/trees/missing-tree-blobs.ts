@@ -11,6 +11,8 @@ import { callNodes } from './tree-nodes.js';
 
 export interface MissingTreeBlobsOptions extends StatOptions {
   readonly signal: AbortSignal;
+  /** Skips each subtree for which this returns false. */
+  readonly enters?: ((node: BlobHash) => boolean) | undefined;
 }
 
 /**
@@ -20,7 +22,7 @@ export interface MissingTreeBlobsOptions extends StatOptions {
 export async function* missingTreeBlobs(
   store: BlobStore,
   root: BlobHash,
-  { signal, ...reliance }: MissingTreeBlobsOptions,
+  { signal, enters, ...reliance }: MissingTreeBlobsOptions,
 ): AsyncGenerator<Digest, void, undefined> {
   const read = callNodes(store, signal);
   const nodes: NodeSource = async (hash) => {
@@ -30,7 +32,7 @@ export async function* missingTreeBlobs(
       throw error;
     });
   };
-  for await (const { missingNodes, files } of treeBlobs(nodes, root)) {
+  for await (const { missingNodes, files } of treeBlobs(nodes, root, enters)) {
     yield* missingNodes;
     for (let start = 0; start < files.length; start += callLimits.lookupSliceCountMax) {
       const slice = files.slice(start, start + callLimits.lookupSliceCountMax);

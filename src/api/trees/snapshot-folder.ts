@@ -1,41 +1,37 @@
-// Stores a folder of files as the next version of a named tree. A tree references each content as one blob. A file of
+// Stores a folder of files as the next version of a named tree, or as one folder of it. A tree references each content as one blob. A file of
 // one chunk is that blob already; for a longer one the server creates a blob that shares the file's chunks.
 //
 // The folder is scanned three times: to refuse it before any work, to create the missing blobs, and to build the tree.
 // Only the last scan reads one revision of the metadata, because the second may outlast its history.
 
 import { concurrently } from '../../base/async/concurrently.js';
-import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, damagedContent, errorCode } from '../../base/errors.js';
-import { callLimits } from '../../base/limits/call.js';
 import { fileLimits } from '../../base/limits/file.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import type { Writer } from '../../base/names/writer.js';
-import { buildTree, type TreeRoot } from '../../format/tree/build-tree.js';
+import { checkMessage } from '../../base/names/version-message.js';
+import { buildTree } from '../../format/tree/build-tree.js';
 import { FolderPaths, type PlacedFile, placeFiles } from '../../format/tree/folder-paths.js';
-import type { FileItem } from '../../format/tree/tree-item.js';
+import { checkPath, type FileItem } from '../../format/tree/tree-item.js';
 import type { FileInfo } from '../../names/file/file-info.js';
 import { checkFolder } from '../../names/file/file-name.js';
 import { folderNotFound } from '../../names/file/folder-files.js';
-import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { type ConversionDeps, chunkLengths } from './conversion-deps.js';
-import { refuseIncomplete } from './refuse-incomplete.js';
+import { type EditedTree, editTree, type TreeEdit } from './edit-tree.js';
+import { storingNodes } from './tree-nodes.js';
 
-export interface FolderSnapshot {
+export interface FolderSnapshot extends Omit<TreeEdit, 'source' | 'host' | 'omissions'> {
   readonly prefix: string;
-  readonly name: string;
-  readonly writer?: Writer | undefined;
-  readonly signal: AbortSignal;
 }
 
 /**
  * Adds no version if the latest one is the same tree. Throws `not_found` for an empty folder, `invalid_argument` for a
  * name that is no path, and `conflict` if a file is deleted before it has been read.
  */
-export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapshot): Promise<NamedTree> {
-  const { prefix, name, signal } = request;
+export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapshot): Promise<EditedTree> {
+  const { prefix, ...edit } = request;
+  const { signal } = edit;
   await checkSnapshot(deps, request);
   const endHold = deps.beginHold();
   try {
@@ -46,12 +42,9 @@ export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapsh
         signal,
       );
     }
-    const { digest, itemCount, fileBytes } = await storeTree(deps, request);
+    const { digest, itemCount } = await storingNodes(deps.store, (sink) => buildTree(itemsOf(deps, request), sink));
     if (itemCount === 0) throw folderNotFound(prefix);
-    const tree = digest.hash;
-    return await deps.treeNames.set({ name, tree, host: '', writer: request.writer, itemCount, fileBytes }, () =>
-      refuseIncomplete(deps, tree, signal),
-    );
+    return await editTree(deps, { host: '', source: { tree: digest.hash, path: '' }, ...edit });
   } finally {
     endHold();
   }
@@ -59,10 +52,12 @@ export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapsh
 
 async function checkSnapshot(
   { files, treeNames }: ConversionDeps,
-  { prefix, name, signal }: FolderSnapshot,
+  { prefix, name, path, message, signal }: FolderSnapshot,
 ): Promise<void> {
   checkFolder('prefix', prefix);
   checkTreeName(name);
+  if (path !== '') checkPath(path);
+  checkMessage(message);
   const paths = new FolderPaths(prefix);
   let bytes = 0;
   for await (const page of treeFiles(files.scan({ prefix, signal }))) {
@@ -83,19 +78,6 @@ async function checkSnapshot(
 async function* treeFiles(pages: AsyncIterable<FileInfo[]>): AsyncGenerator<PlacedFile<FileInfo>[]> {
   for await (const page of placeFiles(pages, (info) => info))
     yield page.filter(({ isFolderMarker }) => !isFolderMarker);
-}
-
-async function storeTree(deps: ConversionDeps, request: FolderSnapshot): Promise<TreeRoot> {
-  const writes = new TaskGroup(callLimits.batchConcurrencyMax);
-  const write = async (digest: Digest, bytes: Uint8Array) => {
-    const [result] = await deps.store.writeMany([{ digest, bytes }], { collectable: true, areVerified: true });
-    if (result instanceof CairnError) throw result;
-  };
-  try {
-    return await buildTree(itemsOf(deps, request), (digest, bytes) => writes.start(() => write(digest, bytes)));
-  } finally {
-    await writes.drain();
-  }
 }
 
 async function* itemsOf(deps: ConversionDeps, { prefix, signal }: FolderSnapshot): AsyncGenerator<FileItem> {

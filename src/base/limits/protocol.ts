@@ -31,6 +31,8 @@ export const protocolLimits = {
   filesCursorPageCountMax: 1000,
   /** The patterns and paths that a version records as left out. A full page of versions must fit in one message. */
   treeOmissionsBytesMax: 16 * kib,
+  /** The message of a tree's version, in UTF-8. */
+  treeMessageBytesMax: 4 * kib,
   /** Grants of one account or token. */
   grantsCountMax: 64,
   /** Default lifetime of a signed link. */

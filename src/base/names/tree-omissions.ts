@@ -94,7 +94,7 @@ export function mayBeSkipped(omissions: TreeOmissions | undefined, path: string)
 }
 
 /** A client before 0.11.0 leaves no mark. Its record has probably dropped paths if the longest would not fit again. */
-function mayBeTruncated({ patterns, paths }: TreeOmissions): boolean {
+export function mayBeTruncated({ patterns, paths }: TreeOmissions): boolean {
   const longest = paths.reduce((found, path) => (path.length > found.length ? path : found), '');
   return paths.includes(anyPath) || ![...patterns, ...paths, longest].every(withinLimit());
 }

@@ -267,7 +267,7 @@ function failItem({ signal, fail }: CommandContext, name: string): (error: unkno
 
 async function restoreTree(context: NamesContext, from: CopySource, tree: BackedUpTree): Promise<void> {
   const { client, signal, fail, startProgress } = context;
-  const { name, omissions } = tree;
+  const { name, omissions, message } = tree;
   if (omissions?.incomplete) context.log(`warning: this version of ${formatPath(name)} is incomplete`);
   const progress = startProgress(formatPath(name));
   const onLost = ({ hash }: Digest) =>
@@ -275,7 +275,7 @@ async function restoreTree(context: NamesContext, from: CopySource, tree: Backed
   await intoServer(context, async (to) => {
     const copy = { from, to: to.store, collectable: true, signal, progress, onLost } as const;
     await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
-    const options = { host: hostname(), omissions, isRestored: true, signal };
+    const options = { host: hostname(), omissions, message, isRestored: true, signal };
     const { version, expiring } = await (await client.namedTrees()).set(name, tree.tree, options);
     if (expiring) context.expiring.set(`tree:${name}`, expiring);
     showItem(context, 'tree', name, version);

@@ -4,38 +4,42 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { formatHash, hashesEqual } from '../../base/digest.js';
+import { type BlobHash, formatHash, hashesEqual, withheldHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
+import { folderArgument } from '../../client/arguments.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
+import { withIgnoreFiles } from '../../client/sync/ignore-file.js';
 import { syncWithName } from '../../client/sync/named-sync.js';
 import { realDirectory } from '../../client/sync/real-directory.js';
-import { latestVersion, type RemovedEntries, warnOfLostWork } from '../../client/sync/replaced-version.js';
 import { saveOmissions } from '../../client/sync/saved-omissions.js';
 import { statCachePath } from '../../client/sync/stat-cache.js';
 import { describeUnmatched, type Excludes, omissionsOf } from '../../client/sync/sync-excludes.js';
 import { SyncReader } from '../../client/sync/sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from '../../client/sync/sync-run.js';
+import type { RemovedEntries } from '../../format/tree/removed-entries.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
 import { treeOf } from '../command/tree-argument.js';
+import { addVersionOptions, logRemoved, type VersionFlags, versionOptionsOf } from '../command/version-options.js';
 import { addDeltaOption, likeOf } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
-import { count, formatBytes, formatPath, parseCount } from '../terminal/format.js';
+import { formatBytes, parseCount } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
+import { EmptyMountGuard } from './empty-mount.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from './exclude-options.js';
 import { RestlessFiles } from './restless-files.js';
 import { SyncReports } from './sync-reports.js';
 
-/** The removed paths that the summary names. */
-const removedPathsShownCountMax = 10;
 /** Files at the top of the build directories of CMake, Ninja and cargo. */
 const buildMarks = ['CMakeCache.txt', '.ninja_log', '.rustc_info.json'];
 
-interface SyncFlags extends ExcludeFlags, ReplicasFlags {
+interface SyncFlags extends ExcludeFlags, ReplicasFlags, VersionFlags {
   readonly name?: string;
-  readonly ifVersion?: string;
+  readonly into?: string;
+  readonly ifUnmoved?: boolean;
+  readonly maxRemoved?: string;
   readonly like?: string;
   readonly watch?: boolean;
   readonly dryRun?: boolean;
@@ -50,16 +54,26 @@ export function addSyncCommand(program: Command): void {
     details: [
       'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete. So is a version with a file that a program rewrote during the sync.',
       'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory. The bytes that the summary calls saved are traffic, not space on the server.',
-      'A new version has only what the directory has. The command names the paths that it removes, and warns if the directory is a partial checkout, or if the name has moved since. To cache dependencies or a build directory, use "cairn cache save".',
+      'The patterns of a file .cairnignore at the top of the directory always apply.',
+      'Without --into, a new version has only what the directory has. The command names the paths that it removes, and warns if the directory is a partial checkout, or if the name has moved since. To cache dependencies or a build directory, use "cairn cache save".',
     ],
-    examples: ['cairn sync ./site --name site', 'cairn sync . --exclude node_modules --exclude .git --watch'],
+    examples: [
+      'cairn sync ./site --name site',
+      'cairn sync today --name sales --into 2026/01/05 --message "Add a day"',
+      'cairn sync . --exclude node_modules --exclude .git --watch',
+    ],
   })
     .argument('<directory>', 'directory to upload')
     .option('--name <name>', 'store the tree as the next version of this name; see "cairn trees"')
-    .option(
-      '--if-version <number>',
-      'with --name: fail unless this is the latest version; 0 means that the name must not exist',
+    .option('--into <path>', 'with --name: replace only this folder of the latest version, and keep the rest');
+  addVersionOptions(command, 'with --name: ')
+    .addOption(
+      new Option(
+        '--if-unmoved',
+        "with --name: fail if others have changed the name, or the folder of --into, since the directory's last checkout or sync",
+      ).conflicts('ifVersion'),
     )
+    .option('--max-removed <count>', 'with --name: fail if the new version would lack more entries of the one before')
     .option('--like <tree>', 'send changed files as differences from this tree')
     .option('--times', 'record modification times, which checkout restores; this changes the digest')
     .addOption(
@@ -83,18 +97,22 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     throw new CairnError('failed_precondition', `${name} is a file, not a directory: ${advice}`);
   }
   realDirectory(path);
-  const expectedVersion = expectedVersionOf(flags);
+  const version = versionOf(flags);
   if (!flags.times) warnOfBuildDirectory(context, path);
   const copiesMin = minReplicasOf(flags);
-  const excludes = await readExcludes(flags);
+  const patterns = (await readExcludes(flags))?.patterns ?? [];
+  let excludes: Excludes | undefined;
   const like = await likeOf(context, flags.like, (text) => treeOf(context, text));
   const reports = new SyncReports(context);
   const reader = new SyncReader();
-  let last: SyncResult | undefined;
-  /** Resolves the path again for each run, because a watched directory may be replaced. */
-  const parts = () => {
+  const mount = new EmptyMountGuard();
+  let last: Synced | undefined;
+  /** Resolves the path again for each run, because a watched directory may be replaced, and so may its ignore file. */
+  const parts = async () => {
     const directory = realDirectory(path);
+    mount.check(directory);
     const { client, clock, signal } = context;
+    excludes = await withIgnoreFiles({ client, signal, directory, name: flags.name, into: version.into }, patterns);
     const { onProblem, onChanged, onWarning } = reports;
     const memory = flags.cache ? statCachePath(directory) : undefined;
     const { times } = flags;
@@ -108,7 +126,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
       times,
       followsLinks: flags.followLinks,
       copiesMin,
-      expectedVersion,
+      ...version,
       excludes,
       // In a watch, later runs start from the previous one.
       like: last === undefined ? like : undefined,
@@ -120,20 +138,21 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   const run = async (watch?: Pick<SyncDeps, 'onDirectory' | 'onChanged' | 'isResting'>) => {
     const isFirst = last === undefined;
     reports.beginRun();
-    const previous = { keepsUnread: watch !== undefined, last: last?.tree, lastChangedPaths: last?.changedPaths };
-    last = await syncOnce(context, { ...parts(), ...watch, ...previous }, flags.name);
+    const previous = { keepsUnread: watch !== undefined, last: last?.storedTree, lastChangedPaths: last?.changedPaths };
+    last = await syncOnce(context, { ...(await parts()), ...watch, ...previous }, flags.name, last?.tree);
     if (isFirst) warnOfUnmatched(context, excludes);
     // Flush, so that a consumer gets the digest while the watch continues.
     await context.output.flush();
   };
   try {
     if (flags.dryRun) {
-      await previewSync(context, { ...parts(), asParts: flags.name !== undefined }, flags);
+      if (flags.watch) throw new CairnError('invalid_argument', '--dry-run and --watch are mutually exclusive');
+      await (await import('./dry-run.js')).dryRun(context, await parts(), flags.name);
       warnOfUnmatched(context, excludes);
     } else if (flags.watch) {
       const { keepInSync } = await import('./sync-watch.js');
       const { clock, signal, log } = context;
-      const { isExcluded } = excludes ?? {};
+      const isExcluded = (file: string, isDirectory: boolean) => excludes?.isExcluded(file, isDirectory) ?? false;
       const restless = new RestlessFiles(clock);
       const isResting = (file: string, absolute: string) => restless.isResting(file, absolute);
       const onChanged = (file: string) => {
@@ -157,11 +176,20 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   }
 }
 
-function expectedVersionOf({ ifVersion, name, watch }: SyncFlags): number | undefined {
-  if (ifVersion === undefined) return undefined;
-  if (name === undefined || watch)
+function versionOf(
+  flags: SyncFlags,
+): Pick<SyncDeps, 'expectedVersion' | 'ifUnmoved' | 'into' | 'maxRemoved' | 'message'> {
+  const { name, watch, ifVersion, ifUnmoved, into, maxRemoved, message } = flags;
+  if (ifVersion !== undefined && (name === undefined || watch))
     throw new CairnError('invalid_argument', '--if-version requires --name, and excludes --watch');
-  return parseCount(ifVersion, 'version');
+  if (name === undefined && [ifUnmoved, into, maxRemoved, message].some((value) => value !== undefined))
+    throw new CairnError('invalid_argument', '--into, --if-unmoved, --max-removed and --message require --name');
+  return {
+    ...versionOptionsOf(flags),
+    ifUnmoved,
+    into: into === undefined ? undefined : folderArgument(into, '--into'),
+    maxRemoved: maxRemoved === undefined ? undefined : parseCount(maxRemoved, '--max-removed'),
+  };
 }
 
 function warnOfBuildDirectory({ log }: CommandContext, path: string): void {
@@ -171,13 +199,16 @@ function warnOfBuildDirectory({ log }: CommandContext, path: string): void {
   );
 }
 
+type Synced = SyncResult & { readonly storedTree: BlobHash };
+
 /** Runs one sync. Names the tree and prints the result, unless it equals the tree of the last run. */
 async function syncOnce(
   context: CommandContext,
   deps: Omit<SyncDeps, keyof Progress>,
   name: string | undefined,
-): Promise<SyncResult> {
-  const { last, directory, onWarning } = deps;
+  last: BlobHash | undefined,
+): Promise<Synced> {
+  const { directory, onWarning } = deps;
   const startedAt = context.clock.monotonic();
   const progress = context.startProgress('sync');
   const meter = new TransferMeter(context.client, 'sent');
@@ -188,38 +219,33 @@ async function syncOnce(
       expect: (bytes: number) => progress.expect(bytes),
       advance: (bytes: number) => progress.advance(bytes),
     };
-    const { result, named } =
-      name === undefined
-        ? { result: await syncDirectory(syncDeps), named: undefined }
-        : await syncWithName(syncDeps, name, last);
+    const {
+      result,
+      named,
+      storedTree = result.tree,
+    } = name === undefined
+      ? { result: await syncDirectory(syncDeps), named: undefined, storedTree: undefined }
+      : await syncWithName(syncDeps, name, last);
     progress.stop();
     saveOmissions(directory, omissionsOf(deps.excludes, result), (message) => onWarning(directory, message));
     const isOld = last !== undefined && hashesEqual(last, result.tree);
     if (!isOld) report(context, result, named, meter, (context.clock.monotonic() - startedAt) / 1000);
-    return result;
+    return { ...result, storedTree };
   } finally {
     progress.stop();
   }
 }
 
 function report(
-  { json, log, output }: CommandContext,
+  context: CommandContext,
   result: SyncResult & Partial<RemovedEntries>,
   named: NamedTree | undefined,
   meter: TransferMeter,
   seconds: number,
 ): void {
-  const {
-    tree,
-    files,
-    bytes,
-    blobsMissing,
-    blobsUploaded,
-    bytesUploaded,
-    problems,
-    removed = 0,
-    removedPaths = [],
-  } = result;
+  const { json, log, output } = context;
+  const tree = named?.tree ?? result.tree;
+  const { files, bytes, blobsMissing, blobsUploaded, bytesUploaded, problems, removed = 0, removedPaths = [] } = result;
   const isIncomplete = problems + result.changedPaths.length > 0;
   if (json) {
     output.line(
@@ -238,9 +264,7 @@ function report(
     );
     return;
   }
-  for (const path of removedPaths.slice(0, removedPathsShownCountMax)) log(`removed ${formatPath(path)}`);
-  if (removed > removedPathsShownCountMax)
-    log(`removed ${removed - removedPathsShownCountMax} more; \`${commandName()} diff\` lists all`);
+  logRemoved(context, { removed, removedPaths });
   const leftOut = (problems === 0 ? '' : `, ${problems} left out`) + (removed === 0 ? '' : `, ${removed} removed`);
   const mark = isIncomplete ? ' (incomplete)' : '';
   const asVersion = named === undefined ? '' : `, as ${named.name}@${named.version}${mark}`;
@@ -248,7 +272,7 @@ function report(
     `sync ${files} ${files === 1 ? 'file' : 'files'} (${formatBytes(bytes)})${leftOut}: ` +
       `${blobsMissing} blobs missing, ${blobsUploaded} uploaded (${meter.describe(bytesUploaded)}), in ${seconds.toFixed(2)} s${asVersion}`,
   );
-  output.line(formatHash(tree));
+  if (!hashesEqual(tree, withheldHash)) output.line(formatHash(tree));
 }
 
 /** Warns of patterns that matched nothing. A typo would otherwise silently upload what it should exclude. */
@@ -264,29 +288,4 @@ function isFile(path: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** cairn sync --dry-run: hashes the files and queries the server for missing blobs, but uploads nothing. */
-async function previewSync(
-  { json, output, log }: CommandContext,
-  deps: Omit<SyncDeps, keyof Progress>,
-  { watch, name }: SyncFlags,
-): Promise<void> {
-  if (watch) throw new CairnError('invalid_argument', '--dry-run and --watch are mutually exclusive');
-  const latest = name === undefined ? undefined : await latestVersion(deps, name);
-  if (latest !== undefined) warnOfLostWork(deps, latest);
-  let uploads = 0;
-  let uploadBytes = 0;
-  const { files } = await syncDirectory({
-    ...deps,
-    expect: () => {},
-    advance: () => {},
-    onPreview: (path, bytes) => {
-      uploads++;
-      uploadBytes += bytes;
-      output.line(json ? JSON.stringify({ action: 'upload', path, size: bytes }) : `upload ${formatPath(path)}`);
-    },
-  });
-  const most = `${uploads} of ${count(files, 'file', 'files')}`;
-  log(`would upload ${most} (${formatBytes(uploadBytes)})`, { files, uploads, uploadBytes });
 }

@@ -14,7 +14,7 @@ import { isTemporaryName, temporaryName } from '../local/temporary-name.js';
 import { unwritable } from '../local/unwritable.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { refuseMisreadExcludes, warnOfUnmatched } from '../sync/check-excludes.js';
-import { saveOrigin } from '../sync/directory-origin.js';
+import { saveCheckoutOrigin } from '../sync/directory-origin.js';
 import { readSavedOmissions } from '../sync/saved-omissions.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { foldsCase } from './case-folding.js';
@@ -129,9 +129,9 @@ async function writeTree(
     const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
     const checkout = new Checkout({ context, root, concurrency, flags, reader, items, preserved, record });
     // An interrupted checkout is partial too.
-    if (!flags.dryRun) saveOrigin(directory, {}, true);
+    if (!flags.dryRun) saveCheckoutOrigin(directory, {}, true);
     await checkout.run().finally(() => checkout.close());
-    if (!flags.dryRun) saveOrigin(directory, version, checkout.isPartial);
+    if (!flags.dryRun) saveCheckoutOrigin(directory, version, checkout.isPartial);
     return checkout.sum;
   } finally {
     root?.closeAll();

@@ -11,6 +11,7 @@ import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { canBeBase } from '../local/remembered-bases.js';
 import type { TreeFile } from '../local/rename-finder.js';
+import { keptEntries } from '../sync/kept-entries.js';
 import {
   checkoutRecordPath,
   StatCache,
@@ -124,6 +125,9 @@ export class CheckoutRecord {
     const memory = StatCache.read(statCachePath(directory), directory);
     if (memory?.storedTree === undefined) return [];
     try {
+      // A check of the whole tree would cost far more than the folder.
+      if (memory.storedFolder !== '')
+        return await keptEntries(client, memory.storedTree, [''], { signal, asParts: true, into: memory.storedFolder });
       if (!(await client.checkTree(memory.storedTree, { signal, asParts: true })).complete) return [];
       if (memory.tree !== undefined) return itemsOf(memory);
       // A later sync has failed, so the cache also has files that no version has.

@@ -10,7 +10,14 @@ import type { KeepRule } from '../../base/names/keep-rule.js';
 import { type Random, uniqueName } from '../../base/random.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
-import { type HashInput, hashArgument, stringArgument, wrongArgument, wrongType } from '../arguments.js';
+import {
+  folderArgument,
+  type HashInput,
+  hashArgument,
+  stringArgument,
+  wrongArgument,
+  wrongType,
+} from '../arguments.js';
 import { type ContentInput, piecesArgument } from '../content-argument.js';
 import { refusePruneRestrictions, requireClauses } from '../prune-rule.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
@@ -52,6 +59,15 @@ export interface UploadFileOptions extends ReuseOptions, NewVersionOptions, Canc
   readonly like?: BaseInput | undefined;
   /** Called with the total number of durable bytes: about every second during a session, and at the end. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
+}
+
+export interface SnapshotOptions extends Cancelable {
+  /** Replaces only this folder of the latest version, and keeps the rest. */
+  readonly into?: string | undefined;
+  /** Compare-and-swap: throws `failed_precondition` unless this is the latest version. 0 requires a new name. */
+  readonly expectedVersion?: number | undefined;
+  /** Why the version exists, in at most 4 KiB. */
+  readonly message?: string | undefined;
 }
 
 export interface SessionOptions extends UploadFileOptions {
@@ -429,10 +445,22 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   }
 
   /** Stores a folder, such as `photos/`, as the next version of a named tree, unless the latest one is the same. */
-  async snapshot(prefix: string, treeName: string, { signal, ...others }: Cancelable = {}): Promise<FolderSnapshot> {
-    refuseRestrictions('convertFolder', others);
-    const request = { prefix: stringArgument(prefix, 'prefix'), tree_name: stringArgument(treeName, 'treeName') };
-    return longCall(this.#deps.calls, { ...post('/api/v1/folders/snapshot', request), isIdempotent: true, signal });
+  async snapshot(
+    prefix: string,
+    treeName: string,
+    { into, expectedVersion, message, signal, ...others }: SnapshotOptions = {},
+  ): Promise<FolderSnapshot> {
+    refuseRestrictions('convertFolder', others, { expectedVersion });
+    const request = {
+      prefix: stringArgument(prefix, 'prefix'),
+      tree_name: stringArgument(treeName, 'treeName'),
+      // An older server refuses these two, and does not replace the whole tree.
+      path: into === undefined ? undefined : folderArgument(into, 'into'),
+      expected_version: expectedVersion,
+      message,
+    };
+    const isIdempotent = expectedVersion === undefined;
+    return longCall(this.#deps.calls, { ...post('/api/v1/folders/snapshot', request), isIdempotent, signal });
   }
 
   /**

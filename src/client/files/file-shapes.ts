@@ -46,6 +46,10 @@ export interface FolderSnapshot {
   /** The number of files, and their bytes. */
   readonly count: number;
   readonly size: number;
+  readonly message?: string;
+  /** The entries that the version before had, and this one lacks, and the first 1,000 of them. Undefined before 0.11.0. */
+  readonly removed?: number;
+  readonly removed_paths?: readonly string[];
 }
 
 export interface OpenedTree {

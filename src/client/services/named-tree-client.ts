@@ -2,14 +2,16 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type ExpiringVersions, type KeepRule, toKeepFields } from '../../base/names/keep-rule.js';
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/names/tree-omissions.js';
+import { checkMessage } from '../../base/names/version-message.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
 import { refuseRestrictions } from '../../base/restrictions.js';
+import type { RemovedEntries } from '../../format/tree/removed-entries.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
-import { type HashInput, hashArgument, stringArgument } from '../arguments.js';
+import { countArgument, type HashInput, hashArgument, stringArgument } from '../arguments.js';
 import { refusePruneRestrictions, requireClauses } from '../prune-rule.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
@@ -31,6 +33,8 @@ export interface NamedTree {
   readonly fileBytes: number;
   /** What the sync left out. Absent if nothing is known to be left out. */
   readonly omissions?: TreeOmissions | undefined;
+  /** Why the version exists. Absent if its writer gave no message. */
+  readonly message?: string;
 }
 
 /** The tree that a name or a digest refers to. Only a name has omissions. */
@@ -43,8 +47,23 @@ export interface NameOptions extends CallOptions {
   readonly expectedVersion?: number | undefined;
   /** What was left out of the tree, at most 16 KiB. A server before 0.4.0 ignores it. */
   readonly omissions?: TreeOmissions | undefined;
+  /** Why the version exists, in at most 4 KiB. A server before 0.11.0 ignores it. */
+  readonly message?: string | undefined;
   /** For a day, a namespace's keep rule spares the versions that this one displaces. The result has them in `expiring`. */
   readonly isRestored?: boolean | undefined;
+}
+
+export interface EditOptions extends Omit<NameOptions, 'isRestored'> {
+  /** The file or folder of the source tree that has the new content. By default it is all of that tree. */
+  readonly sourcePath?: string | undefined;
+  /** Throws `failed_precondition` if more entries would be removed. Needs the right to read the name. */
+  readonly maxRemoved?: number | undefined;
+}
+
+/** A caller that may not read the name gets only its name, number and time, and no removals. */
+export interface EditedTree extends NamedTree, RemovedEntries {
+  /** False if the edit has left the latest version as it was. */
+  readonly isAdded: boolean;
 }
 
 export interface PruneOptions extends CallOptions {
@@ -64,22 +83,57 @@ export class NamedTreeClient {
   async set(
     name: string,
     root: HashInput,
-    { host = '', expectedVersion, omissions, isRestored = false, signal, ...others }: NameOptions = {},
+    { isRestored = false, ...options }: NameOptions = {},
   ): Promise<NamedTree & { readonly expiring?: ExpiringVersions }> {
-    refuseRestrictions('overwrite', others, { expectedVersion });
-    stringArgument(name, 'name');
-    const tree = hashArgument(root, 'tree');
-    const expected = expectedVersion === undefined ? {} : { expectedVersion: BigInt(expectedVersion) };
-    const omitted = omissions === undefined ? {} : { omissions: copyOmissions(omissions) };
-    const response = await called(
-      this.#service.setNamedTree({ name, tree, host, isRestored, ...expected, ...omitted }, withSignal(signal)),
-      signal,
-    );
+    const { signal } = options;
+    const request = { ...versionFields(name, options), tree: hashArgument(root, 'tree'), isRestored };
+    const response = await called(this.#service.setNamedTree(request, withSignal(signal)), signal);
     const expiring = response.expiring && {
       count: Number(response.expiring.count),
       at: Number(response.expiring.atMs),
     };
     return { ...decode(response.tree!), ...(expiring && { expiring }) };
+  }
+
+  /**
+   * Stores the next version as the latest one, with a stored tree in the place of `path`, or of everything if that is empty.
+   * The omissions are relative to `path`. Concurrent edits all succeed. Needs a server of 0.11.0.
+   */
+  async replace(
+    name: string,
+    path: string,
+    source: HashInput,
+    { sourcePath = '', ...options }: EditOptions = {},
+  ): Promise<EditedTree> {
+    return this.#edit(name, path, { sourceTree: hashArgument(source, 'source'), sourcePath }, options);
+  }
+
+  /** Like `replace`, but removes the file or folder. An absent path adds no version. */
+  async removePath(
+    name: string,
+    path: string,
+    options: Omit<EditOptions, 'sourcePath' | 'omissions'> = {},
+  ): Promise<EditedTree> {
+    return this.#edit(name, path, { remove: true }, options);
+  }
+
+  async #edit(
+    name: string,
+    path: string,
+    change: object,
+    { maxRemoved, ...options }: EditOptions,
+  ): Promise<EditedTree> {
+    const { signal } = options;
+    const limit = maxRemoved === undefined ? {} : { maxRemoved: BigInt(countArgument(maxRemoved, 'maxRemoved')) };
+    const request = { ...versionFields(name, options), path: stringArgument(path, 'path'), ...change, ...limit };
+    const response = await called(this.#service.editNamedTree(request, withSignal(signal)), signal).catch((cause) => {
+      if (errorCode(cause) !== 'unimplemented') throw cause;
+      throw new CairnError('unimplemented', 'this server cannot edit a tree or limit removals: upgrade it to 0.11.0', {
+        cause,
+      });
+    });
+    const { tree, isAdded, removedCount, removedPaths } = response;
+    return { ...decode(tree!), isAdded, removed: Number(removedCount), removedPaths };
   }
 
   /**
@@ -137,6 +191,17 @@ export class NamedTreeClient {
   }
 }
 
+function versionFields(
+  name: string,
+  { host = '', expectedVersion, omissions, message = '', signal: _, ...others }: NameOptions,
+) {
+  refuseRestrictions('overwrite', others, { expectedVersion });
+  checkMessage(stringArgument(message, 'message'));
+  const expected = expectedVersion === undefined ? {} : { expectedVersion: BigInt(expectedVersion) };
+  const omitted = omissions === undefined ? {} : { omissions: copyOmissions(omissions) };
+  return { name: stringArgument(name, 'name'), host, message, ...expected, ...omitted };
+}
+
 interface Page {
   readonly trees: readonly Message[];
   readonly nextPageToken: string;
@@ -163,6 +228,7 @@ function decode({
   fileBytes,
   omissions,
   writer,
+  message,
 }: Message): NamedTree {
   return {
     name,
@@ -174,6 +240,7 @@ function decode({
     fileBytes: Number(fileBytes),
     ...omissionsProperty(omissions),
     ...writerProperty(writer),
+    ...(message && { message }),
   };
 }
 

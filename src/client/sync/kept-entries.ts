@@ -4,21 +4,29 @@
 import { lstatSync } from 'node:fs';
 import { type BlobHash, digestKey } from '../../base/digest.js';
 import { errorCode, errorReason } from '../../base/errors.js';
+import { folderReader } from '../../format/tree/folder-reader.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 
-/** Returns the tree's entries at and below these paths, except files whose blobs the server lacks. */
+/**
+ * Returns the tree's entries at and below these paths, except files whose blobs the server lacks. With `into`, all paths are
+ * relative to that folder, and an empty one stands for the folder's contents.
+ */
 export async function keptEntries(
   client: DirectoryClient,
   tree: BlobHash,
   paths: Iterable<string>,
-  { signal, asParts }: { readonly signal: AbortSignal; readonly asParts?: boolean | undefined },
+  {
+    signal,
+    asParts,
+    into = '',
+  }: { readonly signal: AbortSignal; readonly asParts?: boolean | undefined; readonly into?: string | undefined },
 ): Promise<TreeItem[]> {
   const items: TreeItem[] = [];
   try {
-    const reader = await TreeReader.open(treeSource(client, signal), tree);
+    const reader = folderReader(await TreeReader.open(treeSource(client, signal), tree), into);
     for (const path of paths) for await (const item of reader.items({ path })) items.push(item);
   } catch (error) {
     // The tree, or one of its nodes, was deleted.

@@ -3,22 +3,21 @@
 // hold, the sync runs again and uploads what is missing.
 
 import { hostname } from 'node:os';
-import { type BlobHash, hashesEqual } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
+import { type BlobHash, hashesEqual, withheldHash } from '../../base/digest.js';
+import { errorCode, errorReason } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { coversOmissions, truncateOmissions } from '../../base/names/tree-omissions.js';
+import { checkMessage, unstoredMessageWarning } from '../../base/names/version-message.js';
+import { nothingRemoved, type RemovedEntries } from '../../format/tree/removed-entries.js';
+import { checkPath } from '../../format/tree/tree-item.js';
 import type { DirectoryClient } from '../directory-client.js';
-import type { NamedTree } from '../services/named-tree-client.js';
+import type { EditedTree, NamedTree } from '../services/named-tree-client.js';
 import { joinHold } from '../services/shared-holds.js';
 import { directoryBytes } from './directory-bytes.js';
-import { saveOrigin } from './directory-origin.js';
-import {
-  latestVersion,
-  nothingRemoved,
-  type RemovedEntries,
-  removedEntries,
-  warnOfLostWork,
-} from './replaced-version.js';
+import { saveSyncOrigin } from './directory-origin.js';
+import { warnOfExposed } from './exposed-paths.js';
+import type { PreviewDeps } from './preview-sync.js';
+import { findRemoved, findReplaced, warnOfLostWork, warnOfOtherPart } from './replaced-version.js';
 import { unfinishedIn } from './rewritten-file.js';
 import { omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncAndPublish } from './sync-run.js';
@@ -27,7 +26,12 @@ export interface NamedSync {
   readonly result: SyncResult & RemovedEntries;
   /** Undefined if the tree equals the last one. */
   readonly named: NamedTree | undefined;
+  /** A tree on the server that has the directory, for the next run's `last`. */
+  readonly storedTree: BlobHash;
 }
+
+/** A sync into a folder tries this often while others change the rest of the tree. */
+const contendedRoundsCountMax = 100;
 
 const unrecordedWarning =
   'the version does not record all that was left out (the list is too long, the name is write-once, or the server ' +
@@ -35,61 +39,91 @@ const unrecordedWarning =
 
 /** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
 export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
-  const { client, signal, excludes, followsLinks } = deps;
+  const { client, signal, excludes, followsLinks, into } = deps;
+  checkMessage(deps.message);
+  if (into !== undefined) checkPath(into);
   const names = await client.namedTrees();
   const measure = () => directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, followsLinks, signal });
   await names.checkQuota(name, measure, { signal });
-  for (let round = 1; ; round++) {
-    const latest = await latestVersion(deps, name);
+  let unchangedRoundsCount = 0;
+  for (let before: NamedTree | undefined, round = 1; ; round++) {
+    const { latest, expectedVersion } = await findReplaced(deps, name);
+    // With `ifUnmoved`, a version that has changed another folder only makes the sync try again.
+    if (latest?.version === before?.version || into === undefined) unchangedRoundsCount++;
+    before = latest;
+    if (round === 1 && last === undefined) await warnBefore(deps, latest);
     const release = await holdParts(client, signal);
     let isNaming = false;
     try {
-      const unfinishedPaths = await unfinishedIn(deps, latest);
-      const { result, named } = await syncAndPublish(
+      const unfinishedPaths = relativeTo(into, await unfinishedIn(deps, latest));
+      const { result, ...stored } = await syncAndPublish(
         { ...deps, name, unfinishedPaths, asParts: true },
         async (result) => {
           isNaming = true;
           const isOld = last !== undefined && hashesEqual(last, result.tree);
-          return { result, named: isOld ? undefined : await setName(deps, name, result) };
+          const named = isOld ? undefined : await setName({ ...deps, expectedVersion }, name, result);
+          const whole = named?.tree ?? deps.last ?? withheldHash;
+          return { result, named, storedTree: hashesEqual(whole, withheldHash) ? result.tree : whole };
         },
       );
-      const removed = named === undefined ? nothingRemoved : await reportReplaced(deps, named, latest);
-      return { result: { ...result, ...removed }, named };
+      const removed = stored.named === undefined ? nothingRemoved : await reportReplaced(deps, stored.named, latest);
+      return { result: { ...result, ...removed }, ...stored };
     } catch (error) {
       // The root itself may be what is missing.
       const isIncomplete = isNaming && ['failed_precondition', 'not_found'].includes(errorCode(error));
-      if (!isIncomplete || round === clientLimits.syncRoundsCountMax) throw error;
+      const mayHelp = isIncomplete && errorReason(error) !== 'too_many_removed';
+      if (!mayHelp || unchangedRoundsCount >= clientLimits.syncRoundsCountMax || round === contendedRoundsCountMax)
+        throw error;
     } finally {
       release();
     }
   }
 }
 
-async function setName(deps: SyncDeps, name: string, result: SyncResult): Promise<NamedTree> {
-  const { client, signal, expectedVersion, excludes } = deps;
+/** The warnings that a user can still act on. `latest` is undefined if the sync has no version to compare with. */
+export async function warnBefore(deps: PreviewDeps, latest: NamedTree | undefined): Promise<void> {
+  if (latest !== undefined) warnOfOtherPart(deps, latest);
+  await warnOfExposed(deps, latest?.omissions);
+}
+
+function relativeTo(folder: string | undefined, paths: ReadonlySet<string>): ReadonlySet<string> {
+  if (folder === undefined) return paths;
+  return new Set([...paths].filter((path) => path.startsWith(`${folder}/`)).map((path) => path.slice(folder.length + 1)));
+}
+
+async function setName(deps: SyncDeps, name: string, result: SyncResult): Promise<NamedTree | EditedTree> {
+  const { client, signal, expectedVersion, excludes, into, maxRemoved, message, onWarning } = deps;
   const omitted = omissionsOf(excludes, result);
-  const options = { host: hostname(), omissions: truncateOmissions(omitted), expectedVersion, signal };
-  const named = await (await client.namedTrees()).set(name, result.tree, options);
-  if (!coversOmissions(named.omissions, omitted)) deps.onWarning(name, unrecordedWarning);
+  const options = { host: hostname(), omissions: truncateOmissions(omitted), expectedVersion, message, signal };
+  const names = await client.namedTrees();
+  const named: NamedTree | EditedTree =
+    into === undefined && maxRemoved === undefined
+      ? await names.set(name, result.tree, options)
+      : await names.replace(name, into ?? '', result.tree, { sourcePath: into, maxRemoved, ...options });
+  if (!coversOmissions(into === undefined ? named.omissions : options.omissions, omitted))
+    onWarning(name, unrecordedWarning);
+  if (message && named.message !== message && !('isAdded' in named && named.isAdded))
+    onWarning(name, unstoredMessageWarning);
   return named;
 }
 
 /** `latest` is the version from before the sync. */
 async function reportReplaced(
   deps: SyncDeps,
-  named: NamedTree,
+  named: NamedTree | EditedTree,
   latest: NamedTree | undefined,
 ): Promise<RemovedEntries> {
-  const { client, signal, directory } = deps;
+  const { client, signal, directory, into } = deps;
   const { name, version, tree } = named;
   let replaced = latest?.version === version ? undefined : latest;
   // Another client has added a version meanwhile.
   if (version > (latest?.version ?? 0) + 1) {
     replaced = await (await client.namedTrees()).find(`${name}@${version - 1}`, { signal }).catch(() => latest);
   }
-  if (replaced !== undefined) warnOfLostWork(deps, replaced);
-  saveOrigin(directory, named, false);
-  return replaced === undefined ? nothingRemoved : removedEntries(deps, replaced, tree);
+  if (replaced !== undefined) await warnOfLostWork(deps, replaced);
+  saveSyncOrigin(directory, { name, version, folder: into ?? '' });
+  if ('isAdded' in named) return { removed: named.removed, removedPaths: named.removedPaths };
+  return replaced === undefined ? nothingRemoved : findRemoved(deps, replaced, tree);
 }
 
 async function holdParts(client: DirectoryClient, signal: AbortSignal): Promise<() => void> {

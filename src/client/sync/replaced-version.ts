@@ -2,81 +2,110 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import { diffTrees } from '../../format/tree/diff-trees.js';
+import { formatPath } from '../../base/text/escape-controls.js';
+import { diffPath } from '../../format/tree/diff-trees.js';
+import { nothingRemoved, type RemovedEntries, removedEntries } from '../../format/tree/removed-entries.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { NamedTree } from '../services/named-tree-client.js';
-import { readOrigin } from './directory-origin.js';
-import { isGone } from './kept-entries.js';
+import { type BaseVersion, baseVersionOf, isPartialFor } from './directory-origin.js';
 import type { SyncDeps } from './sync-run.js';
 
-const removedPathsCountMax = 1000;
+type Deps = Pick<SyncDeps, 'client' | 'signal' | 'directory' | 'onWarning' | 'expectedVersion' | 'ifUnmoved' | 'into'>;
 
-export interface RemovedEntries {
-  /** The entries of the name's previous version that the new one lacks. */
-  readonly removed: number;
-  /** The first 1,000 of them. */
-  readonly removedPaths: readonly string[];
+export interface ReplacedVersion {
+  /** Undefined for a new name, and for a caller that may only write. */
+  readonly latest: NamedTree | undefined;
+  /** What the server must check again when the name is set. */
+  readonly expectedVersion: number | undefined;
 }
 
-export const nothingRemoved: RemovedEntries = { removed: 0, removedPaths: [] };
-
-type Deps = Pick<SyncDeps, 'client' | 'signal' | 'directory' | 'onWarning' | 'expectedVersion'>;
-
-/**
- * Undefined for a new name, and for a caller that may only write. Throws `failed_precondition` unless it is the expected
- * version, which the server checks again when the name is set.
- */
-export async function latestVersion(
-  { client, signal, expectedVersion }: Deps,
-  name: string,
-): Promise<NamedTree | undefined> {
+/** Throws `failed_precondition` unless the latest version is one that the sync may replace. */
+export async function findReplaced(deps: Deps, name: string): Promise<ReplacedVersion> {
+  const { client, signal, directory, ifUnmoved, into = '' } = deps;
+  const base = baseVersionOf(directory, name);
+  if (ifUnmoved && base !== undefined && base.folder !== into) throw refusal(otherFolder(base));
   let latest: NamedTree | undefined;
   try {
     latest = await (await client.namedTrees()).find(name, { signal });
   } catch (error) {
-    if (errorCode(error) === 'permission_denied') return undefined;
+    const expectedVersion = ifUnmoved ? (base?.version ?? 0) : deps.expectedVersion;
+    if (errorCode(error) === 'permission_denied') return { latest, expectedVersion };
     if (errorCode(error) !== 'not_found') throw error;
   }
-  if (expectedVersion === undefined || expectedVersion === (latest?.version ?? 0)) return latest;
-  const is = latest === undefined ? 'the name does not exist' : `it is ${latest.version}`;
-  throw new CairnError(
-    'failed_precondition',
-    `the newest version of ${JSON.stringify(name)} is not ${expectedVersion}: ${is}`,
-  );
+  const newest = latest?.version ?? 0;
+  if (ifUnmoved) {
+    if (latest !== undefined && (await hasMoved(deps, base, latest))) throw refusal(describeMove(base, latest, into));
+    return { latest, expectedVersion: newest };
+  }
+  const { expectedVersion } = deps;
+  if (expectedVersion === undefined || expectedVersion === newest) return { latest, expectedVersion };
+  const is = latest === undefined ? 'the name does not exist' : `it is ${newest}`;
+  throw refusal(`the newest version of ${JSON.stringify(name)} is not ${expectedVersion}: ${is}`);
 }
 
-export function warnOfLostWork({ directory, onWarning }: Deps, { name, version }: NamedTree): void {
-  const { isPartial, versions } = readOrigin(directory);
-  const base = new Map(versions).get(name) ?? version;
-  if (isPartial) {
+const refusal = (message: string) => new CairnError('failed_precondition', message);
+
+/** Whether the latest version differs from the directory's in what the sync replaces. True if that cannot be told. */
+async function hasMoved(
+  { client, signal, into = '' }: Deps,
+  base: BaseVersion | undefined,
+  latest: NamedTree,
+): Promise<boolean> {
+  if (base?.version === latest.version) return false;
+  try {
+    const before = base && (await (await client.namedTrees()).find(`${base.name}@${base.version}`, { signal }));
+    const source = treeSource(client, signal);
+    if (before === undefined)
+      return !(await (await TreeReader.open(source, latest.tree)).items({ path: into }).next()).done;
+    return !(await diffPath(source, before.tree, latest.tree, into).next()).done;
+  } catch (error) {
+    if (!(error instanceof CairnError) || signal.aborted) throw error;
+    return true;
+  }
+}
+
+function describeMove(base: BaseVersion | undefined, { name, version }: NamedTree, into: string): string {
+  const what = into === '' ? name : `the folder ${formatPath(into)} of ${name}`;
+  if (base === undefined) return `${what} has content, and this directory is no checkout or sync of it`;
+  return `${what} has moved from version ${base.version} to ${version} since this directory's last checkout or sync`;
+}
+
+function otherFolder({ name, folder }: BaseVersion): string {
+  if (folder === '') return `the directory is a copy of all of ${name}, not of one folder`;
+  return `the directory is only the folder ${formatPath(folder)} of ${name}: --into ${formatPath(folder)} replaces that folder, and keeps the rest`;
+}
+
+/** Call before the sync sends anything. */
+export function warnOfOtherPart({ directory, into = '', onWarning }: Deps, { name, version }: NamedTree): void {
+  const base = baseVersionOf(directory, name);
+  // A job may well store one directory as another folder each day.
+  if (base !== undefined && (base.folder === '') !== (into === '')) onWarning(name, otherFolder(base));
+  if (isPartialFor(directory, name)) {
     onWarning(
       name,
       `the directory is a partial checkout, so what it lacks is not carried over from ${name}@${version}`,
     );
   }
-  if (base < version) {
-    onWarning(
-      name,
-      `${name} has moved from version ${base} to ${version} since this directory's last checkout or sync, and those changes are not carried over; --if-version ${base} refuses such a sync`,
-    );
-  }
+}
+
+export async function warnOfLostWork(deps: Deps, replaced: NamedTree): Promise<void> {
+  const { directory, into = '', onWarning } = deps;
+  const base = baseVersionOf(directory, replaced.name);
+  if (base === undefined || base.folder !== into || base.version >= replaced.version) return;
+  if (into !== '' && !(await hasMoved(deps, base, replaced))) return;
+  const advice = 'those changes are not carried over; --if-unmoved refuses such a sync';
+  onWarning(replaced.name, `${describeMove(base, replaced, into)}, and ${advice}`);
 }
 
 /** The new version is stored by now, so a failure is only a warning. */
-export async function removedEntries(deps: Deps, replaced: NamedTree, tree: BlobHash): Promise<RemovedEntries> {
-  const { client, signal, directory, onWarning } = deps;
-  const removedPaths: string[] = [];
-  let removed = 0;
+export async function findRemoved(deps: Deps, replaced: NamedTree, tree: BlobHash): Promise<RemovedEntries> {
+  const { client, signal, onWarning } = deps;
   try {
-    for await (const { before, after } of diffTrees(treeSource(client, signal), replaced.tree, tree)) {
-      if (before === undefined || after !== undefined) continue;
-      // An empty directory loses its entry when it gets a file.
-      if (before.kind === 'directory' && !isGone(`${directory}/${before.path}`)) continue;
-      if (++removed <= removedPathsCountMax) removedPaths.push(before.path);
-    }
+    return await removedEntries(treeSource(client, signal), replaced.tree, tree);
   } catch (error) {
     if (!(error instanceof CairnError) || signal.aborted) throw error;
     onWarning(replaced.name, `cannot list what was removed since version ${replaced.version}: ${error.message}`);
+    return nothingRemoved;
   }
-  return { removed, removedPaths };
 }

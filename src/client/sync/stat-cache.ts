@@ -3,7 +3,7 @@
 // only time. A file that is damaged, or has another version, byte order or directory, is ignored.
 //
 // Layout: a header (see `checksumAt`); columns of sizes, mtimes, ctimes, inodes, devices (8 bytes per entry each),
-// hashes (32) and flags (1); then the directory, paths and link targets as NUL-terminated text. Native byte order.
+// hashes (32) and flags (1); then the directory, paths, link targets and perhaps a folder as NUL-terminated text. Native byte order.
 
 import { readFileSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -38,6 +38,8 @@ export interface StatCacheContents {
   readonly hasTimes?: boolean;
   /** Without `tree`: the tree of the last run that succeeded. */
   readonly storedTree?: BlobHash | undefined;
+  /** The folder of `storedTree` that the directory was stored as. By default it was all of that tree. */
+  readonly storedFolder?: string | undefined;
   /** In order of path. */
   readonly entries: readonly StatCacheEntry[];
 }
@@ -56,7 +58,7 @@ const countAt = bodyAt;
 const treeAt = bodyAt + 16;
 
 /** The first release knows only 0 and 1, and treats anything else as 0. */
-const treeMarks = { none: 0, plain: 1, withTimes: 2, earlier: 3 } as const;
+const treeMarks = { none: 0, plain: 1, withTimes: 2, earlier: 3, folder: 4 } as const;
 const flags = { file: 1, symlink: 2, directory: 3, kind: 3, executable: 4, readonly: 8, reliable: 16 } as const;
 
 /** The cache file for a directory, given its real path. */
@@ -97,6 +99,8 @@ export class StatCache {
     readonly hasTimes: boolean,
     /** The tree of the last run that succeeded. It equals `tree`, unless a later run has failed. */
     readonly storedTree: BlobHash | undefined,
+    /** The folder of that tree that the directory was stored as, or empty for all of it. With a folder there is no `tree`. */
+    readonly storedFolder: string,
   ) {
     this.#nextAt = text.indexOf('\0') + 1;
   }
@@ -138,7 +142,8 @@ export class StatCache {
     const hasTimes = treeMark === treeMarks.withTimes;
     const storedTree = treeMark === treeMarks.none ? undefined : toHash(bytes.slice(treeAt, treeAt + 32));
     const tree = hasTimes || treeMark === treeMarks.plain ? storedTree : undefined;
-    return new StatCache(columns, text, tree, hasTimes, storedTree);
+    const folder = treeMark === treeMarks.folder ? text.slice(text.lastIndexOf('\0', text.length - 2) + 1, -1) : '';
+    return new StatCache(columns, text, tree, hasTimes, storedTree, folder);
   }
 
   get count(): number {
@@ -238,6 +243,7 @@ export function writeStatCache(file: string, contents: StatCacheContents): void 
   const tree = contents.tree ?? contents.storedTree;
   const texts = [directory, ...entries.map(({ item }) => item.path)];
   for (const { item } of entries) if (item.kind === 'symlink') texts.push(item.target);
+  if (treeMarkOf(contents) === treeMarks.folder) texts.push(contents.storedFolder!);
   const text = new TextEncoder().encode(`${texts.join('\0')}\0`);
   const fixed = new Uint8Array(columnsEnd(entries.length));
   fixed.set(magic);
@@ -251,9 +257,10 @@ export function writeStatCache(file: string, contents: StatCacheContents): void 
   replacePrivateFile(file, bytes);
 }
 
-function treeMarkOf({ tree, hasTimes, storedTree }: StatCacheContents): number {
-  if (tree === undefined) return storedTree === undefined ? treeMarks.none : treeMarks.earlier;
-  return hasTimes ? treeMarks.withTimes : treeMarks.plain;
+function treeMarkOf({ tree, hasTimes, storedTree, storedFolder }: StatCacheContents): number {
+  if (tree !== undefined) return hasTimes ? treeMarks.withTimes : treeMarks.plain;
+  if (storedTree === undefined) return treeMarks.none;
+  return storedFolder ? treeMarks.folder : treeMarks.earlier;
 }
 
 function setEntry(columns: Columns, i: number, { item, stats, isReliable }: StatCacheEntry): void {

@@ -3,6 +3,7 @@
 // is missing.
 
 import type { BlobHash, Digest } from '../../base/digest.js';
+import { type FolderReader, folderReader } from '../../format/tree/folder-reader.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import { orFallBack } from '../delta/fall-back.js';
@@ -26,8 +27,15 @@ export interface SyncBasesDeps {
   readonly like?: BlobHash | undefined;
   /** The name that the new tree will get. */
   readonly name?: string | undefined;
+  /** The folder of the name that the directory replaces. The earlier trees have the directory there too. */
+  readonly into?: string | undefined;
   /** The tree of this directory's previous sync. */
   readonly last?: BlobHash | undefined;
+}
+
+interface EarlierTree {
+  readonly folder: FolderReader;
+  readonly itemCount: number;
 }
 
 interface Finders {
@@ -36,7 +44,7 @@ interface Finders {
 }
 
 export class SyncBases {
-  #earlier: Promise<TreeReader | undefined> | undefined;
+  #earlier: Promise<EarlierTree | undefined> | undefined;
   #finders: Promise<Finders | undefined> | undefined;
 
   constructor(private readonly deps: SyncBasesDeps) {}
@@ -49,7 +57,7 @@ export class SyncBases {
     const tree = await this.#earlier;
     // Listing a large tree could cost more than uploading the file.
     if (tree !== undefined && file.digest.size >= tree.itemCount * searchBytesPerEntry) {
-      this.#finders ??= orFallBack(this.#list(tree), signal);
+      this.#finders ??= orFallBack(this.#list(tree.folder), signal);
     }
     const finders = await this.#finders;
     const removed = finders?.renames.find(file);
@@ -63,13 +71,13 @@ export class SyncBases {
   async findAt(path: string): Promise<Digest | undefined> {
     this.#earlier ??= this.#openEarlier();
     const tree = await this.#earlier;
-    const before = tree && (await orFallBack(tree.find(path), this.deps.signal));
+    const before = tree && (await orFallBack(tree.folder.find(path), this.deps.signal));
     return before?.kind === 'file' ? before.digest : undefined;
   }
 
   /** Opens the first of the candidate trees that the server has. */
-  async #openEarlier(): Promise<TreeReader | undefined> {
-    const { client, signal, directory, like, name, last } = this.deps;
+  async #openEarlier(): Promise<EarlierTree | undefined> {
+    const { client, signal, directory, like, name, into = '', last } = this.deps;
     const candidates = [
       async () => like,
       async () => (name === undefined ? undefined : (await (await client.namedTrees()).find(name, { signal })).tree),
@@ -79,12 +87,12 @@ export class SyncBases {
     for (const candidate of candidates) {
       const root = await orFallBack(candidate(), signal);
       const tree = root && (await orFallBack(TreeReader.open(treeSource(client, signal), root), signal));
-      if (tree !== undefined) return tree;
+      if (tree !== undefined) return { folder: folderReader(tree, into), itemCount: tree.itemCount };
     }
     return undefined;
   }
 
-  async #list(tree: TreeReader): Promise<Finders> {
+  async #list(tree: FolderReader): Promise<Finders> {
     const { directory } = this.deps;
     const removed: TreeFile[] = [];
     const remaining: TreeFile[] = [];

@@ -2,6 +2,7 @@
 // its index in the stat cache.
 
 import { hashesEqual } from '../../base/digest.js';
+import { inFolder } from '../../format/tree/folder-reader.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
 import type { FileStats } from '../local/file-stats.js';
 import { treeTimeOf } from '../local/file-time.js';
@@ -70,9 +71,14 @@ export class SyncEntries implements Iterable<StatCacheEntry> {
     }
   }
 
-  /** The entries that the tree will be built from. */
-  *items(): Generator<TreeItem> {
-    for (const { item, stats } of this) yield item.kind === 'file' ? this.#dated(item, stats) : item;
+  /** The entries that the tree will be built from, below `folder` unless that is empty. */
+  *items(folder = ''): Generator<TreeItem> {
+    let isEmpty = true;
+    for (const { item, stats } of this) {
+      isEmpty = false;
+      yield inFolder(folder, item.kind === 'file' ? this.#dated(item, stats) : item);
+    }
+    if (isEmpty && folder !== '') yield { kind: 'directory', path: folder };
   }
 
   /** Adds or strips the modification time. A file that was read, or carried over from another tree, keeps its own. */

@@ -43,12 +43,20 @@ export class Excludes {
   /** The unmatched patterns with negation removed, to detect when one first matches. */
   #unmatched: Ignore;
 
-  constructor(lines: readonly string[]) {
+  /**
+   * The `shared` lines are those of an ignore file. They come first, so that the others win, and they need not match
+   * anything. `isExcludedAbove` excludes further entries.
+   */
+  constructor(
+    lines: readonly string[],
+    shared: readonly string[] = [],
+    private readonly isExcludedAbove?: Excludes['isExcluded'],
+  ) {
     // An editor may have put a byte order mark before the first line of a file.
-    const patterns = lines.map((line) => line.replace(/^\uFEFF/, ''));
+    const patterns = [...shared, ...lines].map((line) => line.replace(/^\uFEFF/, ''));
     this.patterns = patterns;
     this.#rules = ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));
-    this.#unmatchedPatterns = new Set(patterns.filter(isRule));
+    this.#unmatchedPatterns = new Set(patterns.slice(shared.length).filter(isRule));
     this.#unmatched = this.#unmatchedRules();
   }
 
@@ -60,7 +68,7 @@ export class Excludes {
     const name = isDirectory ? `${path}/` : path;
     const { ignored, unignored } = this.#rules.test(name);
     if (ignored || unignored) this.#notice(name);
-    return ignored;
+    return ignored || (!unignored && this.isExcludedAbove?.(path, isDirectory) === true);
   };
 
   /** Patterns that have matched nothing so far. */

@@ -13,7 +13,8 @@ import { commandLimits } from '../../base/limits/command.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
-import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import { inFolder } from '../../format/tree/folder-reader.js';
+import { checkItem, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { type PutItem, type PutManyOptions, type PutOutcome, type PutPack, putMany } from '../blobs/put-many.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { copyFile, type TemporaryFile } from '../local/copy-file.js';
@@ -27,6 +28,7 @@ import type { ReuseOptions } from '../transport/delta-calls.js';
 import { replicationCodes } from '../transport/error-codes.js';
 import { inRunsOf } from '../transport/wire.js';
 import { refuseMisreadExcludes } from './check-excludes.js';
+import { CheckedOutFiles } from './checked-out-files.js';
 import { dryRunCalls } from './dry-run-calls.js';
 import { isGone, keptEntries } from './kept-entries.js';
 import { mayBeUnfinished, untilQuiet, wasRewritten } from './rewritten-file.js';
@@ -41,7 +43,7 @@ import { type WalkedEntry, type WalkOptions, walk } from './walk.js';
 export const doubtfulFilesCountMax = 1000;
 const doubtfulFilesBytesMax = 64 * mib;
 
-export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOptions {
+export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name' | 'into'>, ReuseOptions {
   readonly client: DirectoryClient;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -56,6 +58,11 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOpt
   readonly asParts?: boolean | undefined;
   /** For a named sync: the latest version that it may replace. 0 requires a new name. */
   readonly expectedVersion?: number | undefined;
+  /** For a named sync: refuses it if others have changed the name, or the folder `into`, since the directory's version. */
+  readonly ifUnmoved?: boolean | undefined;
+  /** For a named sync: the most entries that it may remove. */
+  readonly maxRemoved?: number | undefined;
+  readonly message?: string | undefined;
   /** Minimum number of durable replicas of each blob. */
   readonly copiesMin?: number | undefined;
   /** How long mmap writes may leave timestamps unchanged; by default derived from the kernel's settings. */
@@ -83,9 +90,12 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name'>, ReuseOpt
   advance(bytes: number): void;
   /** Makes this a dry run, which uploads and caches nothing. Called for each file that would be uploaded. */
   readonly onPreview?: ((path: string, bytes: number) => void) | undefined;
+  /** Called for each node of the tree, unless the server has them all from the last sync. */
+  readonly onNode?: ((digest: Digest, bytes: Uint8Array) => void) | undefined;
 }
 
 export interface SyncResult extends EntrySum {
+  /** With `into`, a run's own tree has only that folder. */
   readonly tree: BlobHash;
   /** Entries that were left out. */
   readonly problems: number;
@@ -102,11 +112,20 @@ export interface SyncResult extends EntrySum {
 }
 
 export function syncDirectory(deps: SyncDeps): Promise<SyncResult> {
-  return syncAndPublish(deps, async (result) => result);
+  return syncAndPublish(deps, async (result) => ({ result })).then(({ result }) => result);
+}
+
+interface Published {
+  readonly result: SyncResult;
+  /** The version's tree, or else the run's own. They differ with `into`, where GC soon takes the latter. */
+  readonly storedTree?: BlobHash | undefined;
 }
 
 /** The run succeeds only if `publish` does, which gives a tree of collectable blobs its name. */
-export function syncAndPublish<T>(deps: SyncDeps, publish: (result: SyncResult) => Promise<T>): Promise<T> {
+export function syncAndPublish<T extends Published>(
+  deps: SyncDeps,
+  publish: (result: SyncResult) => Promise<T>,
+): Promise<T> {
   return new SyncRun(deps).run(publish);
 }
 
@@ -127,9 +146,13 @@ class SyncRun {
   readonly #memory: StatCache | undefined;
   readonly #reliableTimes: ReliableTimes;
   readonly #entries: SyncEntries;
+  readonly #last: BlobHash | undefined;
   readonly #bases: SyncBases;
   /** Large files of the last run whose stats have changed. */
   readonly #edited: Slot[] = [];
+  readonly #checkedOut: CheckedOutFiles | undefined;
+  /** Files that need no read, because a checkout has recorded them. */
+  readonly #known: (Slot & { readonly item: FileItem })[] = [];
   /** Files whose stats are unchanged but not reliable. */
   readonly #doubtful: Slot[] = [];
   #doubtfulBytes = 0;
@@ -154,17 +177,20 @@ class SyncRun {
   constructor(private readonly deps: SyncDeps) {
     this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
     this.#memory = deps.memory === undefined ? undefined : StatCache.read(deps.memory, deps.directory);
+    this.#checkedOut = deps.memory === undefined ? undefined : new CheckedOutFiles(deps.directory);
     this.#entries = new SyncEntries((path) => this.#absolute(path), this.#memory, deps.times ?? false);
-    this.#bases = new SyncBases({ ...deps, last: deps.last ?? this.#memory?.storedTree });
+    this.#last = deps.last ?? (this.#memory?.storedFolder === (deps.into ?? '') ? this.#memory.storedTree : undefined);
+    this.#bases = new SyncBases({ ...deps, last: this.#last });
   }
 
-  async run<T>(publish: (result: SyncResult) => Promise<T>): Promise<T> {
+  async run<T extends Published>(publish: (result: SyncResult) => Promise<T>): Promise<T> {
     const check = this.#checkRemembered();
     check.catch((error: unknown) => {
       this.#failure = { error };
     });
     try {
       await this.#put(this.#readItems(this.#walk()));
+      if (this.#known.length > 0) await this.#put(this.#knownItems());
       if (this.#edited.length > 0) await this.#put(this.#editedItems());
       await this.#putDoubtful();
       const hasRemembered = await check;
@@ -176,7 +202,7 @@ class SyncRun {
       await this.#refuseEvicted(tree);
       await this.#reportChanging();
       const published = await publish(this.#result(tree));
-      this.#remember(tree);
+      this.#remember(published.storedTree ?? tree);
       return published;
     } catch (error) {
       // Cache the progress so far for the next run.
@@ -205,9 +231,9 @@ class SyncRun {
   /** Whether the server has all of the cached tree. */
   async #checkRemembered(): Promise<boolean> {
     const tree = this.#memory?.tree;
-    const { client, signal, asParts, copiesMin } = this.deps;
+    const { client, signal, asParts, copiesMin, into } = this.deps;
     // A complete tree may still have too few replicas of some blobs.
-    if (tree === undefined || copiesMin !== undefined) return false;
+    if (tree === undefined || copiesMin !== undefined || into !== undefined) return false;
     try {
       return (await client.checkTree(tree, { signal, asParts })).complete;
     } catch (error) {
@@ -264,7 +290,9 @@ class SyncRun {
     this.#entries.add(slot);
     if (!isFile) return undefined;
     const lastSize = this.#lastSizeOf(slot);
-    if (looksUnchanged) {
+    const checkedOut = this.#checkedOut?.find(path, absolute);
+    if (checkedOut !== undefined) this.#known.push(Object.assign(slot, checkedOut));
+    else if (looksUnchanged) {
       this.#doubtful.push(slot);
       this.#doubtfulBytes += lastSize;
     } else if (lastSize >= protocolLimits.editedBlobBytesMin && !this.deps.onPreview) this.#edited.push(slot);
@@ -293,7 +321,7 @@ class SyncRun {
 
   #isAllowed(item: TreeItem): boolean {
     try {
-      checkItem(item);
+      checkItem(inFolder(this.deps.into ?? '', item));
       return true;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
@@ -353,6 +381,13 @@ class SyncRun {
     else this.#changing.delete(slot);
     if (this.deps.unfinishedPaths?.has(slot.path) || mayBeUnfinished(digest, this.#lastSizeOf(slot)))
       this.#suspects.add(slot);
+  }
+
+  *#knownItems(): Generator<SlotItem> {
+    for (const slot of this.#known) {
+      this.deps.expect(slot.item.digest.size);
+      yield this.#putItem(slot, slot.item.digest);
+    }
   }
 
   *#rememberedItems(): Generator<SlotItem> {
@@ -443,9 +478,9 @@ class SyncRun {
   }
 
   async #keepUnread(): Promise<void> {
-    const { client, last = this.#memory?.storedTree, excludes } = this.deps;
-    if (this.#unread.size === 0 || last === undefined) return;
-    const found = await keptEntries(client, last, this.#unread, this.deps);
+    const { client, excludes } = this.deps;
+    if (this.#unread.size === 0 || this.#last === undefined) return;
+    const found = await keptEntries(client, this.#last, this.#unread, this.deps);
     const kept = found.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory'));
     this.#entries.insert(kept);
     const changed = new Set(this.deps.lastChangedPaths);
@@ -472,7 +507,8 @@ class SyncRun {
     // Loaded lazily, because most runs find the tree unchanged.
     const { buildTree } = await import('../../format/tree/build-tree.js');
     const nodes: SlotItem[] = [];
-    const { digest: root } = await buildTree(this.#entries.items(), (digest, bytes) => {
+    const { digest: root } = await buildTree(this.#entries.items(this.deps.into), (digest, bytes) => {
+      this.deps.onNode?.(digest, bytes);
       nodes.push({ slot: undefined, digest, open: () => bytes });
     });
     const last = nodes.pop()!;
@@ -481,19 +517,21 @@ class SyncRun {
     return root.hash;
   }
 
-  #remember(tree: BlobHash | undefined): void {
-    const { memory, directory, times: hasTimes = false, onWarning, onPreview } = this.deps;
+  #remember(stored: BlobHash | undefined): void {
+    const { memory, directory, into, times: hasTimes = false, onWarning, onPreview } = this.deps;
     if (onPreview !== undefined) return;
+    const tree = into === undefined ? stored : undefined;
+    const { storedTree, storedFolder } = stored ? { storedTree: stored, storedFolder: into } : (this.#memory ?? {});
     const isOther =
-      tree !== undefined && !(isSameTree(tree, this.#memory?.tree) && this.#memory?.hasTimes === hasTimes);
-    const hasChanges = this.#filesRead > 0 || isOther;
+      stored !== undefined && !(isSameTree(stored, this.#memory?.tree) && this.#memory?.hasTimes === hasTimes);
+    const hasChanges = this.#filesRead + this.#known.length > 0 || isOther;
     if (memory === undefined || !hasChanges) return;
     const entries = [...this.#entries];
     // A failed run has not reached these entries, so keep them. After a complete run they are known to be deleted.
-    if (tree === undefined && this.#memory !== undefined)
+    if (stored === undefined && this.#memory !== undefined)
       for (const index of this.#memory.rest()) entries.push(this.#memory.entry(index));
     try {
-      writeStatCache(memory, { directory, tree, hasTimes, storedTree: this.#memory?.storedTree, entries });
+      writeStatCache(memory, { directory, tree, hasTimes, storedTree, storedFolder, entries });
     } catch (error) {
       onWarning(memory, `cannot write the sync cache: ${String(error)}`);
     }

@@ -2,14 +2,24 @@
 
 import { setMaxListeners } from 'node:events';
 import { formatPath } from '../../base/text/escape-controls.js';
-import { checkOptionNames, type HashInput, pathArgument, stringArgument, wrongArgument } from '../arguments.js';
+import { nothingRemoved, type RemovedEntries } from '../../format/tree/removed-entries.js';
+import {
+  arrayArgument,
+  checkOptionNames,
+  countArgument,
+  folderArgument,
+  type HashInput,
+  pathArgument,
+  stringArgument,
+  wrongArgument,
+} from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
+import { withIgnoreFiles } from './ignore-file.js';
 import { syncWithName } from './named-sync.js';
 import { realDirectory } from './real-directory.js';
-import { nothingRemoved, type RemovedEntries } from './replaced-version.js';
 import { saveOmissions } from './saved-omissions.js';
 import { statCachePath } from './stat-cache.js';
-import { excludesArgument, omissionsOf } from './sync-excludes.js';
+import { omissionsOf } from './sync-excludes.js';
 import { SyncReader } from './sync-reader.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
@@ -18,6 +28,14 @@ export interface SyncOptions extends DirectoryOptions {
   readonly name?: string | undefined;
   /** Compare-and-swap: throws `failed_precondition` unless this is the latest version of `name`. 0 requires a new name. */
   readonly expectedVersion?: number | undefined;
+  /** Throws `failed_precondition` if others have changed `name`, or its folder `into`, since the directory's last checkout or sync. */
+  readonly ifUnmoved?: boolean | undefined;
+  /** Replaces only this folder of the latest version of `name`, and keeps the rest. */
+  readonly into?: string | undefined;
+  /** Throws `failed_precondition` if the new version would lack more entries of the one before. */
+  readonly maxRemoved?: number | undefined;
+  /** Why the version exists, in at most 4 KiB. */
+  readonly message?: string | undefined;
   /** The base tree for deltas; by default the latest version of `name`, or the directory's last sync or checkout. */
   readonly like?: HashInput | undefined;
   /** Records modification times, which a checkout restores. This changes the digest. */
@@ -28,6 +46,7 @@ export interface SyncOptions extends DirectoryOptions {
   readonly copiesMin?: number | undefined;
 }
 
+/** With `into`, `tree` is that of the whole version, or zeros for a caller that may not read it. */
 export interface SyncedTree extends SyncResult, RemovedEntries {
   /** The version of `name`, if one was given. */
   readonly version: number | undefined;
@@ -41,6 +60,10 @@ export async function sync(
   checkOptionNames(options, {
     name: true,
     expectedVersion: true,
+    ifUnmoved: true,
+    into: true,
+    maxRemoved: true,
+    message: true,
     like: true,
     times: true,
     cache: true,
@@ -60,7 +83,9 @@ export async function sync(
     throw wrongArgument('expectedVersion', 'must be a version number, and needs a name');
   }
   const directory = realDirectory(pathArgument(path, 'directory'));
-  const excludes = excludesArgument(options.exclude);
+  const version = versionOptions(options);
+  const patterns = arrayArgument(options.exclude ?? [], 'exclude', stringArgument);
+  const excludes = await withIgnoreFiles({ ...given, directory, name, into: version.into }, patterns);
   const failed = new AbortController();
   const signal = AbortSignal.any([given.signal, failed.signal]);
   // Every queued read listens to it.
@@ -69,6 +94,7 @@ export async function sync(
   const deps: SyncDeps = {
     ...given,
     ...progressOf(options),
+    ...version,
     signal,
     reader,
     directory,
@@ -94,8 +120,21 @@ export async function sync(
   return synced;
 }
 
+function versionOptions(options: SyncOptions): Pick<SyncDeps, 'ifUnmoved' | 'into' | 'maxRemoved' | 'message'> {
+  const { name, expectedVersion, ifUnmoved, into, maxRemoved, message } = options;
+  for (const option of ['ifUnmoved', 'into', 'maxRemoved', 'message'] as const)
+    if (name === undefined && options[option] !== undefined) throw wrongArgument(option, 'needs a name');
+  if (ifUnmoved && expectedVersion !== undefined) throw wrongArgument('ifUnmoved', 'excludes expectedVersion');
+  return {
+    ifUnmoved,
+    into: into === undefined ? undefined : folderArgument(into, 'into'),
+    maxRemoved: maxRemoved === undefined ? undefined : countArgument(maxRemoved, 'maxRemoved'),
+    message: message === undefined ? undefined : stringArgument(message, 'message'),
+  };
+}
+
 async function run(deps: SyncDeps, name: string | undefined): Promise<SyncedTree> {
   if (name === undefined) return { ...(await syncDirectory(deps)), ...nothingRemoved, version: undefined };
   const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined);
-  return { ...result, version: named?.version };
+  return { ...result, tree: named?.tree ?? result.tree, version: named?.version };
 }

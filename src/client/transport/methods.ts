@@ -100,6 +100,7 @@ const methods: ReadonlyMap<string, MethodTraits> = new Map([
     DiffTrees: { retry: true },
     CheckTree: { retry: true, idle: 'long' },
     SetNamedTree: { retry: false, idle: 'long' },
+    EditNamedTree: { retry: false, idle: 'long' },
     CheckTreeQuota: { retry: true },
     GetNamedTree: { retry: true },
     ListNamedTrees: { retry: true },

@@ -54,7 +54,8 @@ interface OpenNode {
   weight: number;
 }
 
-class TreeBuilder {
+/** It does not validate its entries. The last one must come from `addItem`. */
+export class TreeBuilder {
   readonly #levels: OpenNode[] = [emptyNode()];
   readonly #pathBytes = new Uint8Array(protocolLimits.treePathBytesMax);
 
@@ -71,6 +72,27 @@ class TreeBuilder {
     }
     this.#put(item, weight);
     return undefined;
+  }
+
+  /**
+   * Adds a finished subtree whose root is on this level, if its entries would start new nodes on all levels up to that one.
+   * Otherwise returns false, and the caller must add its children. The next entry must be the one that has ended the subtree.
+   */
+  async addSubtree(part: TreePart, height: number): Promise<boolean> {
+    for (let level = 0; level <= height; level++) {
+      this.#levels[level] ??= emptyNode();
+      const { items, parts } = this.#levels[level]!;
+      if (items.length + parts.length === 0) continue;
+      if (parts.length === 1 || !beginsNode(this.#encodePath(part.firstPath), level)) return false;
+      await this.#close(level);
+    }
+    await this.#addChild(height + 1, part);
+    return true;
+  }
+
+  /** The level of the root, after `finish`. */
+  get height(): number {
+    return this.#levels.length - 1;
   }
 
   #put(item: TreeItem, weight: number): void {

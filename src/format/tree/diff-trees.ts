@@ -7,6 +7,7 @@ import type { NodeSource } from './node-source.js';
 import { isPart, TreeCursor } from './tree-cursor.js';
 import { comparePaths, type FileItem, type TreeItem } from './tree-item.js';
 import type { TreePart } from './tree-node.js';
+import { TreeReader } from './tree-reader.js';
 
 /** A path at which the trees differ; at least one side is defined. Times are compared only if both sides have one. */
 export interface TreeChange {
@@ -83,4 +84,22 @@ function itemsEqual(a: TreeItem, b: TreeItem): boolean {
   }
   if (a.kind === 'symlink' && b.kind === 'symlink') return a.target === b.target;
   return a.kind === b.kind;
+}
+
+/** Like `diffTrees`, for the changes at and below one path. An empty path stands for the whole trees. */
+export async function* diffPath(
+  source: NodeSource,
+  before: BlobHash,
+  after: BlobHash,
+  path: string,
+): AsyncGenerator<TreeChange> {
+  if (path === '') return yield* diffTrees(source, before, after);
+  if (hashesEqual(before, after)) return;
+  const find = async (tree: BlobHash) => (await TreeReader.open(source, tree)).find(path);
+  const [old, now] = await Promise.all([find(before), find(after)]);
+  if (old && now ? !itemsEqual(old, now) : old !== now) yield { before: old, after: now };
+  for await (const change of diffTrees(source, before, after, `${path}/`)) {
+    if (!(change.before ?? change.after)!.path.startsWith(`${path}/`)) return;
+    yield change;
+  }
 }

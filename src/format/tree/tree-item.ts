@@ -46,6 +46,10 @@ export function comparePaths(a: string, b: string): number {
   return a.length - b.length;
 }
 
+export function isAtOrBelowPath(path: string, top: string): boolean {
+  return path === top || (path.startsWith(top) && path[top.length] === '/');
+}
+
 /** In UTF-16, characters above U+FFFF are surrogates and sort before U+E000. In UTF-8 they sort last. */
 function utf8Rank(unit: number): number {
   return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit;

@@ -24,6 +24,10 @@ export interface NamedTree {
   readonly fileBytes: number;
   readonly omissions?: TreeOmissions | undefined;
   readonly writer?: Writer | undefined;
+  /** Why the version exists. Never empty. */
+  readonly message?: string | undefined;
+  /** The writer has changed one path of the version before, and may not know the rest. */
+  readonly isEdit?: boolean | undefined;
   /** A restore has added this version. */
   readonly isRestored?: boolean | undefined;
   /** A complete sync gave this tree, before an incomplete one gave it again. */
@@ -66,6 +70,8 @@ interface VersionJson {
   readonly bytes: number;
   readonly omissions?: TreeOmissions;
   readonly by?: unknown;
+  readonly message?: string | undefined;
+  readonly edit?: true | undefined;
   readonly restored?: true | undefined;
   readonly wasComplete?: true | undefined;
 }
@@ -86,6 +92,8 @@ function versionJson({
   fileBytes,
   omissions,
   writer,
+  message,
+  isEdit,
   isRestored,
   wasComplete,
 }: NamedTree): VersionJson {
@@ -98,6 +106,8 @@ function versionJson({
     entries: itemCount,
     bytes: fileBytes,
     by: encodeWriter(writer),
+    message: message || undefined,
+    edit: isEdit || undefined,
     restored: isRestored || undefined,
     wasComplete: wasComplete || undefined,
     ...omissionsProperty(omissions),
@@ -114,6 +124,8 @@ function versionOf({
   bytes,
   omissions,
   by,
+  message,
+  edit,
   restored,
   wasComplete,
 }: VersionJson): NamedTree {
@@ -126,6 +138,8 @@ function versionOf({
     itemCount: entries,
     fileBytes: bytes,
     writer: decodeWriter(by),
+    message,
+    isEdit: edit,
     isRestored: restored,
     wasComplete,
     ...omissionsProperty(omissions),

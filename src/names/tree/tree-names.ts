@@ -1,11 +1,13 @@
 // Named, versioned trees. Changes use optimistic concurrency: each is one transaction, conditional on the name's row,
 // and is retried on conflict. Removing a version releases its blobs to the collector.
 
+import { NameLocks } from '../../base/async/name-locks.js';
 import { agreedTime, type Clock } from '../../base/clock.js';
 import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { boundedMap } from '../../base/memory/bounded-map.js';
 import {
   checkKeepRule,
   type ExpiringVersions,
@@ -22,6 +24,7 @@ import {
   surplusVersions,
   type VersionHistory,
 } from '../../base/names/version-history.js';
+import { checkMessage } from '../../base/names/version-message.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
@@ -57,6 +60,14 @@ export interface NewNamedTree extends Omit<NamedTree, 'version' | 'storedAt' | '
   readonly expectedVersion?: number | undefined;
 }
 
+type NewVersion = Omit<NewNamedTree, 'expectedVersion'>;
+
+export interface DerivedTree {
+  readonly version: Pick<NamedTree, 'tree' | 'itemCount' | 'fileBytes' | 'omissions'>;
+  /** Must throw unless all blobs of the tree that the latest version lacks are present. */
+  readonly checkBlobs: () => Promise<void>;
+}
+
 export interface ListNamesOptions extends Within {
   /** Only names that come after this one. */
   readonly after?: string | undefined;
@@ -70,8 +81,13 @@ interface Removal {
   readonly removed: readonly RemovedVersion[];
 }
 
+const resolvedDatesCountMax = 256;
+
 export class TreeNames {
   readonly #batches: PruneBatches<NamedTree>;
+  readonly #edits = new NameLocks();
+  /** A query engine reads thousands of ranges below one date. */
+  readonly #byDate = boundedMap<string, Promise<NamedTree | undefined>>(resolvedDatesCountMax);
 
   constructor(private readonly deps: TreeNamesDeps) {
     this.#batches = new PruneBatches(deps.clock);
@@ -82,14 +98,37 @@ export class TreeNames {
    * can safely retry; that version then gains the omissions. `checkBlobs` must throw unless all blobs of the tree are
    * present.
    */
-  async set(added: NewNamedTree, checkBlobs: () => Promise<void>): Promise<NamedTree> {
-    checkTreeName(added.name);
-    checkHost(added.host);
-    if (added.omissions !== undefined && !omissionsFit(added.omissions)) {
-      const message = `the exclude patterns and omitted paths must be at most ${protocolLimits.treeOmissionsBytesMax} bytes`;
-      throw new CairnError('invalid_argument', message);
-    }
-    return this.deps.retention.commitRoot(checkBlobs, (writer) => this.#set(added, writer));
+  async set({ expectedVersion, ...added }: NewNamedTree, checkBlobs: () => Promise<void>): Promise<NamedTree> {
+    checkVersion(added);
+    return this.deps.retention.commitRoot(checkBlobs, (writer) =>
+      untilCommitted(this.deps, async () =>
+        this.#add(await this.#readExpected(added.name, expectedVersion), added, writer),
+      ),
+    );
+  }
+
+  /**
+   * Like `set`, for a tree that `derive` makes from the latest version, or from none. It is called again if the name changes
+   * meanwhile, so the new version may rely on the blobs of the one that it was given. Returns its last result too.
+   */
+  async edit<Derived extends DerivedTree>(
+    { expectedVersion, ...added }: Omit<NewNamedTree, 'tree' | 'itemCount' | 'fileBytes'>,
+    derive: (latest: NamedTree | undefined) => Promise<Derived>,
+  ): Promise<{ readonly named: NamedTree; readonly derived: Derived }> {
+    checkVersion(added);
+    const attempt = async () => {
+      const found = await this.#readExpected(added.name, expectedVersion);
+      const derived = await derive(found && decodeTreeName(found.value).latest).catch(async (error: unknown) => {
+        // A keep rule may have removed the version that it was reading.
+        if ((await this.deps.kv.get(treeNameKeys.name(added.name)))?.revision === found?.revision) throw error;
+      });
+      if (derived === undefined) return undefined;
+      const add = (writer: RootWriter) => this.#add(found, { ...added, ...derived.version }, writer);
+      const named = await this.deps.retention.commitRoot(derived.checkBlobs, add);
+      return named && { named, derived };
+    };
+    // The edits of one node take turns, so that only those of different nodes repeat their work.
+    return this.#edits.hold(added.name, () => untilCommitted(this.deps, attempt));
   }
 
   /**
@@ -110,56 +149,71 @@ export class TreeNames {
     return true;
   }
 
-  #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
-    const { kv, clock, rules } = this.deps;
+  /** Throws `failed_precondition` unless the name has the expected version. */
+  async #readExpected(name: string, expectedVersion: number | undefined): Promise<KeyValue | undefined> {
+    const found = await this.deps.kv.get(treeNameKeys.name(name));
+    const newest = found === undefined ? 0 : decodeTreeName(found.value).latest.version;
+    if (expectedVersion !== undefined && expectedVersion !== newest) throw otherVersion(name, expectedVersion, newest);
+    return found;
+  }
+
+  /** Returns undefined if the name's row is no longer `found`. */
+  async #add(found: KeyValue | undefined, added: NewVersion, writer: RootWriter): Promise<NamedTree | undefined> {
+    const { clock, rules } = this.deps;
     const { name, tree, omissions } = added;
-    return untilCommitted(this.deps, async () => {
-      const found = await kv.get(treeNameKeys.name(name));
-      const row = found && decodeTreeName(found.value);
-      const newest = row?.latest.version ?? 0;
-      if (expectedVersion !== undefined && expectedVersion !== newest)
-        throw otherVersion(name, expectedVersion, newest);
-      const commit = (latest: NamedTree, last: number, namedAt: number | undefined) =>
-        writer.txn({
-          compares: [unchanged(treeNameKeys.name(name), found)],
-          success: [
-            { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last, namedAt }) },
-            { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
-          ],
-        });
-      if (row !== undefined && hashesEqual(row.latest.tree, tree)) {
-        const stored = row.latest.omissions;
-        if (omissions === undefined || coversOmissions(stored, omissions) || rules.isWriteOnce(name)) return row.latest;
-        const wasComplete = (omissions.incomplete && isComplete(row.latest)) || undefined;
-        const amended = { ...row.latest, omissions: mergeOmissions(stored, omissions), wasComplete };
-        return (await commit(amended, row.last, row.namedAt)).succeeded ? amended : undefined;
-      }
-      if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
-      const version = (row?.last ?? 0) + 1;
-      const latest = { ...added, version, storedAt: nextVersionTime(agreedTime(clock).now, row?.latest.storedAt) };
-      const namedAt = row && nameTimeOfNew(latest.storedAt, latestOf(row));
-      const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version, namedAt));
-      return succeeded ? latest : undefined;
-    });
+    const row = found && decodeTreeName(found.value);
+    const commit = (latest: NamedTree, last: number, namedAt: number | undefined) =>
+      writer.txn({
+        compares: [unchanged(treeNameKeys.name(name), found)],
+        success: [
+          { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last, namedAt }) },
+          { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
+        ],
+      });
+    if (row !== undefined && hashesEqual(row.latest.tree, tree)) {
+      const stored = row.latest.omissions;
+      if (omissions === undefined || coversOmissions(stored, omissions) || rules.isWriteOnce(name)) return row.latest;
+      const wasComplete = (omissions.incomplete && isComplete(row.latest)) || undefined;
+      const amended = { ...row.latest, omissions: mergeOmissions(stored, omissions), wasComplete };
+      return (await commit(amended, row.last, row.namedAt)).succeeded ? amended : undefined;
+    }
+    if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
+    const version = (row?.last ?? 0) + 1;
+    const latest = { ...added, version, storedAt: nextVersionTime(agreedTime(clock).now, row?.latest.storedAt) };
+    const namedAt = row && nameTimeOfNew(latest.storedAt, latestOf(row));
+    const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version, namedAt));
+    return succeeded ? latest : undefined;
   }
 
   /** Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`. */
   async find(text: string): Promise<FoundTree> {
     const { name, version, before } = parseTreeReference(text);
-    const { row } = await this.#read(name);
+    const { row, item: nameItem } = await this.#read(name);
     if (version !== undefined) {
       const item = await this.deps.kv.get(treeNameKeys.version(name, version));
       if (item === undefined) throw noVersion(name, `version ${version}`);
       return decodeVersion(item.value);
     }
     if (before === undefined) return latestOf(row);
-    // Scan all versions: stopping at the first match would let one backdated version hide all earlier ones.
+    // Every change of a version rewrites the name's row.
+    const key = `${nameItem.revision} ${before} ${name}`;
+    const finding = this.#byDate.get(key) ?? this.#newestBefore(name, before);
+    this.#byDate.set(key, finding);
+    const found = await finding.catch((error: unknown) => {
+      this.#byDate.delete(key);
+      throw error;
+    });
+    if (found !== undefined) return found.version === row.latest.version ? latestOf(row) : found;
+    throw noVersion(name, `version on or before ${text.slice(name.length + 1)}`);
+  }
+
+  /** Scans all versions: stopping at the first match would let one backdated version hide all earlier ones. */
+  async #newestBefore(name: string, before: number): Promise<NamedTree | undefined> {
     let found: NamedTree | undefined;
     for await (const each of this.#versions(name)) {
       if (each.storedAt < before && (found === undefined || each.storedAt > found.storedAt)) found = each;
     }
-    if (found !== undefined) return found.version === row.latest.version ? latestOf(row) : found;
-    throw noVersion(name, `version on or before ${text.slice(name.length + 1)}`);
+    return found;
   }
 
   /** Lists the newest version of each name, sorted by the bytes of the name. */
@@ -323,6 +377,20 @@ export class TreeNames {
 
 function latestOf({ latest, namedAt }: TreeNameRow): FoundTree {
   return { namedAt, ...latest };
+}
+
+function checkVersion({
+  name,
+  host,
+  message,
+  omissions,
+}: Pick<NamedTree, 'name' | 'host' | 'message' | 'omissions'>): void {
+  checkTreeName(name);
+  checkHost(host);
+  checkMessage(message);
+  if (omissions === undefined || omissionsFit(omissions)) return;
+  const limit = `at most ${protocolLimits.treeOmissionsBytesMax} bytes`;
+  throw new CairnError('invalid_argument', `the exclude patterns and omitted paths must be ${limit}`);
 }
 
 function isComplete({ omissions, wasComplete = false }: NamedTree): boolean {

@@ -212,6 +212,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     readersElsewhere: readersElsewhere({ nodeView: deps.nodeView, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
+    holdNewBlobs: () => deps.retention.holds.begin(),
     completeTrees: soleStore && new CompleteTrees(() => soleStore.deletedCount),
   };
 }

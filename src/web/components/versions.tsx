@@ -11,24 +11,28 @@ export interface ShownVersion {
   readonly time: number;
   readonly href: string;
   readonly isShown: boolean;
+  readonly writer?: string | undefined;
+  readonly message?: string | undefined;
 }
 
 export interface VersionsProps<T> {
   readonly title: string;
   readonly list: List<T>;
+  readonly filter?: ComponentChildren;
   readonly versionOf: (item: T) => ShownVersion;
   readonly details: (item: T, index: number) => ComponentChildren;
 }
 
-export function Versions<T>({ title, list, versionOf, details }: VersionsProps<T>) {
+export function Versions<T>({ title, list, filter, versionOf, details }: VersionsProps<T>) {
   const texts = useTexts();
   const format = useFormat();
   const versions = list.items.map(versionOf);
   return (
     <section class="versions" aria-labelledby="versions">
       <h2 id="versions">{title}</h2>
+      {filter}
       <ol>
-        {versions.map(({ number, time, href, isShown }, index) => {
+        {versions.map(({ number, time, href, isShown, writer, message }, index) => {
           const day = format.day(time);
           const before = versions[index - 1];
           return (
@@ -39,6 +43,12 @@ export function Versions<T>({ title, list, versionOf, details }: VersionsProps<T
                   {format.clock(time)} <span class="quiet">{texts.files.versionNumber(number)}</span>
                 </a>
                 {details(list.items[index]!, index)}
+                {writer && <span class="note quiet">{writer}</span>}
+                {message && (
+                  <span class="note" dir="auto">
+                    {message}
+                  </span>
+                )}
               </div>
             </li>
           );

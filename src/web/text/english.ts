@@ -203,6 +203,7 @@ export const english = {
     excluded: 'Excluded',
     incomplete: 'Incomplete, without',
     changedWhileRead: 'Rewritten during the sync',
+    onlyChanging: 'Only versions that changed this path',
     versions: 'Versions',
     changes: 'Changes',
     changesTitle: (name: string, from: string, to: string) => `${name}: from version ${from} to ${to}`,

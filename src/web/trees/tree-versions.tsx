@@ -1,8 +1,11 @@
-// A named tree's version history. For a selected file, each version shows whether it differs, and a download.
+// A named tree's version history, with writers and messages. For a selected file, each version shows whether it differs, and a download.
 
 import { useEffect, useState } from 'preact/hooks';
 import { hashesEqual } from '../../base/digest.js';
+import { describeWriter } from '../../base/names/writer.js';
+import { treeSource } from '../../client/blobs/tree-source.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
+import { changingVersions } from '../../format/tree/path-history.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import { Versions } from '../components/versions.js';
 import { blobContent } from '../content/content.js';
@@ -25,17 +28,30 @@ export function TreeVersions({ named, path, file }: TreeVersionsProps) {
   const texts = useTexts();
   const { blobs } = useSession();
   const { name } = named;
+  const [showsChanging, setShowsChanging] = useState(false);
+  const changedPath = showsChanging ? path : '';
   const list = useList(
     async function* (signal) {
-      yield* (await blobs.namedTrees()).versions(name, { signal });
+      const all = (await blobs.namedTrees()).versions(name, { signal });
+      yield* changedPath === '' ? all : changingVersions(treeSource(blobs, signal), all, changedPath);
     },
-    [blobs, name],
+    [blobs, name, changedPath],
   );
   return (
     <Versions
       title={file === undefined ? texts.trees.versions : texts.trees.history}
       list={list}
-      versionOf={({ version, storedAt }) => ({
+      filter={
+        path !== '' && (
+          <label class="check">
+            <input type="checkbox" checked={showsChanging} onChange={() => setShowsChanging(!showsChanging)} />{' '}
+            {texts.trees.onlyChanging}
+          </label>
+        )
+      }
+      versionOf={({ version, storedAt, writer, message }) => ({
+        writer: writer && describeWriter(writer),
+        message,
         number: version,
         time: storedAt,
         href: hrefTo('tree', name, `${version}`, ...path.split('/')),

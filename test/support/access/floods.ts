@@ -248,6 +248,9 @@ export const floods: readonly Flood[] = [
   flood('TreeService/SetNamedTree', async (caller, name, bytes) =>
     caller.rpc(TreeService).setNamedTree({ name, tree: await storeTree(caller, bytes) }),
   ),
+  flood('TreeService/EditNamedTree', async (caller, name, bytes) =>
+    caller.rpc(TreeService).editNamedTree({ name, path: 'folder', sourceTree: await storeTree(caller, bytes) }),
+  ),
   flood('CacheService/SaveEntry', async (caller, name, bytes) => {
     const { hash: tree, size } = await caller.client.digestOf(await storeTree(caller, bytes));
     await caller.rpc(CacheService).saveEntry({ key: `${name}/key`, tree, treeSizeBytes: size });

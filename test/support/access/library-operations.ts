@@ -120,6 +120,7 @@ export function libraryOperations(directory: string): NamedOperation[] {
     row('namedTrees.checkQuota', 'write', nothing, ({ namedTrees }, name) =>
       namedTrees.checkQuota(name, async () => 1),
     ),
+    row('namedTrees.removePath', 'write', aTree, ({ namedTrees }, name) => namedTrees.removePath(name, 'a.txt')),
     row('namedTrees.prune', 'delete', aTree, ({ namedTrees }, name) => textOf(namedTrees.prune(name, { last: 1 }))),
     row('namedTrees.delete', 'delete', aTree, ({ namedTrees }, name) => namedTrees.delete(name)),
     row('streams.follow', 'read', aStream, ({ streams }, name) => textOf(streams.follow(name, { from: 0 }))),

@@ -227,7 +227,7 @@ const conditionFields = async (write: Write) => ({
   ifMatch: await tagOf(write),
 });
 const conditionOptions = async (write: Write) => ({ ifExists: ifExists(write), ifMatch: await tagOf(write) }) as const;
-const expectedVersion = ({ condition }: Write) => condition && (condition === 'new' ? 0 : 1);
+const expectedVersion = ({ condition }: Write) => condition && (condition === 'unchanged' ? 1 : 0);
 const sessionOf = (write: Write) => ({
   file_name: fileIn(write.name),
   file_size: write.content.length,
@@ -365,8 +365,17 @@ export const routeWriters: readonly NameWriter[] = [
     const condition = version === undefined ? {} : { expectedVersion: BigInt(version) };
     await write.caller.rpc(TreeService).setNamedTree({ name: write.name, tree, ...condition });
   }),
-  writer(['POST /api/v1/folders/snapshot'], trees, [], async (write) => {
-    const body = { prefix: (await sourceOf(write)).folder, tree_name: write.name };
+  writer(['EditNamedTree'], trees, both, async (write) => {
+    const [sourceTree, version] = [(await storeTree(write)).hash, expectedVersion(write)];
+    const condition = version === undefined ? {} : { expectedVersion: BigInt(version) };
+    await write.caller.rpc(TreeService).editNamedTree({ name: write.name, path: 'folder', sourceTree, ...condition });
+  }),
+  writer(['POST /api/v1/folders/snapshot'], trees, both, async (write) => {
+    const body = {
+      prefix: (await sourceOf(write)).folder,
+      tree_name: write.name,
+      expected_version: expectedVersion(write),
+    };
     await ok(write.caller.http('POST /api/v1/folders/snapshot', body));
   }),
   writer(['AddPin'], pins, [], async ({ caller, root, name, content }) =>
@@ -529,8 +538,15 @@ export const clientWriters: readonly NameWriter[] = [
       browser.storeFiles({ blobs, files: await blobs.files() }, [{ name: fileIn(name), content: new Blob([content]) }]),
     ),
   ),
-  writer(['files.snapshot'], trees, [], async (write) =>
-    (await write.caller.client.files()).snapshot((await sourceOf(write)).folder, write.name),
+  writer(['files.snapshot'], trees, both, async (write) =>
+    (await write.caller.client.files()).snapshot((await sourceOf(write)).folder, write.name, {
+      expectedVersion: expectedVersion(write),
+    }),
+  ),
+  writer(['namedTrees.replace'], trees, both, async (write) =>
+    (await write.caller.client.namedTrees()).replace(write.name, 'folder', await storeTree(write), {
+      expectedVersion: expectedVersion(write),
+    }),
   ),
   writer(['namedTrees.set'], trees, both, async (write) =>
     (await write.caller.client.namedTrees()).set(write.name, await storeTree(write), {
@@ -609,11 +625,11 @@ export const fileChanges: readonly FileChange[] = [
   change('files.restore', async (caller, _, id, tag) => (await caller.client.files()).restore(id, 1, { ifMatch: tag })),
 ];
 
-/** The routes, RPCs and methods that need the right to write, and store nothing under a name. */
+/** The routes, RPCs and methods that need the right to write, and store no content under a name. */
 export const storeNothing = [
   ...['CheckEntry', 'CheckTreeQuota', 'POST /api/v1/uploads/check', 'files.checkQuota', 'namedTrees.checkQuota'],
   ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch'],
   ...['AbortFileUpload', 'DELETE /api/v1/tus/{upload_id}', 'DELETE /api/v1/uploads/{upload_id}'],
   ...['DELETE /links/upload/{token}/session', 'files.abortUploadSession'],
-  ...['CreateLink', 'access.createLink', 'StopStream', 'streams.stop'],
+  ...['CreateLink', 'access.createLink', 'StopStream', 'streams.stop', 'namedTrees.removePath'],
 ];

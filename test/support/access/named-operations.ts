@@ -446,6 +446,12 @@ const rows: readonly Row[] = [
   ...['.tar', '', '/{path...}'].map((rest) => route(`GET /trees/{tree}${rest}`, 'read', aTree)),
   ['cairn.v1.TreeService/SetNamedTree', 'write', nothing, (caller, name) => allowed(aTree(caller, name))],
   [
+    'cairn.v1.TreeService/EditNamedTree',
+    'write',
+    aTree,
+    (caller, name) => allowed(caller.rpc(TreeService).editNamedTree({ name, path: 'folder', sourceTree: tree })),
+  ],
+  [
     'cairn.v1.TreeService/CheckTreeQuota',
     'write',
     nothing,

@@ -8,6 +8,7 @@ import { addExpiring } from '../../../base/names/version-history.js';
 import { count as countOf } from '../../../base/text/quantities.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorize, authorizeName, type Principal } from '../../auth/principal.js';
+import { editorOf, visibleEdit } from '../../auth/tree-access.js';
 import { writerOf } from '../../auth/writers.js';
 import { publicMessage } from '../../common/error-map.js';
 import type { ConversionDeps } from '../../trees/conversion-deps.js';
@@ -96,18 +97,54 @@ function conversionRoutes(deps: ConversionDeps): ApiRoute[] {
       change: 'convertFolder',
       summary: 'Store a folder as the next version of a named tree',
       query: Type.Object(keepAliveQuery),
-      body: Type.Object({ prefix: folder, tree_name: Type.String() }),
-      data: Type.Object({ name: Type.String(), version, tree: digest, count, size: count }),
-      async handle({ exchange: { principal, signal }, body: { prefix, tree_name: name } }) {
+      body: Type.Object({
+        prefix: folder,
+        tree_name: Type.String(),
+        path: Type.Optional(
+          Type.String({
+            minLength: 1,
+            description: 'Replace only this folder of the latest version, and keep the rest',
+          }),
+        ),
+        expected_version: Type.Optional(
+          Type.Integer({ minimum: 0, description: 'Fail unless this is the latest version; 0 requires a new name' }),
+        ),
+        message: Type.Optional(Type.String({ description: 'Why the version exists' })),
+      }),
+      data: Type.Object(
+        {
+          name: Type.String(),
+          version,
+          tree: digest,
+          count,
+          size: count,
+          message: Type.Optional(Type.String()),
+          removed: count,
+          removed_paths: Type.Array(Type.String(), {
+            description: 'The first 1,000 entries that the new version lacks',
+          }),
+        },
+        {
+          description:
+            'A caller that may not read the tree gets no removals, and with `path` only its name and version',
+        },
+      ),
+      async handle({ exchange: { principal, signal }, body }) {
+        const { prefix, tree_name: name, path = '', expected_version: expectedVersion, message } = body;
         authorizeName(principal, 'read', prefix);
         authorizeName(principal, 'write', name);
-        const stored = await convert(() => snapshotFolder(deps, { prefix, name, writer: writerOf(principal), signal }));
+        const edit = { name, path, expectedVersion, message, signal, ...editorOf(principal, name) };
+        const { named, removed, removedPaths } = await convert(() => snapshotFolder(deps, { prefix, ...edit }));
+        const stored = visibleEdit(principal, named, path);
         return {
           name,
           version: stored.version,
           tree: formatHash(stored.tree),
           count: stored.itemCount,
           size: stored.fileBytes,
+          ...(stored.message && { message: stored.message }),
+          removed,
+          removed_paths: [...removedPaths],
         };
       },
     }),

@@ -139,6 +139,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     diffTrees: { need: 'read:blob', tier: 'serves' },
     checkTree: { need: 'read:blob', tier: 'leases' },
     setNamedTree: { need: 'write:name', change: 'overwrite' },
+    editNamedTree: { need: 'write:name', change: 'overwrite' },
     checkTreeQuota: { need: 'write:name' },
     getNamedTree: { need: 'read:name' },
     listNamedTrees: { need: 'read:name' },

@@ -1,7 +1,7 @@
 // The methods of cairn.v1.TreeService for named trees.
 
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
-import { toHash, withheldHash } from '../../../base/digest.js';
+import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { gcLimits } from '../../../base/limits/gc.js';
 import { fromKeepFields } from '../../../base/names/keep-rule.js';
@@ -9,6 +9,7 @@ import { copyOmissions, omissionsProperty } from '../../../base/names/tree-omiss
 import { writerProperty } from '../../../base/names/writer.js';
 import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type {
+  EditNamedTreeRequest,
   ListNamedTreesRequest,
   ListTreeVersionsRequest,
   PruneNamedTreeRequest,
@@ -19,8 +20,9 @@ import type { NamedTree } from '../../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
-import { seesDigests } from '../../auth/visible-hash.js';
+import { editorOf, visibleEdit, visibleVersion } from '../../auth/tree-access.js';
 import { visibleWriter, writerOf } from '../../auth/writers.js';
+import { type EditTreeDeps, editTree } from '../../trees/edit-tree.js';
 import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { principalOf } from '../call/call-state.js';
@@ -31,10 +33,12 @@ import { decodePageToken, encodePageToken } from '../call/page-token.js';
 export interface TreeServiceDeps extends TreeCheckDeps {
   /** Undefined on a server without metadata. */
   readonly treeNames?: TreeNames | undefined;
+  readonly holdNewBlobs?: EditTreeDeps['beginHold'] | undefined;
 }
 
 type NamedTreeMethod =
   | 'setNamedTree'
+  | 'editNamedTree'
   | 'checkTreeQuota'
   | 'getNamedTree'
   | 'listNamedTrees'
@@ -55,12 +59,13 @@ export function namedTreeCalls(deps: TreeServiceDeps): Pick<ServiceImpl<typeof T
   return {
     async setNamedTree(request, context) {
       const named = await setNamedTree(deps, namesFor(context, 'write', request.name), request, context);
-      // The version may be that of another writer, but the caller has sent its digest.
       return {
-        tree: { ...message(context, named), tree: named.tree },
+        tree: encode(context, visibleEdit(principalOf(context), named, '')),
         ...expiringField(request.isRestored ? await names().expiring(request.name) : undefined),
       };
     },
+    editNamedTree: (request, context) =>
+      editNamedTree(deps, namesFor(context, 'write', request.name), request, context),
     async checkTreeQuota({ name, fileBytes }, context) {
       const bytes = fileBytes === undefined ? undefined : Number(fileBytes);
       return { hasQuota: await namesFor(context, 'write', name).checkQuota(name, bytes) };
@@ -86,15 +91,42 @@ async function setNamedTree(
 ) {
   const { signal } = context;
   const writer = writerOf(principalOf(context));
-  const { name, host, expectedVersion, isRestored } = request;
+  const { name, host, expectedVersion, isRestored, message } = request;
   const omissions = request.omissions && copyOmissions(request.omissions);
   const tree = toHash(request.tree);
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(deps.store, signal), tree);
   const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);
   return names.set(
-    { name, tree, host, itemCount, fileBytes, omissions, writer, isRestored, expectedVersion: expected },
+    { name, tree, host, itemCount, fileBytes, omissions, writer, message, isRestored, expectedVersion: expected },
     () => refuseIncomplete(deps, tree, signal),
   );
+}
+
+async function editNamedTree(
+  { holdNewBlobs: beginHold = () => () => {}, ...deps }: TreeServiceDeps,
+  treeNames: TreeNames,
+  request: EditNamedTreeRequest,
+  context: HandlerContext,
+) {
+  const principal = principalOf(context);
+  const { name, path, sourceTree, sourcePath, remove, host, message, expectedVersion, maxRemoved } = request;
+  if (remove && (sourceTree.length > 0 || sourcePath !== '' || request.omissions !== undefined)) {
+    throw new CairnError('invalid_argument', 'remove is not allowed with a source or omissions');
+  }
+  const edit = {
+    name,
+    path,
+    host,
+    message,
+    source: remove ? undefined : { tree: toHash(sourceTree), path: sourcePath },
+    omissions: request.omissions && copyOmissions(request.omissions),
+    expectedVersion: expectedVersion === undefined ? undefined : Number(expectedVersion),
+    signal: context.signal,
+    ...editorOf(principal, name, maxRemoved === undefined ? undefined : Number(maxRemoved)),
+  };
+  const { named, isAdded, removed, removedPaths } = await editTree({ ...deps, treeNames, beginHold }, edit);
+  const tree = encode(context, visibleEdit(principal, named, path));
+  return { tree, isAdded, removedCount: BigInt(removed), removedPaths: [...removedPaths] };
 }
 
 async function listNamedTrees(
@@ -162,20 +194,21 @@ function page(
 }
 
 function message(context: HandlerContext, named: NamedTree) {
-  const principal = principalOf(context);
-  const visible = seesDigests(principal, named.name, named.writer)
-    ? named
-    : { ...named, tree: withheldHash, host: '', omissions: undefined, writer: undefined };
-  const { name, version, tree, storedAt, host, itemCount, fileBytes, omissions } = visible;
+  return encode(context, visibleVersion(principalOf(context), named));
+}
+
+function encode(context: HandlerContext, visible: NamedTree) {
+  const { name, version, tree, storedAt, host, itemCount, fileBytes, omissions, message = '' } = visible;
   return {
     name,
     tree,
     host,
+    message,
     version: BigInt(version),
     storedAtMs: BigInt(storedAt),
     itemCount: BigInt(itemCount),
     fileBytes: BigInt(fileBytes),
     ...omissionsProperty(omissions),
-    ...writerProperty(visibleWriter(principal, visible)),
+    ...writerProperty(visibleWriter(principalOf(context), visible)),
   };
 }

@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/tree_service.proto.
  */
 export const file_cairn_v1_tree_service: GenFile = /*@__PURE__*/
-  fileDesc("ChtjYWlybi92MS90cmVlX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIh8KD1N0YXRUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMIjoKEFN0YXRUcmVlUmVzcG9uc2USEgoKaXRlbV9jb3VudBgBIAEoBBISCgpmaWxlX2J5dGVzGAIgASgEIlQKD0xpc3RUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMEgwKBHBhdGgYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkiagoQTGlzdFRyZWVSZXNwb25zZRIoCgVpdGVtcxgBIAMoCzIZLnpha28udjEuZnMuVmlydHVhbEZzSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiXQoQRGlmZlRyZWVzUmVxdWVzdBIQCghvbGRfdHJlZRgBIAEoDBIQCghuZXdfdHJlZRgCIAEoDBIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSLFAQoRRGlmZlRyZWVzUmVzcG9uc2USMwoHY2hhbmdlcxgBIAMoCzIiLmNhaXJuLnYxLkRpZmZUcmVlc1Jlc3BvbnNlLkNoYW5nZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkaYgoGQ2hhbmdlEisKCG9sZF9pdGVtGAEgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtEisKCG5ld19pdGVtGAIgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtIjIKEENoZWNrVHJlZVJlcXVlc3QSDAoEdHJlZRgBIAEoDBIQCghhc19wYXJ0cxgCIAEoCCJOChFDaGVja1RyZWVSZXNwb25zZRIQCghjb21wbGV0ZRgBIAEoCBInCgdtaXNzaW5nGAIgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0ItIBCglOYW1lZFRyZWUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEgwKBHRyZWUYAyABKAwSFAoMc3RvcmVkX2F0X21zGAQgASgDEgwKBGhvc3QYBSABKAkSEgoKaXRlbV9jb3VudBgGIAEoBBISCgpmaWxlX2J5dGVzGAcgASgEEioKCW9taXNzaW9ucxgIIAEoCzIXLmNhaXJuLnYxLlRyZWVPbWlzc2lvbnMSIAoGd3JpdGVyGAkgASgLMhAuY2Fpcm4udjEuV3JpdGVyIlsKDVRyZWVPbWlzc2lvbnMSEAoIcGF0dGVybnMYASADKAkSDQoFcGF0aHMYAiADKAkSEgoKaW5jb21wbGV0ZRgDIAEoCBIVCg1jaGFuZ2VkX3BhdGhzGAQgAygJIrQBChNTZXROYW1lZFRyZWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEdHJlZRgCIAEoDBIMCgRob3N0GAMgASgJEh0KEGV4cGVjdGVkX3ZlcnNpb24YBCABKARIAIgBARIqCglvbWlzc2lvbnMYBSABKAsyFy5jYWlybi52MS5UcmVlT21pc3Npb25zEhMKC2lzX3Jlc3RvcmVkGAYgASgIQhMKEV9leHBlY3RlZF92ZXJzaW9uImcKFFNldE5hbWVkVHJlZVJlc3BvbnNlEiEKBHRyZWUYASABKAsyEy5jYWlybi52MS5OYW1lZFRyZWUSLAoIZXhwaXJpbmcYAiABKAsyGi5jYWlybi52MS5FeHBpcmluZ1ZlcnNpb25zIiMKE0dldE5hbWVkVHJlZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI5ChRHZXROYW1lZFRyZWVSZXNwb25zZRIhCgR0cmVlGAEgASgLMhMuY2Fpcm4udjEuTmFtZWRUcmVlIj4KFUxpc3ROYW1lZFRyZWVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJqChZMaXN0TmFtZWRUcmVlc1Jlc3BvbnNlEiIKBXRyZWVzGAEgAygLMhMuY2Fpcm4udjEuTmFtZWRUcmVlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyJOChdMaXN0VHJlZVZlcnNpb25zUmVxdWVzdBIMCgRuYW1lGAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJImwKGExpc3RUcmVlVmVyc2lvbnNSZXNwb25zZRIiCgV0cmVlcxgBIAMoCzITLmNhaXJuLnYxLk5hbWVkVHJlZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiJgoWRGVsZXRlTmFtZWRUcmVlUmVxdWVzdBIMCgRuYW1lGAEgASgJIhkKF0RlbGV0ZU5hbWVkVHJlZVJlc3BvbnNlIrkBChVQcnVuZU5hbWVkVHJlZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglrZWVwX2xhc3QYAiABKAQSEgoKa2VlcF9kYWlseRgDIAEoBBITCgtrZWVwX3dlZWtseRgEIAEoBBIUCgxrZWVwX21vbnRobHkYBSABKAQSGwoTa2VlcF93aXRoaW5fc2Vjb25kcxgIIAEoBBIPCgdkcnlfcnVuGAYgASgIEhIKCnBhZ2VfdG9rZW4YByABKAkiVQoWUHJ1bmVOYW1lZFRyZWVSZXNwb25zZRIiCgV0cmVlcxgBIAMoCzITLmNhaXJuLnYxLk5hbWVkVHJlZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiTQoVQ2hlY2tUcmVlUXVvdGFSZXF1ZXN0EgwKBG5hbWUYASABKAkSFwoKZmlsZV9ieXRlcxgCIAEoBEgAiAEBQg0KC19maWxlX2J5dGVzIisKFkNoZWNrVHJlZVF1b3RhUmVzcG9uc2USEQoJaGFzX3F1b3RhGAEgASgIMu8GCgtUcmVlU2VydmljZRJBCghTdGF0VHJlZRIZLmNhaXJuLnYxLlN0YXRUcmVlUmVxdWVzdBoaLmNhaXJuLnYxLlN0YXRUcmVlUmVzcG9uc2USQQoITGlzdFRyZWUSGS5jYWlybi52MS5MaXN0VHJlZVJlcXVlc3QaGi5jYWlybi52MS5MaXN0VHJlZVJlc3BvbnNlEkQKCURpZmZUcmVlcxIaLmNhaXJuLnYxLkRpZmZUcmVlc1JlcXVlc3QaGy5jYWlybi52MS5EaWZmVHJlZXNSZXNwb25zZRJECglDaGVja1RyZWUSGi5jYWlybi52MS5DaGVja1RyZWVSZXF1ZXN0GhsuY2Fpcm4udjEuQ2hlY2tUcmVlUmVzcG9uc2USTQoMU2V0TmFtZWRUcmVlEh0uY2Fpcm4udjEuU2V0TmFtZWRUcmVlUmVxdWVzdBoeLmNhaXJuLnYxLlNldE5hbWVkVHJlZVJlc3BvbnNlElMKDkNoZWNrVHJlZVF1b3RhEh8uY2Fpcm4udjEuQ2hlY2tUcmVlUXVvdGFSZXF1ZXN0GiAuY2Fpcm4udjEuQ2hlY2tUcmVlUXVvdGFSZXNwb25zZRJNCgxHZXROYW1lZFRyZWUSHS5jYWlybi52MS5HZXROYW1lZFRyZWVSZXF1ZXN0Gh4uY2Fpcm4udjEuR2V0TmFtZWRUcmVlUmVzcG9uc2USUwoOTGlzdE5hbWVkVHJlZXMSHy5jYWlybi52MS5MaXN0TmFtZWRUcmVlc1JlcXVlc3QaIC5jYWlybi52MS5MaXN0TmFtZWRUcmVlc1Jlc3BvbnNlElkKEExpc3RUcmVlVmVyc2lvbnMSIS5jYWlybi52MS5MaXN0VHJlZVZlcnNpb25zUmVxdWVzdBoiLmNhaXJuLnYxLkxpc3RUcmVlVmVyc2lvbnNSZXNwb25zZRJWCg9EZWxldGVOYW1lZFRyZWUSIC5jYWlybi52MS5EZWxldGVOYW1lZFRyZWVSZXF1ZXN0GiEuY2Fpcm4udjEuRGVsZXRlTmFtZWRUcmVlUmVzcG9uc2USUwoOUHJ1bmVOYW1lZFRyZWUSHy5jYWlybi52MS5QcnVuZU5hbWVkVHJlZVJlcXVlc3QaIC5jYWlybi52MS5QcnVuZU5hbWVkVHJlZVJlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_cairn_v1_expiring_versions, file_cairn_v1_writer, file_zako_v1_digest_digest, file_zako_v1_fs_fs]);
+  fileDesc("ChtjYWlybi92MS90cmVlX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIh8KD1N0YXRUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMIjoKEFN0YXRUcmVlUmVzcG9uc2USEgoKaXRlbV9jb3VudBgBIAEoBBISCgpmaWxlX2J5dGVzGAIgASgEIlQKD0xpc3RUcmVlUmVxdWVzdBIMCgR0cmVlGAEgASgMEgwKBHBhdGgYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkiagoQTGlzdFRyZWVSZXNwb25zZRIoCgVpdGVtcxgBIAMoCzIZLnpha28udjEuZnMuVmlydHVhbEZzSXRlbRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiXQoQRGlmZlRyZWVzUmVxdWVzdBIQCghvbGRfdHJlZRgBIAEoDBIQCghuZXdfdHJlZRgCIAEoDBIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCSLFAQoRRGlmZlRyZWVzUmVzcG9uc2USMwoHY2hhbmdlcxgBIAMoCzIiLmNhaXJuLnYxLkRpZmZUcmVlc1Jlc3BvbnNlLkNoYW5nZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkaYgoGQ2hhbmdlEisKCG9sZF9pdGVtGAEgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtEisKCG5ld19pdGVtGAIgASgLMhkuemFrby52MS5mcy5WaXJ0dWFsRnNJdGVtIjIKEENoZWNrVHJlZVJlcXVlc3QSDAoEdHJlZRgBIAEoDBIQCghhc19wYXJ0cxgCIAEoCCJOChFDaGVja1RyZWVSZXNwb25zZRIQCghjb21wbGV0ZRgBIAEoCBInCgdtaXNzaW5nGAIgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0IuMBCglOYW1lZFRyZWUSDAoEbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgEEgwKBHRyZWUYAyABKAwSFAoMc3RvcmVkX2F0X21zGAQgASgDEgwKBGhvc3QYBSABKAkSEgoKaXRlbV9jb3VudBgGIAEoBBISCgpmaWxlX2J5dGVzGAcgASgEEioKCW9taXNzaW9ucxgIIAEoCzIXLmNhaXJuLnYxLlRyZWVPbWlzc2lvbnMSIAoGd3JpdGVyGAkgASgLMhAuY2Fpcm4udjEuV3JpdGVyEg8KB21lc3NhZ2UYCiABKAkiWwoNVHJlZU9taXNzaW9ucxIQCghwYXR0ZXJucxgBIAMoCRINCgVwYXRocxgCIAMoCRISCgppbmNvbXBsZXRlGAMgASgIEhUKDWNoYW5nZWRfcGF0aHMYBCADKAkixQEKE1NldE5hbWVkVHJlZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgR0cmVlGAIgASgMEgwKBGhvc3QYAyABKAkSHQoQZXhwZWN0ZWRfdmVyc2lvbhgEIAEoBEgAiAEBEioKCW9taXNzaW9ucxgFIAEoCzIXLmNhaXJuLnYxLlRyZWVPbWlzc2lvbnMSEwoLaXNfcmVzdG9yZWQYBiABKAgSDwoHbWVzc2FnZRgHIAEoCUITChFfZXhwZWN0ZWRfdmVyc2lvbiKVAgoURWRpdE5hbWVkVHJlZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIMCgRwYXRoGAIgASgJEhMKC3NvdXJjZV90cmVlGAMgASgMEhMKC3NvdXJjZV9wYXRoGAQgASgJEg4KBnJlbW92ZRgFIAEoCBIMCgRob3N0GAYgASgJEh0KEGV4cGVjdGVkX3ZlcnNpb24YByABKARIAIgBARIPCgdtZXNzYWdlGAggASgJEioKCW9taXNzaW9ucxgJIAEoCzIXLmNhaXJuLnYxLlRyZWVPbWlzc2lvbnMSGAoLbWF4X3JlbW92ZWQYCiABKARIAYgBAUITChFfZXhwZWN0ZWRfdmVyc2lvbkIOCgxfbWF4X3JlbW92ZWQiegoVRWRpdE5hbWVkVHJlZVJlc3BvbnNlEiEKBHRyZWUYASABKAsyEy5jYWlybi52MS5OYW1lZFRyZWUSFQoNcmVtb3ZlZF9jb3VudBgCIAEoBBIVCg1yZW1vdmVkX3BhdGhzGAMgAygJEhAKCGlzX2FkZGVkGAQgASgIImcKFFNldE5hbWVkVHJlZVJlc3BvbnNlEiEKBHRyZWUYASABKAsyEy5jYWlybi52MS5OYW1lZFRyZWUSLAoIZXhwaXJpbmcYAiABKAsyGi5jYWlybi52MS5FeHBpcmluZ1ZlcnNpb25zIiMKE0dldE5hbWVkVHJlZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSI5ChRHZXROYW1lZFRyZWVSZXNwb25zZRIhCgR0cmVlGAEgASgLMhMuY2Fpcm4udjEuTmFtZWRUcmVlIj4KFUxpc3ROYW1lZFRyZWVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJqChZMaXN0TmFtZWRUcmVlc1Jlc3BvbnNlEiIKBXRyZWVzGAEgAygLMhMuY2Fpcm4udjEuTmFtZWRUcmVlEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyJOChdMaXN0VHJlZVZlcnNpb25zUmVxdWVzdBIMCgRuYW1lGAEgASgJEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJImwKGExpc3RUcmVlVmVyc2lvbnNSZXNwb25zZRIiCgV0cmVlcxgBIAMoCzITLmNhaXJuLnYxLk5hbWVkVHJlZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMiJgoWRGVsZXRlTmFtZWRUcmVlUmVxdWVzdBIMCgRuYW1lGAEgASgJIhkKF0RlbGV0ZU5hbWVkVHJlZVJlc3BvbnNlIrkBChVQcnVuZU5hbWVkVHJlZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIRCglrZWVwX2xhc3QYAiABKAQSEgoKa2VlcF9kYWlseRgDIAEoBBITCgtrZWVwX3dlZWtseRgEIAEoBBIUCgxrZWVwX21vbnRobHkYBSABKAQSGwoTa2VlcF93aXRoaW5fc2Vjb25kcxgIIAEoBBIPCgdkcnlfcnVuGAYgASgIEhIKCnBhZ2VfdG9rZW4YByABKAkiVQoWUHJ1bmVOYW1lZFRyZWVSZXNwb25zZRIiCgV0cmVlcxgBIAMoCzITLmNhaXJuLnYxLk5hbWVkVHJlZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiTQoVQ2hlY2tUcmVlUXVvdGFSZXF1ZXN0EgwKBG5hbWUYASABKAkSFwoKZmlsZV9ieXRlcxgCIAEoBEgAiAEBQg0KC19maWxlX2J5dGVzIisKFkNoZWNrVHJlZVF1b3RhUmVzcG9uc2USEQoJaGFzX3F1b3RhGAEgASgIMsEHCgtUcmVlU2VydmljZRJBCghTdGF0VHJlZRIZLmNhaXJuLnYxLlN0YXRUcmVlUmVxdWVzdBoaLmNhaXJuLnYxLlN0YXRUcmVlUmVzcG9uc2USQQoITGlzdFRyZWUSGS5jYWlybi52MS5MaXN0VHJlZVJlcXVlc3QaGi5jYWlybi52MS5MaXN0VHJlZVJlc3BvbnNlEkQKCURpZmZUcmVlcxIaLmNhaXJuLnYxLkRpZmZUcmVlc1JlcXVlc3QaGy5jYWlybi52MS5EaWZmVHJlZXNSZXNwb25zZRJECglDaGVja1RyZWUSGi5jYWlybi52MS5DaGVja1RyZWVSZXF1ZXN0GhsuY2Fpcm4udjEuQ2hlY2tUcmVlUmVzcG9uc2USTQoMU2V0TmFtZWRUcmVlEh0uY2Fpcm4udjEuU2V0TmFtZWRUcmVlUmVxdWVzdBoeLmNhaXJuLnYxLlNldE5hbWVkVHJlZVJlc3BvbnNlElAKDUVkaXROYW1lZFRyZWUSHi5jYWlybi52MS5FZGl0TmFtZWRUcmVlUmVxdWVzdBofLmNhaXJuLnYxLkVkaXROYW1lZFRyZWVSZXNwb25zZRJTCg5DaGVja1RyZWVRdW90YRIfLmNhaXJuLnYxLkNoZWNrVHJlZVF1b3RhUmVxdWVzdBogLmNhaXJuLnYxLkNoZWNrVHJlZVF1b3RhUmVzcG9uc2USTQoMR2V0TmFtZWRUcmVlEh0uY2Fpcm4udjEuR2V0TmFtZWRUcmVlUmVxdWVzdBoeLmNhaXJuLnYxLkdldE5hbWVkVHJlZVJlc3BvbnNlElMKDkxpc3ROYW1lZFRyZWVzEh8uY2Fpcm4udjEuTGlzdE5hbWVkVHJlZXNSZXF1ZXN0GiAuY2Fpcm4udjEuTGlzdE5hbWVkVHJlZXNSZXNwb25zZRJZChBMaXN0VHJlZVZlcnNpb25zEiEuY2Fpcm4udjEuTGlzdFRyZWVWZXJzaW9uc1JlcXVlc3QaIi5jYWlybi52MS5MaXN0VHJlZVZlcnNpb25zUmVzcG9uc2USVgoPRGVsZXRlTmFtZWRUcmVlEiAuY2Fpcm4udjEuRGVsZXRlTmFtZWRUcmVlUmVxdWVzdBohLmNhaXJuLnYxLkRlbGV0ZU5hbWVkVHJlZVJlc3BvbnNlElMKDlBydW5lTmFtZWRUcmVlEh8uY2Fpcm4udjEuUHJ1bmVOYW1lZFRyZWVSZXF1ZXN0GiAuY2Fpcm4udjEuUHJ1bmVOYW1lZFRyZWVSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_cairn_v1_expiring_versions, file_cairn_v1_writer, file_zako_v1_digest_digest, file_zako_v1_fs_fs]);
 
 /**
  * @generated from message cairn.v1.StatTreeRequest
@@ -289,7 +289,7 @@ export const CheckTreeResponseSchema: GenMessage<CheckTreeResponse> = /*@__PURE_
  */
 export type NamedTree = Message<"cairn.v1.NamedTree"> & {
   /**
-   * Must not contain `/` or `@`, or be a digest.
+   * Must not contain `@`, or be a digest. Slashes put it into a namespace, as in `ml/sales`.
    *
    * @generated from field: string name = 1;
    */
@@ -350,6 +350,13 @@ export type NamedTree = Message<"cairn.v1.NamedTree"> & {
    * @generated from field: cairn.v1.Writer writer = 9;
    */
   writer?: Writer | undefined;
+
+  /**
+   * Why the version exists, or empty. It is its writer's text, and may have several lines. Since 0.11.0.
+   *
+   * @generated from field: string message = 10;
+   */
+  message: string;
 };
 
 /**
@@ -448,6 +455,13 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
    * @generated from field: bool is_restored = 6;
    */
   isRestored: boolean;
+
+  /**
+   * Why the version exists, in at most 4 KiB. It is dropped if no version is added. Servers before 0.11.0 ignore it.
+   *
+   * @generated from field: string message = 7;
+   */
+  message: string;
 };
 
 /**
@@ -456,6 +470,125 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
  */
 export const SetNamedTreeRequestSchema: GenMessage<SetNamedTreeRequest> = /*@__PURE__*/
   messageDesc(file_cairn_v1_tree_service, 10);
+
+/**
+ * @generated from message cairn.v1.EditNamedTreeRequest
+ */
+export type EditNamedTreeRequest = Message<"cairn.v1.EditNamedTreeRequest"> & {
+  /**
+   * If the name is new, the edit begins with an empty tree.
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The file or folder to replace, such as `2026/01/05`. Missing parents are created. Empty replaces the whole tree.
+   *
+   * @generated from field: string path = 2;
+   */
+  path: string;
+
+  /**
+   * BLAKE3 hash of the root of a stored tree that has the new content, 32 bytes. Required unless `remove` is set.
+   *
+   * @generated from field: bytes source_tree = 3;
+   */
+  sourceTree: Uint8Array;
+
+  /**
+   * The file or folder of `source_tree` that takes the place of `path`. Empty for all of that tree.
+   *
+   * @generated from field: string source_path = 4;
+   */
+  sourcePath: string;
+
+  /**
+   * Removes the path. A parent that loses its last entry stays as an empty directory. An absent path adds no version.
+   *
+   * @generated from field: bool remove = 5;
+   */
+  remove: boolean;
+
+  /**
+   * As in SetNamedTreeRequest.
+   *
+   * @generated from field: string host = 6;
+   */
+  host: string;
+
+  /**
+   * @generated from field: optional uint64 expected_version = 7;
+   */
+  expectedVersion?: bigint | undefined;
+
+  /**
+   * @generated from field: string message = 8;
+   */
+  message: string;
+
+  /**
+   * What was left out of the new content, relative to `path`. It replaces what the latest version records below `path`.
+   *
+   * @generated from field: cairn.v1.TreeOmissions omissions = 9;
+   */
+  omissions?: TreeOmissions | undefined;
+
+  /**
+   * FAILED_PRECONDITION if the edit would remove more entries. Requires the permission to read the name.
+   *
+   * @generated from field: optional uint64 max_removed = 10;
+   */
+  maxRemoved?: bigint | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.EditNamedTreeRequest.
+ * Use `create(EditNamedTreeRequestSchema)` to create a new message.
+ */
+export const EditNamedTreeRequestSchema: GenMessage<EditNamedTreeRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tree_service, 11);
+
+/**
+ * @generated from message cairn.v1.EditNamedTreeResponse
+ */
+export type EditNamedTreeResponse = Message<"cairn.v1.EditNamedTreeResponse"> & {
+  /**
+   * The latest version. No version is added if the tree stays the same. Unless the caller may read the name, or has
+   * replaced the whole tree, it has only the name, the number and the time.
+   *
+   * @generated from field: cairn.v1.NamedTree tree = 1;
+   */
+  tree?: NamedTree | undefined;
+
+  /**
+   * The entries that the version before had, and this one lacks. Empty unless the caller may read the name.
+   *
+   * @generated from field: uint64 removed_count = 2;
+   */
+  removedCount: bigint;
+
+  /**
+   * The first 1,000 of them.
+   *
+   * @generated from field: repeated string removed_paths = 3;
+   */
+  removedPaths: string[];
+
+  /**
+   * Whether the edit has added a version.
+   *
+   * @generated from field: bool is_added = 4;
+   */
+  isAdded: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.EditNamedTreeResponse.
+ * Use `create(EditNamedTreeResponseSchema)` to create a new message.
+ */
+export const EditNamedTreeResponseSchema: GenMessage<EditNamedTreeResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_tree_service, 12);
 
 /**
  * @generated from message cairn.v1.SetNamedTreeResponse
@@ -481,7 +614,7 @@ export type SetNamedTreeResponse = Message<"cairn.v1.SetNamedTreeResponse"> & {
  * Use `create(SetNamedTreeResponseSchema)` to create a new message.
  */
 export const SetNamedTreeResponseSchema: GenMessage<SetNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 11);
+  messageDesc(file_cairn_v1_tree_service, 13);
 
 /**
  * @generated from message cairn.v1.GetNamedTreeRequest
@@ -500,7 +633,7 @@ export type GetNamedTreeRequest = Message<"cairn.v1.GetNamedTreeRequest"> & {
  * Use `create(GetNamedTreeRequestSchema)` to create a new message.
  */
 export const GetNamedTreeRequestSchema: GenMessage<GetNamedTreeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 12);
+  messageDesc(file_cairn_v1_tree_service, 14);
 
 /**
  * @generated from message cairn.v1.GetNamedTreeResponse
@@ -517,7 +650,7 @@ export type GetNamedTreeResponse = Message<"cairn.v1.GetNamedTreeResponse"> & {
  * Use `create(GetNamedTreeResponseSchema)` to create a new message.
  */
 export const GetNamedTreeResponseSchema: GenMessage<GetNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 13);
+  messageDesc(file_cairn_v1_tree_service, 15);
 
 /**
  * @generated from message cairn.v1.ListNamedTreesRequest
@@ -543,7 +676,7 @@ export type ListNamedTreesRequest = Message<"cairn.v1.ListNamedTreesRequest"> & 
  * Use `create(ListNamedTreesRequestSchema)` to create a new message.
  */
 export const ListNamedTreesRequestSchema: GenMessage<ListNamedTreesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 14);
+  messageDesc(file_cairn_v1_tree_service, 16);
 
 /**
  * @generated from message cairn.v1.ListNamedTreesResponse
@@ -572,7 +705,7 @@ export type ListNamedTreesResponse = Message<"cairn.v1.ListNamedTreesResponse"> 
  * Use `create(ListNamedTreesResponseSchema)` to create a new message.
  */
 export const ListNamedTreesResponseSchema: GenMessage<ListNamedTreesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 15);
+  messageDesc(file_cairn_v1_tree_service, 17);
 
 /**
  * @generated from message cairn.v1.ListTreeVersionsRequest
@@ -603,7 +736,7 @@ export type ListTreeVersionsRequest = Message<"cairn.v1.ListTreeVersionsRequest"
  * Use `create(ListTreeVersionsRequestSchema)` to create a new message.
  */
 export const ListTreeVersionsRequestSchema: GenMessage<ListTreeVersionsRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 16);
+  messageDesc(file_cairn_v1_tree_service, 18);
 
 /**
  * @generated from message cairn.v1.ListTreeVersionsResponse
@@ -632,7 +765,7 @@ export type ListTreeVersionsResponse = Message<"cairn.v1.ListTreeVersionsRespons
  * Use `create(ListTreeVersionsResponseSchema)` to create a new message.
  */
 export const ListTreeVersionsResponseSchema: GenMessage<ListTreeVersionsResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 17);
+  messageDesc(file_cairn_v1_tree_service, 19);
 
 /**
  * @generated from message cairn.v1.DeleteNamedTreeRequest
@@ -651,7 +784,7 @@ export type DeleteNamedTreeRequest = Message<"cairn.v1.DeleteNamedTreeRequest"> 
  * Use `create(DeleteNamedTreeRequestSchema)` to create a new message.
  */
 export const DeleteNamedTreeRequestSchema: GenMessage<DeleteNamedTreeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 18);
+  messageDesc(file_cairn_v1_tree_service, 20);
 
 /**
  * @generated from message cairn.v1.DeleteNamedTreeResponse
@@ -664,7 +797,7 @@ export type DeleteNamedTreeResponse = Message<"cairn.v1.DeleteNamedTreeResponse"
  * Use `create(DeleteNamedTreeResponseSchema)` to create a new message.
  */
 export const DeleteNamedTreeResponseSchema: GenMessage<DeleteNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 19);
+  messageDesc(file_cairn_v1_tree_service, 21);
 
 /**
  * A version is kept if any rule keeps it; 0 disables a rule. Days, weeks and months are in UTC, and those without a
@@ -731,7 +864,7 @@ export type PruneNamedTreeRequest = Message<"cairn.v1.PruneNamedTreeRequest"> & 
  * Use `create(PruneNamedTreeRequestSchema)` to create a new message.
  */
 export const PruneNamedTreeRequestSchema: GenMessage<PruneNamedTreeRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 20);
+  messageDesc(file_cairn_v1_tree_service, 22);
 
 /**
  * @generated from message cairn.v1.PruneNamedTreeResponse
@@ -757,7 +890,7 @@ export type PruneNamedTreeResponse = Message<"cairn.v1.PruneNamedTreeResponse"> 
  * Use `create(PruneNamedTreeResponseSchema)` to create a new message.
  */
 export const PruneNamedTreeResponseSchema: GenMessage<PruneNamedTreeResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 21);
+  messageDesc(file_cairn_v1_tree_service, 23);
 
 /**
  * @generated from message cairn.v1.CheckTreeQuotaRequest
@@ -781,7 +914,7 @@ export type CheckTreeQuotaRequest = Message<"cairn.v1.CheckTreeQuotaRequest"> & 
  * Use `create(CheckTreeQuotaRequestSchema)` to create a new message.
  */
 export const CheckTreeQuotaRequestSchema: GenMessage<CheckTreeQuotaRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 22);
+  messageDesc(file_cairn_v1_tree_service, 24);
 
 /**
  * @generated from message cairn.v1.CheckTreeQuotaResponse
@@ -800,7 +933,7 @@ export type CheckTreeQuotaResponse = Message<"cairn.v1.CheckTreeQuotaResponse"> 
  * Use `create(CheckTreeQuotaResponseSchema)` to create a new message.
  */
 export const CheckTreeQuotaResponseSchema: GenMessage<CheckTreeQuotaResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_tree_service, 23);
+  messageDesc(file_cairn_v1_tree_service, 25);
 
 /**
  * Server-side inspection of directory trees, and named trees.
@@ -857,6 +990,17 @@ export const TreeService: GenService<{
     methodKind: "unary";
     input: typeof SetNamedTreeRequestSchema;
     output: typeof SetNamedTreeResponseSchema;
+  },
+  /**
+   * Stores the next version of a name as the latest one, with one path replaced or removed. The work follows the size of
+   * that path, and concurrent edits all succeed. FAILED_PRECONDITION if a blob is missing. Since 0.11.0.
+   *
+   * @generated from rpc cairn.v1.TreeService.EditNamedTree
+   */
+  editNamedTree: {
+    methodKind: "unary";
+    input: typeof EditNamedTreeRequestSchema;
+    output: typeof EditNamedTreeResponseSchema;
   },
   /**
    * RESOURCE_EXHAUSTED if a new version of this size would exceed a quota. Reserves nothing. Since 0.4.0.

@@ -1,0 +1,44 @@
+// The omissions of a version that differs from the one before in one folder.
+
+import { anyPath, mayBeTruncated, type TreeOmissions, truncateOmissions } from './tree-omissions.js';
+
+const nothing: TreeOmissions = { patterns: [], paths: [], incomplete: false };
+
+/** Replaces what `whole` records at and below the folder with `own`, which is relative to the folder. */
+export function withFolderOmissions(
+  whole: TreeOmissions = nothing,
+  folder: string,
+  own: TreeOmissions = nothing,
+): TreeOmissions {
+  const top = `/${folder.replace(/[\\*?[\]]/g, '\\$&')}/`;
+  const isOutside = (path: string) => !`${path}/`.startsWith(`${folder}/`);
+  const patterns = whole.patterns.filter((pattern) => !pattern.replace(/^!/, '').startsWith(top));
+  const [paths, changedPaths] = [whole.paths.filter(isOutside), whole.changedPaths?.filter(isOutside) ?? []];
+  // If the version lists no cause, or may have dropped one, the folder cannot be known to have had them all.
+  const hasNoCause = whole.paths.length === 0 && !whole.changedPaths?.length;
+  const staysIncomplete =
+    whole.incomplete && (paths.length + changedPaths.length > 0 || hasNoCause || mayBeTruncated(whole));
+  // A daily job repeats the patterns of the whole, which would soon fill the record.
+  const isRepeated = (pattern: string) => isUnanchored(pattern) && patterns.includes(pattern);
+  const added = [...own.patterns, ...patterns].some((pattern) => pattern.startsWith('!'))
+    ? own.patterns
+    : own.patterns.filter((pattern) => !isRepeated(pattern));
+  const below = (path: string) => `${folder}/${path}`;
+  return truncateOmissions({
+    patterns: [...patterns, ...added.map((pattern) => anchored(top, pattern))],
+    // The mark for dropped paths cannot be confined to the folder.
+    paths: [...new Set([...paths, ...own.paths.map((path) => (path === anyPath ? path : below(path)))])],
+    incomplete: staysIncomplete || own.incomplete,
+    changedPaths: [...changedPaths, ...(own.changedPaths ?? []).map(below)],
+  });
+}
+
+/** A pattern without a slash before its end matches at any depth. */
+function isUnanchored(pattern: string): boolean {
+  return !pattern.trimEnd().slice(0, -1).includes('/');
+}
+
+function anchored(top: string, pattern: string): string {
+  const [, negation, rest] = /^(!?)(.*)$/s.exec(pattern)! as unknown as [string, string, string];
+  return negation + top + (isUnanchored(rest) ? `**/${rest}` : rest.replace(/^\.?\/+/, ''));
+}

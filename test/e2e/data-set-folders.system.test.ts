@@ -1,0 +1,251 @@
+// A team changes a data set folder by folder, sees its mistakes before it publishes them, and reads why each version exists.
+
+import { chmodSync, cpSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { formatHash, withheldHash } from '../../src/base/digest.js';
+import type { CairnClient } from '../../src/client/client.js';
+import { checkoutRecordPath, StatCache } from '../../src/client/sync/stat-cache.js';
+import { startTeams, type Teams } from '../support/access/teams.js';
+import { jobWith } from '../support/build-caches/cache-jobs.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
+
+const work = suiteDirectory('data-set-folders');
+let teams: Teams;
+let client: CairnClient;
+const cairn = (...args: string[]) => runCairn([...args, '--token', teams.root.token!], { server: teams.url });
+const latestOf = async (name: string) => (await client.namedTrees()).find(name);
+const pathsOf = async (name: string) => (await cairn('diff', 'empty', name)).stdout.match(/(?<=^A ).*/gm) ?? [];
+
+/** Stores the files as a name, and returns their directory. */
+async function publish(name: string, files: Readonly<Record<string, string>>, exclude?: string[]): Promise<string> {
+  const directory = await jobWith(files);
+  await client.sync(directory, { name, exclude });
+  return directory;
+}
+
+beforeAll(async () => {
+  vi.stubEnv('XDG_CACHE_HOME', join(work, 'cache'));
+  teams = await startTeams(join(work, 'data'));
+  ({ client } = teams.root);
+  mkdirSync(join(work, 'empty'));
+  await client.sync(join(work, 'empty'), { name: 'empty' });
+});
+afterEach(() => void vi.restoreAllMocks());
+afterAll(async () => {
+  vi.unstubAllEnvs();
+  await teams.close();
+});
+
+describe('a sync into a folder', () => {
+  it('gives the tree of a whole sync, and keeps the links, modes and exclusions of the rest', async () => {
+    const whole = await jobWith({ 'run.sh': '', '.env': '', '2026/01/a': 'a', '2026/02/old': 'old' });
+    chmodSync(join(whole, 'run.sh'), 0o755);
+    symlinkSync('2026/01', join(whole, 'first'));
+    await client.sync(whole, { name: 'sales', exclude: ['.env'] });
+    const month = await jobWith({ b: 'b' });
+    symlinkSync('../01/a', join(month, 'before'));
+    const { code, stdout, stderr } = await cairn('sync', month, '--name', 'sales', '--into', './2026/02/');
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/^removed 2026\/02\/old\n.*as sales@2\n$/)]);
+    rmSync(join(whole, '2026/02'), { recursive: true });
+    cpSync(month, join(whole, '2026/02'), { recursive: true, verbatimSymlinks: true });
+    expect(stdout.trim()).toBe(formatHash((await client.sync(whole, { exclude: ['.env'] })).tree));
+    expect((await latestOf('sales')).omissions?.patterns).toEqual(['.env']);
+    expect(await client.sync(month, { name: 'sales', into: '2026/02' })).toMatchObject({ version: 2, removed: 0 });
+  });
+
+  it('loses no folder of concurrent jobs, under a keep rule and GC', async () => {
+    await (await client.access()).setNamespace({ namespace: 'daily', keep: { last: 1 } });
+    const days = Array.from({ length: 12 }, (_, day) => `${10 + day}`);
+    const job = async (into: string, at: number) =>
+      client.sync(await jobWith({ rows: into }), { name: 'daily/set', into, ifUnmoved: at % 2 === 0 });
+    await Promise.all([...days.map(job), cairn('gc')]);
+    await cairn('gc');
+    expect(await pathsOf('daily/set')).toEqual(days.map((day) => `${day}/rows`));
+    expect(await client.checkTree((await latestOf('daily/set')).tree, { asParts: true })).toMatchObject({
+      complete: true,
+    });
+  });
+
+  it('tells a caller that may only write nothing of the rest', async () => {
+    await publish('inbox/set', { secret: 'secret', 'day/old': 'old' }, ['hidden']);
+    const writer = (await teams.scoped({ inbox: ['write'] })).client;
+    const options = { name: 'inbox/set', into: 'day', message: 'mine' };
+    const synced = await writer.sync(await jobWith({ new: 'new' }), options);
+    expect(synced).toMatchObject({ version: 2, tree: withheldHash, removed: 0, removedPaths: [] });
+    const edited = await (await writer.namedTrees()).removePath('inbox/set', 'day');
+    expect(edited).toMatchObject({ version: 3, tree: withheldHash, itemCount: 0, fileBytes: 0, removed: 0 });
+    expect(edited.omissions).toBeUndefined();
+    await expect(writer.sync(await jobWith(), { ...options, maxRemoved: 9 })).rejects.toMatchObject({
+      code: 'permission_denied',
+    });
+    expect(await pathsOf('inbox/set')).toEqual(['secret']);
+  });
+
+  it('refuses a bad path, and changes nothing', async () => {
+    const directory = await publish('paths', { file: '' });
+    for (const into of ['', '/a', '../a', 'a//b', '.'])
+      expect(await cairn('sync', directory, '--name', 'paths', '--into', into), into).toMatchObject({ code: 2 });
+    expect(await cairn('sync', directory, '--into', 'a')).toMatchObject({ code: 2 });
+    expect((await cairn('sync', directory, '--name', 'paths', '--into', 'file/a')).stderr).toContain(
+      '"file" is a file',
+    );
+    expect(await latestOf('paths')).toMatchObject({ version: 1 });
+  });
+
+  it('warns before the folder is published as the whole', async () => {
+    await publish('mixed', { 'a/1': '', 'b/1': '' });
+    const folder = await jobWith({ 2: '' });
+    await client.sync(folder, { name: 'mixed', into: 'a' });
+    expect((await cairn('sync', folder, '--name', 'mixed', '--dry-run')).stderr).toContain('--into a replaces');
+    expect(await cairn('sync', folder, '--name', 'mixed', '--if-unmoved')).toMatchObject({ code: 1 });
+  });
+
+  it('with ifUnmoved, is refused only by a change of its own folder', async () => {
+    const [ann, bob] = [await jobWith({ ann: '' }), await jobWith({ bob: '' })];
+    const options = { name: 'unmoved', ifUnmoved: true, onWarning: vi.fn() };
+    await client.sync(ann, { ...options, into: 'a' });
+    await expect(client.sync(bob, { ...options, into: 'a' })).rejects.toThrow('has content');
+    await client.sync(bob, { ...options, into: 'b' });
+    writeFileSync(join(ann, 'more'), '');
+    expect(await client.sync(ann, { ...options, into: 'a' })).toMatchObject({ version: 3 });
+    expect(options.onWarning).not.toHaveBeenCalled();
+    await client.sync(await jobWith(), { name: 'unmoved', into: 'a' });
+    await expect(client.sync(ann, { ...options, into: 'a' })).rejects.toThrow('has moved from version 3 to 4');
+  });
+});
+
+it('snapshots a stored folder into a version, and removes a path', async () => {
+  await publish('snap', { 'kept/a': '', 'day/old': '' });
+  await (await client.files()).upload('drop/new', Buffer.from('new'));
+  const snapshot = (...flags: string[]) => cairn('file', 'snapshot', 'drop', 'snap', '--into', 'day', ...flags);
+  expect(await snapshot('--if-version', '7')).toMatchObject({ code: 1 });
+  expect(await snapshot('--if-version', '1', '--message', 'why')).toMatchObject({
+    code: 0,
+    stderr: 'removed day/old\n',
+  });
+  expect(await latestOf('snap')).toMatchObject({ version: 2, message: 'why' });
+  expect(await cairn('trees', 'rm-path', 'snap', 'kept/')).toMatchObject({ code: 0, stderr: 'removed kept/a\n' });
+  expect(await cairn('trees', 'rm-path', 'snap', 'kept')).toMatchObject({ code: 3 });
+  expect(await pathsOf('snap')).toEqual(['day/new']);
+});
+
+describe('a mistake', () => {
+  it('shows in the list of changes, in a dry run, and to a limit of removals', async () => {
+    const directory = await publish('careful', { a: '', b: '', c: '' });
+    expect(await cairn('changes', directory)).toMatchObject({ code: 0, stdout: '' });
+    for (const name of ['a', 'b']) rmSync(join(directory, name));
+    for (const name of ['c', 'd']) writeFileSync(join(directory, name), 'new');
+    expect(await cairn('changes', directory)).toMatchObject({ code: 1, stdout: 'D a\nD b\nM c\nA d\n' });
+    expect((await cairn('changes', await jobWith())).stderr).toContain('give the tree');
+    const sync = (...flags: string[]) => cairn('sync', directory, '--name', 'careful', ...flags);
+    expect((await sync('--dry-run')).stderr).toMatch(/would remove a\nwould remove b\n.*remove 2 entries/);
+    for (const flags of [[], ['--dry-run']])
+      expect(await sync('--max-removed', '1', ...flags)).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining('at most 1'),
+      });
+    expect(await sync('--max-removed', '2')).toMatchObject({ code: 0, stderr: expect.stringContaining('careful@2') });
+  });
+
+  it('is named before a sync publishes what was excluded', async () => {
+    const directory = await publish('exposed', { '.env': 'key', a: '' }, ['.env']);
+    for (const each of [directory, await jobWith({ '.env': '' })])
+      expect((await cairn('sync', each, '--name', 'exposed', '--dry-run')).stderr).toContain(
+        '.env was excluded before',
+      );
+    expect((await cairn('sync', directory, '--name', 'exposed', '--exclude', '.e*')).stderr).not.toContain(
+      'excluded before',
+    );
+  });
+
+  it('stays a partial checkout after a copy under another name', async () => {
+    await publish('partial', { a: '', b: '' });
+    const copy = await jobWith();
+    await client.checkout('partial', copy, { exclude: ['b'] });
+    await client.sync(copy, { name: 'partial copy' });
+    const warns = async (name: string) =>
+      (await cairn('sync', copy, '--name', name)).stderr.includes('partial checkout');
+    expect([await warns('partial copy'), await warns('partial'), await warns('partial')]).toEqual([false, true, false]);
+  });
+});
+
+describe('.cairnignore', () => {
+  it('applies to every sync, also into a folder, and is stored', async () => {
+    const directory = await jobWith({
+      '.cairnignore': '\uFEFF.env\r\n*.tmp\r\n/scratch\r\n',
+      '.env': '',
+      'a.tmp': '',
+      'b.tmp': '',
+    });
+    expect((await cairn('sync', directory, '--name', 'ignoring', '--exclude', '!b.tmp')).stderr).not.toContain(
+      'warning',
+    );
+    const day = await jobWith({ '.cairnignore': 'own', '.env': '', own: '', rows: '' });
+    await client.sync(day, { name: 'ignoring', into: 'day' });
+    expect(await pathsOf('ignoring')).toEqual(['.cairnignore', 'b.tmp', 'day/.cairnignore', 'day/rows']);
+    await expect(client.sync(day, { name: 'ignoring', into: 'scratch' })).rejects.toThrow('excludes scratch');
+  });
+
+  it('is refused by name if it is not UTF-8', async () => {
+    const directory = await jobWith({ '.cairnignore': Buffer.from('\uFEFF.env', 'utf16le'), '.env': '' });
+    await expect(client.sync(directory)).rejects.toThrow('.cairnignore is not UTF-8');
+  });
+});
+
+it('reads only the changed files in the first sync after a checkout', async () => {
+  await publish('fetched', { a: 'a', b: 'b', c: 'c' });
+  const copy = await jobWith();
+  // A checkout records a file once its timestamps would show a write.
+  const isRecorded = async () => {
+    await client.checkout('fetched', copy);
+    const record = StatCache.read(checkoutRecordPath(realpathSync(copy)), realpathSync(copy))!;
+    return [0, 1, 2].every((index) => record.isReliable(index));
+  };
+  await expect.poll(isRecorded).toBe(true);
+  writeFileSync(join(copy, 'b'), 'B');
+  const synced = await client.sync(copy, { name: 'fetched' });
+  expect(synced).toMatchObject({ filesRead: 1, files: 3, tree: (await client.sync(copy, { cache: false })).tree });
+});
+
+describe('the history', () => {
+  it('shows who changed a path, and why', async () => {
+    const message = 'Fix the\nlabels \u001b[2J<b>';
+    await cairn('sync', await jobWith({ 'a/1': '', 'a-b': '' }), '--name', 'why', '--message', 'First');
+    await cairn('sync', await jobWith({ 1: '' }), '--name', 'why', '--into', 'b', '--message', message);
+    await cairn('trees', 'set', 'why', 'why@1', '--message', 'Roll back');
+    const log = async (...path: string[]) =>
+      (await cairn('trees', 'log', 'why', ...path)).stdout
+        .trim()
+        .split('\n')
+        .map((line) => line.split('\t'));
+    const rows = [
+      ['why@3', 'Roll back'],
+      ['why@2', JSON.stringify(message)],
+      ['why@1', 'First'],
+    ].map(([name, text]) => [name, expect.any(String), expect.stringContaining('root'), text]);
+    expect([await log(), await log('a'), await log('b/1')]).toEqual([rows, rows.slice(2), rows.slice(0, 2)]);
+    expect(await cairn('trees', 'log', 'why', 'c')).toMatchObject({ code: 3 });
+    expect((await cairn('trees', 'ls', 'why')).stdout.split('\n')[0]!.split('\t')).toHaveLength(5);
+    expect((await cairn('trees', 'set', 'why', 'why@1', '--message', 'Again')).stderr).toContain('not stored');
+    expect(await cairn('trees', 'set', 'why', 'why@2', '--message', 'é'.repeat(2049))).toMatchObject({ code: 2 });
+  });
+
+  it('keeps a message in a backup', async () => {
+    await client.sync(await jobWith({ a: '' }), { name: 'saved', message: 'For the paper' });
+    const repository = join(work, 'backup');
+    await cairn('backup', repository);
+    await cairn('trees', 'rm', 'saved');
+    await cairn('restore', repository, 'tree:saved');
+    expect(await latestOf('saved')).toMatchObject({ message: 'For the paper' });
+  });
+
+  it('says that a pin is no tag', async () => {
+    for (const a of ['1', '2']) await publish('pinned', { a });
+    const digest = formatHash((await latestOf('pinned@1')).tree);
+    await cairn('pin', 'add', 'paper', 'pinned@1');
+    expect((await cairn('trees', 'prune', 'pinned', '--keep-last', '1')).stderr).toContain(digest);
+    expect(await cairn('ls', 'paper')).toMatchObject({ code: 3, stderr: expect.stringContaining(digest) });
+  });
+});
