@@ -5,7 +5,7 @@ import { existsSync, lstatSync, statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import type { TreeReader } from '../../format/tree/tree-reader.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
 import { wrongArgument } from '../arguments.js';
 import { type FollowLink, linkFollower } from '../local/follow-link.js';
 import { expandHome, withRealParents } from '../local/real-parents.js';
@@ -22,7 +22,7 @@ export interface ExcludesCheck {
   /** Whether an upload sends what links lead to. */
   readonly followsLinks?: boolean | undefined;
   /** Undefined for an upload. A destructive checkout may delete or overwrite local data. */
-  readonly checkout?: { readonly reader: Pick<TreeReader, 'items'>; readonly isDestructive: boolean };
+  readonly checkout?: { readonly reader: { items(): AsyncIterable<TreeItem> }; readonly isDestructive: boolean };
   readonly signal: AbortSignal;
 }
 
@@ -136,7 +136,12 @@ async function* includedEntries(check: ExcludesCheck): AsyncGenerator<Entry> {
       yield { path, isDirectory, isAtRisk: checkout?.isDestructive ?? true };
     }
   }
+  let last = '';
   for await (const { path, kind } of checkout?.reader.items() ?? []) {
+    // A pattern may match only a directory, which has no entry of its own.
+    for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1))
+      if (!last.startsWith(path.slice(0, end + 1))) excludes.isExcluded(path.slice(0, end), true);
+    last = path;
     const isDirectory = kind === 'directory';
     if (!excludes.isExcluded(path, isDirectory)) yield { path, isDirectory, isAtRisk: true };
   }
