@@ -66,7 +66,8 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
           return { result, named, storedTree: hashesEqual(whole, withheldHash) ? result.tree : whole };
         },
       );
-      const removed = stored.named === undefined ? nothingRemoved : await reportReplaced(deps, stored.named, latest);
+      const removed =
+        stored.named === undefined ? nothingRemoved : await reportReplaced(deps, stored.named, latest, result.tree);
       return { result: { ...result, ...removed }, ...stored };
     } catch (error) {
       // The root itself may be what is missing.
@@ -112,6 +113,7 @@ async function reportReplaced(
   deps: SyncDeps,
   named: NamedTree | EditedTree,
   latest: NamedTree | undefined,
+  syncedTree: BlobHash,
 ): Promise<RemovedEntries> {
   const { client, signal, directory, into } = deps;
   const { name, version, tree } = named;
@@ -121,7 +123,8 @@ async function reportReplaced(
     replaced = await (await client.namedTrees()).find(`${name}@${version - 1}`, { signal }).catch(() => latest);
   }
   if (replaced !== undefined) await warnOfLostWork(deps, replaced);
-  saveSyncOrigin(directory, { name, version, folder: into ?? '' });
+  const known = hashesEqual(tree, withheldHash) ? undefined : tree;
+  saveSyncOrigin(directory, { name, version, folder: into ?? '', tree: known, syncedTree });
   if ('isAdded' in named) return { removed: named.removed, removedPaths: named.removedPaths };
   return replaced === undefined ? nothingRemoved : findRemoved(deps, replaced, tree);
 }

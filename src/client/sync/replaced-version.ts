@@ -13,6 +13,9 @@ import type { SyncDeps } from './sync-run.js';
 
 type Deps = Pick<SyncDeps, 'client' | 'signal' | 'directory' | 'onWarning' | 'expectedVersion' | 'ifUnmoved' | 'into'>;
 
+/** A message only counts the others. */
+const unsettledShownCountMax = 10;
+
 export interface ReplacedVersion {
   /** Undefined for a new name, and for a caller that may only write. */
   readonly latest: NamedTree | undefined;
@@ -25,6 +28,7 @@ export async function findReplaced(deps: Deps, name: string): Promise<ReplacedVe
   const { client, signal, directory, ifUnmoved, into = '' } = deps;
   const base = baseVersionOf(directory, name);
   if (ifUnmoved && base !== undefined && base.folder !== into) throw refusal(otherFolder(base));
+  if (ifUnmoved && base?.unsettled?.size) throw refusal(describeUnsettled(base));
   let latest: NamedTree | undefined;
   try {
     latest = await (await client.namedTrees()).find(name, { signal });
@@ -71,6 +75,12 @@ function describeMove(base: BaseVersion | undefined, { name, version }: NamedTre
   return `${what} has moved from version ${base.version} to ${version} since this directory's last checkout or sync`;
 }
 
+function describeUnsettled({ name, version, unsettled = new Map() }: BaseVersion): string {
+  const shown = [...unsettled.keys()].slice(0, unsettledShownCountMax).map((path) => formatPath(path));
+  const more = unsettled.size > shown.length ? ` and ${unsettled.size - shown.length} more` : '';
+  return `the directory lacks the changes of ${name}@${version} to ${shown.join(', ')}${more}: "cairn checkout ${name} DIRECTORY --update" applies them, and its --mine PATH or --theirs PATH settles a conflict`;
+}
+
 function otherFolder({ name, folder }: BaseVersion): string {
   if (folder === '') return `the directory is a copy of all of ${name}, not of one folder`;
   return `the directory is only the folder ${formatPath(folder)} of ${name}: --into ${formatPath(folder)} replaces that folder, and keeps the rest`;
@@ -81,6 +91,7 @@ export function warnOfOtherPart({ directory, into = '', onWarning }: Deps, { nam
   const base = baseVersionOf(directory, name);
   // A job may well store one directory as another folder each day.
   if (base !== undefined && (base.folder === '') !== (into === '')) onWarning(name, otherFolder(base));
+  if (base?.unsettled?.size) onWarning(name, describeUnsettled(base));
   if (isPartialFor(directory, name)) {
     onWarning(
       name,
