@@ -19,6 +19,7 @@ export function addVerifyCommand(program: Command): void {
     details: [
       'For a directory, hashes every file and prints "DIFFERENCE path" for each entry that differs. DIFFERENCE is missing, extra, type, content, mode or time, or a pair such as "content,mode". An extra directory is one line that ends in a slash.',
       "Of the mode, only the owner's execute and write bits are compared. Times are compared if the tree records them and the content matches.",
+      '"cairn changes" is faster for a checkout: it reads only the changed files, and obeys .cairnignore.',
     ],
     examples: [
       'cairn verify site ./site',

@@ -8,18 +8,19 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
-import type { TreeReader } from '../../format/tree/tree-reader.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { isTemporaryName, temporaryName } from '../local/temporary-name.js';
 import { unwritable } from '../local/unwritable.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { refuseMisreadExcludes, warnOfUnmatched } from '../sync/check-excludes.js';
-import { saveCheckoutOrigin } from '../sync/directory-origin.js';
+import { type BaseVersion, baseVersionOf } from '../sync/directory-origin.js';
 import { readSavedOmissions } from '../sync/saved-omissions.js';
+import { StatCache, statCachePath } from '../sync/stat-cache.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { foldsCase } from './case-folding.js';
 import { CheckoutBases } from './checkout-bases.js';
 import { type CheckoutFlags, CheckoutGuard, type Verdict } from './checkout-guard.js';
+import { CheckoutOrigin } from './checkout-origin.js';
 import { CheckoutRecord, isAtOrBelow } from './checkout-record.js';
 import { CheckoutRemovals } from './checkout-removals.js';
 import { CheckoutWriter } from './checkout-writer.js';
@@ -27,11 +28,13 @@ import { type Compared, compare } from './compare-tree.js';
 import type { Difference, Examined } from './entry-worker.js';
 import { EntryWorkers } from './entry-workers.js';
 import { incompleteWarnings } from './incomplete-warnings.js';
+import type { ValidTree } from './open-valid-tree.js';
 import { changeAttributes, placeSymlink, removeTemporary } from './place-entry.js';
 import { PreservedEntries } from './preserved-entries.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
 import { TrustedFiles } from './trusted-files.js';
+import { planUpdate, type UpdatePlan, updateBaseOf } from './update-plan.js';
 import { withHeldTree } from './with-held-tree.js';
 
 export interface CheckoutSum {
@@ -55,6 +58,9 @@ export interface CheckoutSum {
   failed: number;
 }
 
+/** `conflict` is a path that both sides of an update have changed. */
+export type KeptReason = 'local' | 'excluded' | 'conflict';
+
 export type CheckoutAction = 'write' | 'replace' | 'mode' | 'time' | 'remove';
 
 interface Progress {
@@ -73,13 +79,13 @@ export interface CheckoutContext {
   /** Called for an entry that could not be written or deleted. */
   onProblem(path: string, error: CairnError): void;
   /** Called for a conflicting entry that may not be replaced. */
-  onKept(path: string, isExcluded: boolean): void;
+  onKept(path: string, reason: KeptReason): void;
   /** Called in a dry run for each change. */
   onPreview(path: string, action: CheckoutAction): void;
 }
 
 /** Reports per-entry errors to the context and continues. Rejects on any other error. */
-export function checkoutInto(
+export async function checkoutInto(
   context: CheckoutContext,
   source: ResolvedTree,
   path: string,
@@ -87,20 +93,33 @@ export function checkoutInto(
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal } = context;
-  return withHeldTree({ client, signal, directory: path, excludes }, source, (reader) =>
-    writeTree(context, { ...source, reader }, path, flags, excludes),
+  const real = () => (existsSync(path) ? realpathSync(path) : resolve(path));
+  const folder = flags.path ?? (flags.update ? (baseVersionOf(real(), source.name)?.folder ?? '') : '');
+  const base = flags.update ? updateBaseOf(real(), source.name, folder) : undefined;
+  return withHeldTree({ client, signal, directory: path, folder, excludes }, source, (reader) =>
+    writeTree(context, { source, folder, reader, base }, path, flags, excludes),
   );
+}
+
+interface Fetched {
+  readonly source: ResolvedTree;
+  readonly folder: string;
+  readonly reader: ValidTree;
+  /** What an update starts from. */
+  readonly base: BaseVersion | undefined;
 }
 
 async function writeTree(
   context: CheckoutContext,
-  { tree, omissions, reader, ...version }: ResolvedTree & { readonly reader: TreeReader },
+  { source: { tree, omissions, name, version }, folder, reader, base }: Fetched,
   path: string,
   flags: CheckoutFlags,
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal, onWarning } = context;
   for (const warning of incompleteWarnings(omissions)) onWarning(warning);
+  for (const link of reader.outwardLinks)
+    onWarning(`skipped the link ${formatPath(link)}, because it leads out of ${formatPath(folder)}`);
   const concurrency = await client.recommendedConcurrency();
   async function* filtered(onExcluded?: (item: TreeItem) => void) {
     for await (const item of reader.items()) {
@@ -120,18 +139,36 @@ async function writeTree(
     }
     const preserved = new PreservedEntries(
       [
-        { patterns: excludes?.patterns ?? [], paths: [] },
+        { patterns: excludes?.patterns ?? [], paths: reader.outwardLinks },
         flags.deleteExcluded ? undefined : readSavedOmissions(directory),
       ],
       flags.deleteExcluded ? undefined : omissions,
+      folder,
       flags.dryRun === true,
     );
-    const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
-    const checkout = new Checkout({ context, root, concurrency, flags, reader, items, preserved, record });
-    // An interrupted checkout is partial too.
-    if (!flags.dryRun) saveCheckoutOrigin(directory, {}, true);
+    const record = new CheckoutRecord({ client, signal, directory, tree, folder, items, onWarning });
+    const deps = { client, signal, directory, tree, reader, record };
+    const plan = flags.update ? await planUpdate({ ...deps, flags, excludes, onWarning }, base) : undefined;
+    const origin = new CheckoutOrigin(
+      deps,
+      name === undefined || version === undefined ? undefined : { name, version, folder, tree },
+      plan,
+    );
+    if (!flags.dryRun) await origin.begin(excludes !== undefined || reader.outwardLinks.length > 0);
+    const checkout = new Checkout({
+      context,
+      root,
+      directory,
+      concurrency,
+      flags,
+      reader,
+      items,
+      preserved,
+      record,
+      plan,
+    });
     await checkout.run().finally(() => checkout.close());
-    if (!flags.dryRun) saveCheckoutOrigin(directory, version, checkout.isPartial);
+    if (!flags.dryRun) await origin.finish(checkout);
     return checkout.sum;
   } finally {
     root?.closeAll();
@@ -144,7 +181,11 @@ interface CheckoutDeps {
   readonly root: SafeDirectory | undefined;
   readonly concurrency: number;
   readonly flags: CheckoutFlags;
-  readonly reader: TreeReader;
+  readonly reader: ValidTree;
+  /** The real path of `root`. */
+  readonly directory: string;
+  /** Undefined unless this is an update. */
+  readonly plan: UpdatePlan | undefined;
   /** The items of the tree that are not excluded. */
   readonly items: (onExcluded: (item: TreeItem) => void) => AsyncIterable<TreeItem>;
   readonly preserved: PreservedEntries;
@@ -162,12 +203,14 @@ class Checkout {
   readonly #removals: CheckoutRemovals;
   /** Paths where the directory still differs from the tree. */
   readonly #kept = new Set<string>();
+  /** The entries that `--delete` has left on purpose. */
+  readonly preservedPaths = new Set<string>();
   #hasBegun = false;
   #hasFailed = false;
   #hasSkipped = false;
 
   constructor(private readonly deps: CheckoutDeps) {
-    const { context, root, concurrency, flags, reader, record, preserved } = deps;
+    const { context, root, concurrency, flags, reader, record, preserved, directory, plan } = deps;
     const { itemCount: entries, fileBytes: bytes } = reader;
     const counts = {
       written: 0,
@@ -178,14 +221,18 @@ class Checkout {
       removed: 0,
       extra: 0,
       kept: 0,
-      excluded: 0,
+      excluded: reader.outwardLinks.length,
       failed: 0,
     };
     this.sum = { entries, bytes, ...counts };
-    this.#guard = new CheckoutGuard(flags, record, this.#workers);
-    this.#trusted = new TrustedFiles(flags.cache === false ? undefined : record.before, entries, context.clock);
+    this.#guard = new CheckoutGuard(flags, record, this.#workers, plan?.stamps);
+    const readSynced = () => StatCache.read(statCachePath(directory), directory);
+    this.#trusted =
+      flags.cache === false
+        ? new TrustedFiles(undefined, entries, context.clock)
+        : new TrustedFiles(record.before, entries, context.clock, readSynced);
     this.#progress = context.startProgress();
-    this.#progress.expect(bytes);
+    this.#progress.expect(plan?.bytes ?? bytes);
     this.#bases = new CheckoutBases(root);
     this.#writer = new CheckoutWriter({
       bases: this.#bases,
@@ -216,8 +263,9 @@ class Checkout {
       onFailed: (path, error) => this.#reject(path, error),
       onExtra: (path, outcome) => {
         this.sum[outcome]++;
-        if (outcome !== 'removed') this.#kept.add(path);
-        else if (flags.dryRun) context.onPreview(path, 'remove');
+        if (outcome === 'extra' || (outcome === 'excluded' && plan === undefined)) this.#kept.add(path);
+        if (outcome === 'excluded') this.preservedPaths.add(path);
+        if (outcome === 'removed' && flags.dryRun) context.onPreview(path, 'remove');
       },
       onDiscarded: (path, items) => {
         this.#kept.add(path);
@@ -230,18 +278,26 @@ class Checkout {
 
   /** Whether the directory may lack entries of the tree. */
   get isPartial(): boolean {
-    return this.#hasSkipped || this.sum.failed > 0;
+    return this.#hasSkipped || this.sum.failed > 0 || this.deps.reader.outwardLinks.length > 0;
+  }
+
+  get keptPaths(): ReadonlySet<string> {
+    return this.#kept;
   }
 
   async run(): Promise<void> {
-    const { context, root, flags, record, items } = this.deps;
+    const { context, root, flags, record, items, reader, plan } = this.deps;
+    let excludedCount = 0;
     const onExcluded = (item: TreeItem) => {
       this.sum.excluded++;
       this.#hasSkipped = true;
-      if (item.kind === 'file') this.#progress.advance(item.digest.size);
+      if (++excludedCount === reader.itemCount)
+        context.onWarning('the patterns exclude every entry of the tree; --path fetches one folder');
+      if (item.kind === 'file' && plan === undefined) this.#progress.advance(item.digest.size);
     };
     const steps = walkBeside(items(onExcluded), {
       root,
+      only: plan?.writes,
       foldsCase: root !== undefined && (foldsCase(root) ?? (!flags.dryRun && probeCase(root))),
       enter: (parent, name, path, existing) => this.#enter(parent, name, path, existing),
       respell: (directory, from, to) => {
@@ -249,7 +305,9 @@ class Checkout {
       },
       fail: (path, error) => this.#fail(path, error),
     });
-    for await (const batch of compare(steps, this.#workers, context.signal, this.#trusted.isUnchanged)) {
+    const fromRecords = (place: Place): Examined | undefined =>
+      this.#trusted.isUnchanged(place) ? [] : this.#trusted.outdated.has(place.index) ? ['content'] : undefined;
+    for await (const batch of compare(steps, this.#workers, context.signal, fromRecords)) {
       const verdicts = await this.#judge(batch);
       for (const step of batch) {
         if (step === 'pause') await this.#writer.flush();
@@ -260,9 +318,17 @@ class Checkout {
     await this.#writer.flush();
     if (!this.#hasFailed) await this.#removals.commitStaged();
     this.#removals.discardStaged();
-    if (this.#hasFailed || this.sum.kept > 0) this.#removals.keepExtras();
+    if (plan !== undefined) await this.#finishUpdate(plan);
+    else if (this.#hasFailed || this.sum.kept > 0) this.#removals.keepExtras();
     else await this.#removals.removeExtras();
-    if (!flags.dryRun) await record.finish(this.#kept, this.#trusted);
+    if (!flags.dryRun) await record.finish(this.#kept, this.#trusted, plan?.writes);
+  }
+
+  async #finishUpdate(plan: UpdatePlan): Promise<void> {
+    if (!this.#hasFailed) await this.#removals.removePlanned(plan);
+    else for (const path of plan.removals.filter((each) => plan.stamps.has(each))) this.#kept.add(path);
+    this.sum.kept += plan.conflicts.length;
+    for (const path of plan.conflicts) this.deps.context.onKept(path, 'conflict');
   }
 
   /** Call before every change to the directory. */
@@ -283,8 +349,12 @@ class Checkout {
       return isSame || place.existing === undefined || place.directory === undefined ? [] : [place];
     });
     if (places.length === 0) return new Map();
-    const entries = places.map(({ item, name, directory, existing }) => {
-      return { item, found: { directory: directory!, name, path: item.path, kind: existing! } };
+    const entries = places.map(({ item, index, name, directory, existing }) => {
+      return {
+        item,
+        untouched: this.#trusted.outdated.get(index),
+        found: { directory: directory!, name, path: item.path, kind: existing! },
+      };
     });
     const verdicts = await this.#guard.judge(entries);
     return new Map(
@@ -413,7 +483,8 @@ class Checkout {
         if (dryRun || this.#writer.resumes(name)) return;
         directory.makeWritable();
         directory.remove(name);
-      } else if (!removes) {
+      } else if (this.deps.plan !== undefined) return;
+      else if (!removes) {
         this.sum.extra++;
         this.#kept.add(path);
       } else if (this.deps.preserved.has(extra)) await this.#removals.preserve(extra);
@@ -440,7 +511,8 @@ class Checkout {
   #keep(path: string, { isExcluded }: Verdict): void {
     this.#kept.add(path);
     this.sum.kept++;
-    this.deps.context.onKept(path, isExcluded === true);
+    const { context, plan } = this.deps;
+    context.onKept(path, isExcluded ? 'excluded' : plan === undefined ? 'local' : 'conflict');
   }
 
   /** Reports a failed write. Throws if the disk is full, which ends the checkout. */

@@ -20,6 +20,14 @@ export interface CheckoutFlags {
   readonly force?: boolean | undefined;
   /** `false` hashes every file, even if its attributes are unchanged since the last checkout. */
   readonly cache?: boolean | undefined;
+  /** Fetch only this folder of the tree. An update defaults to the directory's folder. */
+  readonly path?: string | undefined;
+  /** Apply only what has changed since the directory's version, and keep the local changes. */
+  readonly update?: boolean | undefined;
+  /** With `update`: settles the conflicts at and below these paths of the directory for the local state. `.` is all of it. */
+  readonly mine?: readonly string[] | undefined;
+  /** Like `mine`, for the version's state. */
+  readonly theirs?: readonly string[] | undefined;
   /** Only report what would change. */
   readonly dryRun?: boolean | undefined;
 }
@@ -37,23 +45,39 @@ export class CheckoutGuard {
     private readonly flags: CheckoutFlags,
     private readonly record: CheckoutRecord,
     private readonly workers: EntryWorkers,
+    /** For an update, whose plan has decided: the stamps of the entries that may be replaced. */
+    private readonly planned?: ReadonlyMap<string, string>,
   ) {}
 
   /**
    * Returns for each entry whether it may be replaced, and its stamp for detecting later changes. `item` is undefined
-   * where the tree has a non-empty directory.
+   * where the tree has a non-empty directory. `untouched` is the stamp of a file that is known to be as Cairn wrote it.
    */
   async judge(
-    entries: readonly { readonly found: ConflictingEntry; readonly item: TreeItem | undefined }[],
+    entries: readonly {
+      readonly found: ConflictingEntry;
+      readonly item: TreeItem | undefined;
+      readonly untouched?: string | undefined;
+    }[],
   ): Promise<Verdict[]> {
     const { force = false, delete: removes = false } = this.flags;
+    const { planned } = this;
+    if (planned)
+      return entries.map(({ found: { path } }) => ({ mayReplace: planned.has(path), stamp: planned.get(path) }));
     if (force) return entries.map(() => ({ mayReplace: true, stamp: undefined }));
     const present = await this.#identify(
-      entries.map(({ found: { directory, name } }) => ({ directory: directory.path, name })),
+      entries
+        .filter(({ untouched }) => untouched === undefined)
+        .map(({ found: { directory, name } }) => ({ directory: directory.path, name })),
     );
     const verdicts: Verdict[] = [];
-    for (const [i, { found, item }] of entries.entries()) {
-      const { content, stamp } = present[i]!;
+    let next = 0;
+    for (const { found, item, untouched } of entries) {
+      if (untouched !== undefined) {
+        verdicts.push({ mayReplace: true, stamp: untouched });
+        continue;
+      }
+      const { content, stamp } = present[next++]!;
       const isEdited = item?.kind === 'file' && found.kind === 'file';
       const mayReplace =
         (removes && !isEdited) ||

@@ -27,6 +27,8 @@ export interface CheckoutRecordDeps {
   /** The real path of the directory. */
   readonly directory: string;
   readonly tree: BlobHash;
+  /** The folder of the tree that has the items; by default all of it. */
+  readonly folder?: string;
   items(): AsyncIterable<TreeItem>;
   readonly onWarning: (message: string) => void;
 }
@@ -36,6 +38,9 @@ export function contentOf(item: TreeItem): string {
   if (item.kind === 'file') return `file ${hashHex(item.digest.hash)}`;
   return item.kind === 'symlink' ? `link ${item.target}` : 'directory';
 }
+
+/** Separates the tree's entries from those of earlier trees. */
+const endOfTree: StatCacheEntry = { item: { kind: 'directory', path: '' }, stats: undefined, isReliable: false };
 
 export class CheckoutRecord {
   readonly #file: string;
@@ -66,6 +71,19 @@ export class CheckoutRecord {
     return (await this.#paths).has(path);
   }
 
+  /** The entries that the last checkout was to write, if it was one of this folder of this tree. */
+  itemsOfLast(tree: BlobHash, folder: string): readonly TreeItem[] | undefined {
+    if (!this.#wasLast(tree, folder)) return undefined;
+    const items = itemsOf(this.before);
+    const end = items.findIndex(({ path }) => path === endOfTree.item.path);
+    return end < 0 ? items : items.slice(0, end);
+  }
+
+  #wasLast(tree: BlobHash, folder = ''): boolean {
+    const last = this.before?.storedTree;
+    return last !== undefined && hashesEqual(last, tree) && this.before?.storedFolder === folder;
+  }
+
   /** Call before the first change. Records the tree up front, because an interrupted checkout has written some of it. */
   async begin(): Promise<void> {
     if (this.#hasBegun) return;
@@ -74,8 +92,10 @@ export class CheckoutRecord {
     for await (const item of this.deps.items()) tree.push({ item, stats: undefined, isReliable: false });
     this.#tree = tree;
     const now = new Set(this.before && tree.map(({ item }) => keyOf(item)));
-    this.#earlier = entriesOf(this.before).filter(({ item }) => !now.has(keyOf(item)));
-    this.#write([...tree, ...this.#earlier]);
+    this.#earlier = entriesOf(this.before).filter(
+      ({ item }) => item.path !== endOfTree.item.path && !now.has(keyOf(item)),
+    );
+    this.#write(tree, this.#earlier);
   }
 
   /** The large files of earlier checkouts and of the last sync whose paths the tree lacks. Call after `begin`. */
@@ -103,17 +123,27 @@ export class CheckoutRecord {
     return this.#repeated.has(shortHash(digest));
   };
 
-  /** Call when the checkout has finished. Drops the earlier records, except at and below the paths in `kept`. */
-  async finish(kept: ReadonlySet<string>, trusted?: Pick<TrustedFiles, 'hasNew' | 'statsOf'>): Promise<void> {
-    const last = this.before?.tree;
-    if (!this.#hasBegun && !trusted?.hasNew && last !== undefined && hashesEqual(last, this.deps.tree)) return;
+  /**
+   * Call when the checkout has finished. Drops the earlier records, except at and below the paths in `kept`. If the
+   * checkout has visited only some paths, the other files keep their recorded attributes.
+   */
+  async finish(
+    kept: ReadonlySet<string>,
+    trusted?: Pick<TrustedFiles, 'hasNew' | 'statsOf'>,
+    visited?: ReadonlySet<string>,
+  ): Promise<void> {
+    if (!this.#hasBegun && !trusted?.hasNew && this.#wasLast(this.deps.tree, this.deps.folder)) return;
+    const unvisited =
+      visited && entriesOf(this.before).filter(({ item, isReliable }) => isReliable && !visited.has(item.path));
+    const earlierStats = unvisited && new Map(unvisited.map(({ item, stats }) => [keyOf(item), stats]));
     await this.begin();
     const rest = this.#earlier.filter(({ item }) => isAtOrBelow(item.path, kept));
     const tree = this.#tree.map(({ item }, index) => {
-      const stats = item.kind === 'file' ? trusted?.statsOf(index, item) : undefined;
+      const stats =
+        item.kind === 'file' ? (trusted?.statsOf(index, item) ?? earlierStats?.get(keyOf(item))) : undefined;
       return { item, stats, isReliable: stats !== undefined };
     });
-    this.#write([...tree, ...rest]);
+    this.#write(tree, rest);
   }
 
   async #read(): Promise<ReadonlySet<string>> {
@@ -141,9 +171,17 @@ export class CheckoutRecord {
     }
   }
 
-  #write(entries: readonly StatCacheEntry[]): void {
+  #write(own: readonly StatCacheEntry[], earlier: readonly StatCacheEntry[]): void {
+    const { directory, tree, folder } = this.deps;
+    const entries = earlier.length === 0 ? own : [...own, endOfTree, ...earlier];
     try {
-      writeStatCache(this.#file, { directory: this.deps.directory, tree: this.deps.tree, entries });
+      writeStatCache(this.#file, {
+        directory,
+        tree: folder ? undefined : tree,
+        storedTree: tree,
+        storedFolder: folder,
+        entries,
+      });
     } catch (error) {
       if (this.#hasWarned) return;
       this.#hasWarned = true;
@@ -175,7 +213,7 @@ function entriesOf(memory: StatCache | undefined): readonly StatCacheEntry[] {
   return Array.from({ length: memory?.count ?? 0 }, (_, i) => memory!.entry(i));
 }
 
-function itemsOf(memory: StatCache | undefined): readonly TreeItem[] {
+export function itemsOf(memory: StatCache | undefined): readonly TreeItem[] {
   return entriesOf(memory).map(({ item }) => item);
 }
 

@@ -2,16 +2,18 @@
 // includes an entry of another type than the tree's: its replacement is staged under a temporary name until then.
 // No directory is kept open in the meantime.
 
+import { rmdirSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { temporaryName } from '../local/temporary-name.js';
 import type { CheckoutGuard, ConflictingEntry } from './checkout-guard.js';
 import type { CheckoutRecord } from './checkout-record.js';
-import { moveInto } from './place-entry.js';
+import { moveInto, stampOf } from './place-entry.js';
 import type { PreservedEntries } from './preserved-entries.js';
-import type { SafeDirectory } from './safe-directory.js';
+import { entryPath, errorName, type SafeDirectory } from './safe-directory.js';
 import { childrenOf, type Extra } from './tree-walk.js';
+import type { UpdatePlan } from './update-plan.js';
 
 /** `extra` is an entry that stays although it is not preserved. */
 type Outcome = 'removed' | 'excluded' | 'extra';
@@ -109,6 +111,24 @@ export class CheckoutRemovals {
     }
   }
 
+  /** For an update: removes the entries that still have their stamps, and those without a stamp if they are empty directories. */
+  async removePlanned({ removals, stamps }: UpdatePlan): Promise<void> {
+    const { preserved, isDryRun } = this.deps;
+    for (const path of removals) {
+      const [name, stamp] = [path.slice(path.lastIndexOf('/') + 1), stamps.get(path)];
+      await this.#inParent(path, async (directory) => {
+        const entry: Extra = { directory, name, path, kind: stamp === undefined ? 'directory' : 'file' };
+        if (stamp === undefined) {
+          if (!isDryRun && !preserved.has(entry)) removeIfEmpty(directory, name);
+        } else if (preserved.has(entry)) await this.preserve(entry);
+        else if (stampOf(directory.path, name) === stamp) await this.#remove(entry);
+        // On a case-insensitive file system, a write may have given it another spelling.
+        else if (directory.list().known.has(name))
+          throw new CairnError('failed_precondition', 'it was modified during the checkout');
+      });
+    }
+  }
+
   keepExtras(): void {
     if (this.#extras.length === 0) return;
     this.deps.onWarning('entries that are not in the tree stay, because not all of the tree could be written');
@@ -154,5 +174,14 @@ export class CheckoutRemovals {
     } finally {
       directory?.release();
     }
+  }
+}
+
+function removeIfEmpty(parent: SafeDirectory, name: string): void {
+  try {
+    parent.makeWritable();
+    rmdirSync(entryPath(parent.path, name));
+  } catch (error) {
+    if (!['ENOTEMPTY', 'EEXIST', 'ENOENT', 'EBUSY'].includes(errorName(error) ?? '')) throw error;
   }
 }

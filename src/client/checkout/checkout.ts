@@ -9,6 +9,7 @@ import { type DirectoryOptions, progressOf } from '../local/directory-options.js
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
 import { type CheckoutAction, type CheckoutContext, type CheckoutSum, checkoutInto } from './checkout-directory.js';
+import { checkedFlags } from './checkout-flags.js';
 import type { CheckoutFlags } from './checkout-guard.js';
 
 export interface CheckoutOptions extends DirectoryOptions, CheckoutFlags {
@@ -18,7 +19,15 @@ export interface CheckoutOptions extends DirectoryOptions, CheckoutFlags {
 
 export interface CheckedOutTree extends Readonly<CheckoutSum> {
   readonly tree: BlobHash;
+  /** The version that was fetched, if the tree was given by name. */
+  readonly version: number | undefined;
 }
+
+const keptReasons = {
+  local: 'it was created or edited locally; the option force replaces it',
+  excluded: 'it is excluded or contains excluded entries; see the option deleteExcluded',
+  conflict: 'both sides have changed it; update again with its path in the option mine or theirs',
+};
 
 export async function checkout(
   deps: Pick<CheckoutContext, 'client' | 'clock' | 'signal'>,
@@ -31,6 +40,10 @@ export async function checkout(
     delete: true,
     deleteExcluded: true,
     force: true,
+    path: true,
+    update: true,
+    mine: true,
+    theirs: true,
     dryRun: true,
     cache: true,
     onPreview: true,
@@ -42,7 +55,7 @@ export async function checkout(
     onReused: true,
   });
   // A value such as 'false' must not destroy files.
-  for (const flag of ['delete', 'deleteExcluded', 'force', 'dryRun', 'cache'] as const) {
+  for (const flag of ['delete', 'deleteExcluded', 'force', 'update', 'dryRun', 'cache'] as const) {
     if (typeof (options[flag] ?? false) !== 'boolean') throw wrongType(flag, 'a boolean', options[flag]);
   }
   let firstError: CairnError | undefined;
@@ -57,14 +70,12 @@ export async function checkout(
     onReused,
     onPreview,
     startProgress: () => progressOf(options),
-    onKept: (entry, isExcluded) => {
-      const why = isExcluded
-        ? 'it is excluded or contains excluded entries; see the option deleteExcluded'
-        : 'it was created or edited locally; the option force replaces it';
+    onKept: (entry, reason) => {
+      const why = keptReasons[reason];
       onProblem(entry, new CairnError('failed_precondition', `${formatPath(entry)} was not replaced: ${why}`));
     },
   };
-  const sum = await checkoutInto(context, source, path, options, excludesArgument(options.exclude));
+  const sum = await checkoutInto(context, source, path, checkedFlags(options, ''), excludesArgument(options.exclude));
   if (firstError !== undefined) throw firstError;
-  return { tree: source.tree, ...sum };
+  return { tree: source.tree, version: source.version, ...sum };
 }

@@ -1,5 +1,5 @@
-// Compares the entries of a directory with a tree. Contents are hashed, unless the caller knows that they are
-// unchanged. Worker threads hash a few batches ahead; results keep the order of the walk.
+// Compares the entries of a directory with a tree. Contents are hashed, unless the caller knows the
+// result. Worker threads hash a few batches ahead; results keep the order of the walk.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { hashHex } from '../../base/digest.js';
@@ -16,13 +16,13 @@ export async function* compare(
   steps: AsyncIterable<Step>,
   workers: EntryWorkers,
   signal: AbortSignal,
-  isUnchanged: (place: Place) => boolean = () => false,
+  fromRecords: (place: Place) => Examined | undefined = () => undefined,
 ): AsyncGenerator<readonly Compared[]> {
   const ahead: (Compared[] | Promise<Compared[]>)[] = [];
   for await (const { batch, pause } of inBatches(steps)) {
     // Unchanged files wait for nothing, but signals and the renewal of the read hold need the event loop.
     await yieldTurn(signal);
-    const compared = examineBatch(batch, workers, isUnchanged);
+    const compared = examineBatch(batch, workers, fromRecords);
     if (!Array.isArray(compared)) compared.catch(() => {});
     ahead.push(compared);
     // Batches that wait for nothing would only make V8 grow its young generation.
@@ -38,12 +38,12 @@ export async function* compare(
 function examineBatch(
   batch: readonly Step[],
   workers: EntryWorkers,
-  isUnchanged: (place: Place) => boolean,
+  fromRecords: (place: Place) => Examined | undefined,
 ): Compared[] | Promise<Compared[]> {
   const wanted: (ExpectedFile | ExpectedLink)[] = [];
   const known = batch.map((step) => {
     if (step === 'pause' || 'extra' in step) return undefined;
-    const found = compareByType(step.place) ?? (isUnchanged(step.place) ? [] : undefined);
+    const found = compareByType(step.place) ?? fromRecords(step.place);
     if (found === undefined) wanted.push(...expected(step.place));
     return found;
   });

@@ -21,6 +21,7 @@ import type { Resumption } from '../transport/resumption.js';
 import type { CheckoutBases, NewEntry } from './checkout-bases.js';
 import { creationMode, inheritPermissions, replacedFile } from './file-permissions.js';
 import { moveInto, placedStats, stampWritten } from './place-entry.js';
+import { sparseWriter } from './sparse-writer.js';
 
 /** A file to be written. */
 export interface PendingFile extends NewEntry {
@@ -83,7 +84,7 @@ export class LargeFiles {
       if (source === undefined || (await source.stat()).size !== digest.size) return false;
       await file.truncate(0);
       const pieces = interruptible(source.createReadStream({ highWaterMark: mib }), signal);
-      await writeDownload(file, verifiedWhole(pieces, hashEngine, digest), { start: 0 });
+      await writeDownload(sparseWriter(file), verifiedWhole(pieces, hashEngine, digest), { start: 0 });
       onReused(digest.size);
       return true;
     } catch (error) {
@@ -112,7 +113,7 @@ export class LargeFiles {
       onReused,
       signal,
     };
-    const how = { resumption, stopResuming: () => temporary.stopResuming() };
+    const how = { resumption, writer: sparseWriter(temporary.file), stopResuming: () => temporary.stopResuming() };
     return bases.use(wanted, (like) =>
       writeResumable(temporary.file, client.get(digest, { like, onReused, signal }), how),
     );

@@ -16,10 +16,13 @@ export class PreservedEntries {
   readonly #excludedByVersion: readonly Matcher[];
   readonly #isDryRun: boolean;
 
-  constructor(local: readonly Omitted[], ofVersion: TreeOmissions | undefined, isDryRun: boolean) {
+  /** The version's omissions are relative to the whole tree, of which the directory is `folder`. */
+  constructor(local: readonly Omitted[], ofVersion: TreeOmissions | undefined, folder: string, isDryRun: boolean) {
+    const inFolder = (matches: Matcher): Matcher =>
+      folder === '' ? matches : (path, isDirectory) => matches(`${folder}/${path}`, isDirectory);
     this.#local = local.flatMap(matchersOf);
-    this.#all = [...this.#local, ...matchersOf(ofVersion)];
-    this.#excludedByVersion = matchersOf(ofVersion && exclusionsOf(ofVersion));
+    this.#all = [...this.#local, ...matchersOf(ofVersion).map(inFolder)];
+    this.#excludedByVersion = matchersOf(ofVersion && exclusionsOf(ofVersion)).map(inFolder);
     this.#isDryRun = isDryRun;
   }
 

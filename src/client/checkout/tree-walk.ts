@@ -40,6 +40,8 @@ export interface WalkDeps {
   readonly root: SafeDirectory | undefined;
   /** Whether the file system is case-insensitive. */
   readonly foldsCase: boolean;
+  /** The paths of the items to visit; by default all. The others only count for `index`. */
+  readonly only?: ReadonlySet<string> | undefined;
   /** Opens or creates a directory of the tree. On failure, reports the error itself and returns undefined. */
   enter(
     parent: SafeDirectory,
@@ -72,6 +74,7 @@ export async function* walkBeside(items: AsyncIterable<TreeItem>, deps: WalkDeps
   let index = -1;
   for await (const item of items) {
     index++;
+    if (deps.only?.has(item.path) === false) continue;
     let level = levels.at(-1)!;
     for (; !item.path.startsWith(level.prefix); level = levels.at(-1)!) yield* leave(levels.pop()!);
     let slash = item.path.indexOf('/', level.prefix.length);

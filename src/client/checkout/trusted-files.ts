@@ -6,7 +6,7 @@ import type { FileItem } from '../../format/tree/tree-item.js';
 import { type FileStats, statFile } from '../local/file-stats.js';
 import { ReliableTimes } from '../local/reliable-times.js';
 import type { StatCache } from '../sync/stat-cache.js';
-import { hasTime } from './place-entry.js';
+import { hasTime, stampOf } from './place-entry.js';
 import { entryPath } from './safe-directory.js';
 import type { Place } from './tree-walk.js';
 
@@ -20,11 +20,16 @@ export class TrustedFiles {
   readonly #times: ReliableTimes;
   /** The attributes from before a file was read. */
   readonly #candidates = new Map<number, FileStats>();
+  /** The stamps of the files that still have what the last checkout wrote, where the tree has other content. */
+  readonly outdated = new Map<number, string>();
+  #synced: { readonly cache: StatCache | undefined } | undefined;
 
   constructor(
     private readonly before: StatCache | undefined,
     itemCount: number,
     clock: Pick<Clock, 'now'>,
+    /** Reads the cache of the directory's last sync. */
+    private readonly readSynced: () => StatCache | undefined = () => undefined,
   ) {
     this.#numbers = new Float64Array(numbersPerFile * itemCount);
     this.#times = new ReliableTimes(clock);
@@ -36,7 +41,16 @@ export class TrustedFiles {
     const path = entryPath(directory.path, name);
     try {
       const stats = statFile(path);
-      if (this.#isRecorded(item, stats) && hasTime(path, stats.mtime, item)) {
+      const at = findUntouched(this.before, item, stats);
+      if (at !== undefined && !this.before!.hasDigest(at, item.digest)) {
+        const stamp = stampOf(directory.path, name);
+        if (this.before!.isSameFile(at, statFile(path))) this.outdated.set(index, stamp);
+        return false;
+      }
+      const isRecorded = at !== undefined;
+      const hasPermissions = item.executable === stats.executable && item.readonly === stats.readonly;
+      if ((isRecorded || this.#wasSynced(item, stats)) && hasPermissions && hasTime(path, stats.mtime, item)) {
+        this.hasNew ||= !isRecorded;
         this.#set(index, stats);
         return true;
       }
@@ -47,15 +61,14 @@ export class TrustedFiles {
     return false;
   };
 
-  #isRecorded({ path, digest, executable, readonly }: FileItem, stats: FileStats): boolean {
-    const { before } = this;
-    const at = before?.find(path);
-    if (before === undefined || at === undefined || executable !== stats.executable || readonly !== stats.readonly)
-      return false;
-    return before.isReliable(at) && before.isSameFile(at, stats) && before.hasDigest(at, digest);
+  #wasSynced(item: FileItem, stats: FileStats): boolean {
+    this.#synced ??= { cache: this.readSynced() };
+    const at = findUntouched(this.#synced.cache, item, stats);
+    return at !== undefined && this.#synced.cache!.hasDigest(at, item.digest);
   }
 
   onCompared(index: number, isSame: boolean): void {
+    this.outdated.delete(index);
     const stats = this.#candidates.get(index);
     if (stats === undefined) return;
     this.#candidates.delete(index);
@@ -80,4 +93,10 @@ export class TrustedFiles {
   #set(index: number, { mtime, ctime, inode, device }: FileStats): void {
     this.#numbers.set([mtime, ctime, inode, device], numbersPerFile * index);
   }
+}
+
+/** The index of the file in the cache, if its attributes prove that it has the cached content. */
+function findUntouched(cache: StatCache | undefined, { path }: FileItem, stats: FileStats): number | undefined {
+  const at = cache?.find(path);
+  return at !== undefined && cache!.isReliable(at) && cache!.isSameFile(at, stats) ? at : undefined;
 }

@@ -9,14 +9,13 @@ import { digestKey, hashesEqual } from '../../base/digest.js';
 import { errorReason } from '../../base/errors.js';
 import { evictedTree } from '../../format/tree/evicted-tree.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
-import type { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { hashFile } from '../local/hash-file.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { joinHold } from '../services/shared-holds.js';
 import type { Excludes } from '../sync/sync-excludes.js';
-import { openValidTree } from './open-valid-tree.js';
+import { openValidTree, type ValidTree } from './open-valid-tree.js';
 
 /** The entries that one request looks up. */
 const lookupCountMax = 16_384;
@@ -27,23 +26,26 @@ export interface HeldTreeDeps {
   readonly client: DirectoryClient;
   readonly signal: AbortSignal;
   readonly directory: string;
+  /** Empty for the whole tree. */
+  readonly folder: string;
   readonly excludes: Excludes | undefined;
 }
 
 /** Calls `read` with the validated tree. Throws `not_found` if a cache has evicted content that the directory needs. */
 export async function withHeldTree<T>(
   deps: HeldTreeDeps,
-  { tree, name }: ResolvedTree,
-  read: (reader: TreeReader) => Promise<T>,
+  source: ResolvedTree,
+  read: (reader: ValidTree) => Promise<T>,
 ): Promise<T> {
-  const { client, signal } = deps;
+  const { client, signal, folder } = deps;
+  const { tree, name } = source;
   const hold = client.readHold({ kind: 'tree', hash: tree });
   let leaveUploadHold: (() => void) | undefined;
   try {
     const refusal = hold.begin();
     // A tier cannot tell while its upstream is away, and may still have the tree.
     const isEvictable = name === undefined && client.isCache({ signal }).catch(() => false);
-    const reader = await openValidTree(treeSource(client, signal), tree, name).catch(async (error: unknown) => {
+    const reader = await openValidTree(treeSource(client, signal), source, folder).catch(async (error: unknown) => {
       throw errorReason(error) === 'content_lost' && (await isEvictable) ? evictedTree(tree, error) : error;
     });
     // A server before 0.6.0 has no read holds. For a caller that may write, the hold of an upload keeps what is looked up.
@@ -62,7 +64,7 @@ export async function withHeldTree<T>(
 /** Whether a file is neither on the server nor in the directory. A cache leases the blobs that it finds. */
 async function lacksContent(
   { client, signal, directory, excludes }: HeldTreeDeps,
-  reader: TreeReader,
+  reader: ValidTree,
 ): Promise<boolean> {
   for await (const items of inBatches(reader.items(), lookupCountMax)) {
     const files = items.filter((item) => item.kind === 'file').filter(({ path }) => !excludes?.isExcluded(path, false));

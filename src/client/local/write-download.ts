@@ -1,12 +1,15 @@
 // Writes a download to a local file while its next pieces are received and verified. One write is in flight at a time,
 // so the file is filled in order, and each write takes all the pieces that have arrived meanwhile.
 
-import type { FileHandle } from 'node:fs/promises';
 import { mib } from '../../base/units.js';
 import { freePiece } from './freed-after-use.js';
 
 /** A download pauses once this much waits for the write in flight. */
 export const unwrittenDownloadBytesMax = mib;
+
+export interface WritableFile {
+  writev(pieces: Uint8Array[], position?: number): Promise<{ readonly bytesWritten: number }>;
+}
 
 export interface WriteDownloadOptions {
   /** The offset in the file of the first byte; by default, the file's position. */
@@ -19,7 +22,7 @@ export interface WriteDownloadOptions {
  * If the source fails, all that it has yielded is still written.
  */
 export async function writeDownload(
-  file: Pick<FileHandle, 'writev'>,
+  file: WritableFile,
   pieces: AsyncIterable<Uint8Array>,
   { start, onWritten }: WriteDownloadOptions = {},
 ): Promise<void> {
@@ -59,7 +62,7 @@ export async function writeDownload(
 }
 
 /** A write is short if the disk becomes full. The next one then reports the error. */
-async function writeAll(file: Pick<FileHandle, 'writev'>, pieces: Uint8Array[], start: number | undefined) {
+async function writeAll(file: WritableFile, pieces: Uint8Array[], start: number | undefined) {
   for (let [rest, position] = [pieces, start]; rest.length > 0; ) {
     let { bytesWritten } = await file.writev(rest, position);
     if (position !== undefined) position += bytesWritten;

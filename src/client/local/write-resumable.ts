@@ -7,7 +7,7 @@ import { errorCode } from '../../base/errors.js';
 import { mib } from '../../base/units.js';
 import type { Resumption } from '../transport/resumption.js';
 import { freePiece } from './freed-after-use.js';
-import { type WriteDownloadOptions, writeDownload } from './write-download.js';
+import { type WritableFile, type WriteDownloadOptions, writeDownload } from './write-download.js';
 
 /** The smallest download whose interruption leaves a file for the next run. */
 export const resumableBytesMin = mib;
@@ -15,6 +15,8 @@ const readBytes = mib;
 
 export interface ResumableWrite extends Pick<WriteDownloadOptions, 'onWritten'> {
   readonly resumption: Resumption | undefined;
+  /** Writes to the file in its place. */
+  readonly writer?: WritableFile;
   /** Keeps later runs from continuing the file. */
   stopResuming(): Promise<void>;
 }
@@ -28,14 +30,14 @@ export function contentIdOf(resumption: Resumption | undefined): string | undefi
 export async function writeResumable(
   file: FileHandle,
   pieces: AsyncIterable<Uint8Array>,
-  { resumption, stopResuming, onWritten = () => {} }: ResumableWrite,
+  { resumption, stopResuming, writer = file, onWritten = () => {} }: ResumableWrite,
 ): Promise<void> {
   if (resumption === undefined || contentIdOf(resumption) === undefined)
-    return writeDownload(file, pieces, { onWritten });
+    return writeDownload(writer, pieces, { onWritten });
   const { size: keptBytes } = await file.stat();
-  if (keptBytes === 0) return writeDownload(file, watchedForDelta(pieces, resumption, stopResuming), { onWritten });
+  if (keptBytes === 0) return writeDownload(writer, watchedForDelta(pieces, resumption, stopResuming), { onWritten });
   const writeFrom = (start: number) =>
-    writeDownload(file, skipped(resumption.verify(joined(file, start, resumption)), start), { start, onWritten });
+    writeDownload(writer, skipped(resumption.verify(joined(file, start, resumption)), start), { start, onWritten });
   try {
     if (keptBytes <= resumption.size) {
       onWritten(keptBytes);

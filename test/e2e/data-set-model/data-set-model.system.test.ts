@@ -1,4 +1,4 @@
-// People who share a data set lose no local work. shared-data-set.ts has the steps and the rules.
+// People who share a data set lose no work. shared-data-set.ts has the steps and the rules.
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, vi } from 'vitest';
@@ -28,12 +28,13 @@ afterAll(async () => {
 const rounds = roundsFor({ usual: 2, all: 50 });
 
 itRandom(
-  'no command destroys local bytes that no version has had',
+  'no command loses a change of either side unasked',
   rounds,
   (random) => runSharedDataSet({ teams, ledger, directory, random, onEvent: (kind) => events.add(kind) }),
   () => {
     const failures = ['race', 'quota', 'write-once', 'rights', 'kill'].map((mishap) => `sync fails after ${mishap}`);
-    const rare = rounds < 50 ? [] : [...failures, 'checkout fails after kill', 'sync succeeds after gc'];
+    const updates = ['succeeds', 'conflicts', 'mine', 'theirs'].map((outcome) => `update ${outcome}`);
+    const rare = rounds < 50 ? [] : [...failures, 'checkout fails after kill', 'sync succeeds after gc', ...updates];
     expect([...events]).toEqual(
       expect.arrayContaining(['sync succeeds', 'checkout succeeds', 'checkout fails', ...rare]),
     );

@@ -4,6 +4,9 @@
 // 1. Unless it had `--force` or `--delete`, it has destroyed no local bytes that no version has ever had.
 // 2. A sync has changed nothing in its directory. If it succeeded, its version has exactly the directory's content.
 // 3. A checkout that succeeded has left all of its version in the directory.
+// 4. An update has kept every local change. If it succeeded, it has applied every other change, and no path had two.
+// 5. A sync with `--if-unmoved` has changed only paths that its owner had changed, and fails while there is a conflict.
+// 6. A sync with `--into` has changed nothing outside its folder.
 
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -15,9 +18,9 @@ import { startPausingProxy } from '../../support/network/pausing-proxy.js';
 import { finished, runCairn, spawnCairn } from '../../support/processes/cairn-process.js';
 import type { SeededRandom } from '../../support/simulation/random.js';
 import type { VersionLedger } from './version-ledger.js';
-import { type Contents, WorkingCopy } from './working-copy.js';
+import { type Contents, differing, WorkingCopy } from './working-copy.js';
 
-const stepsCount = 30;
+const stepsCount = 40;
 /** A sync has about this many turns. A mishap at a later turn does not happen. */
 const turnsCountMax = 10;
 
@@ -33,6 +36,8 @@ interface Call {
 
 interface Outcome {
   readonly isSuccess: boolean;
+  /** The library's error, or the command's standard error. */
+  readonly said: string;
   /** The version that the library returns, or that the command prints. */
   readonly version?: number | undefined;
 }
@@ -57,6 +62,7 @@ class SharedDataSet {
   readonly #name: string;
   readonly #copies: readonly WorkingCopy[];
   readonly #steps: string[] = [];
+  #prunes = false;
 
   constructor(
     private readonly deps: ModelDeps,
@@ -66,13 +72,17 @@ class SharedDataSet {
   ) {
     this.#name = `${namespace}/data`;
     const people = ['ann', 'bob', 'cy'].slice(0, deps.random.between(2, 3));
-    this.#copies = people.map((person) => new WorkingCopy(join(deps.directory, namespace, person)));
+    this.#copies = people.map((person) => {
+      const folder = person !== 'ann' && deps.random.chance(0.4) ? 'train' : '';
+      return new WorkingCopy(join(deps.directory, namespace, person), folder);
+    });
   }
 
   async run(): Promise<void> {
     const { random } = this.deps;
     try {
-      if (random.chance(0.5)) await this.#setNamespace('--keep-last', `${random.between(1, 2)}`);
+      this.#prunes = random.chance(0.5);
+      if (this.#prunes) await this.#setNamespace('--keep-last', `${random.between(1, 2)}`);
       for (let step = 0; step < stepsCount; step++) await this.#step(random.pick(this.#copies));
     } catch (cause) {
       throw new Error(`${cause}\nafter these steps:\n${this.#steps.slice(-12).join('\n')}`);
@@ -87,8 +97,8 @@ class SharedDataSet {
     if (kind < 6) {
       const mishap = random.chance(0.7) ? random.pick([...refusals, 'race', 'kill', 'gc'] as const) : undefined;
       // The guide's advice to the person whose sync has failed.
-      if (!(await this.#sync(copy, mishap)) && random.chance(0.7)) await this.#checkout(copy);
-    } else if (kind < 9) await this.#checkout(copy, random.pick([undefined, undefined, 'kill', 'gc', 'race'] as const));
+      if (!(await this.#sync(copy, mishap)) && random.chance(0.7)) await this.#fetch(copy);
+    } else if (kind < 9) await this.#fetch(copy, random.pick([undefined, undefined, 'kill', 'gc', 'race'] as const));
     else await this.#collect();
   }
 
@@ -101,18 +111,87 @@ class SharedDataSet {
     const name = this.#name;
     // Half of the people who are behind take the latest number, as the guide says after a checkout.
     const base = random.chance(0.5) ? copy.version : await this.#latest();
-    const expectedVersion = mishap === 'race' || random.chance(0.5) ? base : undefined;
-    const condition = expectedVersion === undefined ? [] : ['--if-version', `${expectedVersion}`];
+    const ifUnmoved = random.chance(0.5);
+    const expectedVersion = !ifUnmoved && (mishap === 'race' || random.chance(0.5)) ? base : undefined;
+    const into = copy.folder || undefined;
+    const condition = [
+      ...(expectedVersion === undefined ? [] : ['--if-version', `${expectedVersion}`]),
+      ...(ifUnmoved ? ['--if-unmoved'] : []),
+      ...(into ? ['--into', into] : []),
+    ];
+    const latest = await this.#latest();
     const before = copy.contents();
     const { isSuccess, version } = await this.#call(copy, mishap, {
       args: ['sync', copy.path, '--name', name, ...condition],
-      inLibrary: async (client) => (await client.sync(copy.path, { name, expectedVersion })).version,
+      inLibrary: async (client) => (await client.sync(copy.path, { name, expectedVersion, ifUnmoved, into })).version,
     });
     expect(copy.contents(), 'the directory after a sync').toEqual(before);
     if (!isSuccess) return false;
-    expect(ledger.version(name, version!), 'the version of a sync').toEqual(before);
-    copy.version = version!;
+    const [stored, replaced] = [ledger.version(name, version!)!, ledger.version(name, version! - 1) ?? new Map()];
+    expect(copy.partOf(stored), 'the version of a sync').toEqual(before);
+    expect(ifUnmoved && copy.hasConflict, 'a sync despite a conflict').toBe(false);
+    // Otherwise the sync has added no version, or a rival's version may be the one that it has printed.
+    if (version! > latest && mishap !== 'race') {
+      const outside = differing(replaced, stored).filter((path) => into && !path.startsWith(`${into}/`));
+      expect(outside, 'changes outside the folder').toEqual([]);
+      const undone = differing(copy.partOf(replaced), before).filter((path) => copy.touched?.has(path) === false);
+      if (ifUnmoved) expect(undone, 'changes of others that a sync has undone').toEqual([]);
+    }
+    Object.assign(copy, { version, base: before, touched: new Set(), hasConflict: false });
     return true;
+  }
+
+  #fetch(copy: WorkingCopy, mishap?: Mishap): Promise<void> {
+    return this.deps.random.chance(copy.version === 0 ? 0.3 : 0.7)
+      ? this.#update(copy, mishap)
+      : this.#checkout(copy, mishap);
+  }
+
+  async #update(copy: WorkingCopy, mishap?: Mishap): Promise<void> {
+    const { random, ledger, onEvent } = this.deps;
+    const latest = await this.#latest();
+    const version = random.chance(0.8) ? latest : random.between(Math.min(1, latest), latest);
+    const reference = `${this.#name}@${version}`;
+    const side = copy.hasConflict && random.chance(0.6) ? random.pick(['mine', 'theirs'] as const) : undefined;
+    const path = copy.version === 0 ? copy.folder || undefined : undefined;
+    const before = copy.contents();
+    // An update fills an empty directory.
+    const base = before.size === 0 ? undefined : copy.base;
+    const { isSuccess, said } = await this.#call(copy, mishap, {
+      args: [
+        'checkout',
+        reference,
+        copy.path,
+        '--update',
+        ...(side ? [`--${side}`, '.'] : []),
+        ...(path ? ['--path', path] : []),
+      ],
+      inLibrary: async (client) =>
+        (await client.checkout(reference, copy.path, { update: true, path, ...(side && { [side]: ['.'] }) })).version,
+    });
+    const [after, theirs] = [copy.contents(), copy.partOf(ledger.version(this.#name, version))];
+    const hasConflict = said.includes('both sides');
+    onEvent(`update ${isSuccess ? (side ?? 'succeeds') : hasConflict ? 'conflicts' : 'fails'}`);
+    if (side !== 'theirs') {
+      const lost = missingFrom(after, before).filter((each) => !ledger.hasHad(before.get(each)!));
+      expect(lost, 'destroyed files that no version has had').toEqual([]);
+    }
+    if (side !== undefined) expect(hasConflict, 'a conflict after it was settled').toBe(false);
+    if (base !== undefined) {
+      const [mine, others] = [differing(base, before), differing(base, theirs)];
+      expect(
+        differing(before, after).filter((each) => mine.includes(each)),
+        'local changes that are lost',
+      ).toEqual([]);
+      const missed = differing(after, theirs).filter((each) => others.includes(each));
+      if (isSuccess) expect(missed, 'changes of others that are lost').toEqual([]);
+      const meets = (a: string) => others.some((b) => `${a}/`.startsWith(`${b}/`) || b.startsWith(`${a}/`));
+      if (hasConflict) expect(mine.some(meets), 'a conflict has a cause').toBe(true);
+      if (!this.#prunes) expect(said, 'the refusal of an update').not.toContain('cannot tell');
+    }
+    if (isSuccess) Object.assign(copy, { version, base: theirs, hasConflict: false });
+    else if (hasConflict) Object.assign(copy, { version, base: undefined, hasConflict });
+    else if (mishap !== undefined) Object.assign(copy, { base: undefined, hasConflict: false });
   }
 
   async #checkout(copy: WorkingCopy, mishap?: Mishap): Promise<void> {
@@ -120,13 +199,14 @@ class SharedDataSet {
     const latest = await this.#latest();
     const version = random.chance(0.8) ? latest : random.between(Math.min(1, latest), latest);
     const reference = `${this.#name}@${version}`;
-    const flags = { force: random.chance(0.1), delete: random.chance(0.1) };
+    const flags = { force: random.chance(0.1), delete: random.chance(0.1), path: copy.folder || undefined };
     const before = copy.contents();
     const { isSuccess } = await this.#call(copy, mishap, {
       args: [
         'checkout',
         reference,
         copy.path,
+        ...(flags.path ? ['--path', flags.path] : []),
         ...(flags.force ? ['--force'] : []),
         ...(flags.delete ? ['--delete'] : []),
       ],
@@ -137,8 +217,13 @@ class SharedDataSet {
       const lost = missingFrom(after, before).filter((path) => !ledger.hasHad(before.get(path)!));
       expect(lost, 'destroyed files that no version has had').toEqual([]);
     }
+    const wanted = copy.partOf(ledger.version(this.#name, version));
+    const isClean = isSuccess && differing(after, wanted).length === 0;
+    Object.assign(copy, { base: isClean ? wanted : undefined, hasConflict: false });
+    // Nothing can tell the leftovers of a pruned version, or what an interrupted checkout has written.
+    if (!isClean && (this.#prunes || mishap !== undefined)) copy.touched = undefined;
     if (!isSuccess) return;
-    expect(missingFrom(after, ledger.version(this.#name, version)!), 'files that a checkout lacks').toEqual([]);
+    expect(missingFrom(after, wanted), 'files that a checkout lacks').toEqual([]);
     copy.version = version;
   }
 
@@ -159,14 +244,14 @@ class SharedDataSet {
     let outcome: Outcome;
     if (usesLibrary) {
       const client = connect(proxy.url, { token: this.token });
-      outcome = await inLibrary(client).then((version) => ({ isSuccess: true, version }), failureOf);
+      outcome = await inLibrary(client).then((version) => ({ isSuccess: true, said: '', version }), failureOf);
       client.close();
     } else {
       const options = { server: proxy.url, env: { CAIRN_TOKEN: this.token } };
       const child = mishap === 'kill' ? spawnCairn(args, options) : undefined;
       kill = () => void child?.kill('SIGKILL');
       const { code, stderr } = await (child === undefined ? runCairn(args, options) : finished(child));
-      outcome = { isSuccess: code === 0, version: Number(/ as .*@(\d+)/.exec(stderr)?.[1]) };
+      outcome = { isSuccess: code === 0, said: stderr, version: Number(/ as .*@(\d+)/.exec(stderr)?.[1]) };
     }
     await proxy.close();
     await ledger.settled();
@@ -228,5 +313,5 @@ function missingFrom(found: Contents, wanted: Contents): string[] {
 
 function failureOf(error: unknown): Outcome {
   if (errorCode(error) === 'internal') throw error;
-  return { isSuccess: false };
+  return { isSuccess: false, said: String(error) };
 }

@@ -2,12 +2,17 @@
 // client was killed before it learned of its success.
 
 import { vi } from 'vitest';
+import type { BlobHash } from '../../../src/base/digest.js';
 import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import { contentOf } from '../../../src/client/checkout/checkout-record.js';
 import type { CairnClient } from '../../../src/client/client.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
+import type { NamedTree } from '../../../src/names/tree/tree-name-rows.js';
 import { TreeNames } from '../../../src/names/tree/tree-names.js';
 import type { Contents } from './working-copy.js';
+
+/** Extends the server's check of a tree's blobs by a read of that tree. */
+type Reading = (tree: BlobHash, checkBlobs: () => Promise<void>) => () => Promise<void>;
 
 export class VersionLedger {
   readonly #versions = new Map<string, Contents>();
@@ -17,12 +22,29 @@ export class VersionLedger {
 
   /** `client` may read everything. */
   constructor(private readonly client: CairnClient) {
-    const set = TreeNames.prototype.set;
+    const { set, edit } = TreeNames.prototype;
     const observe = this.#observe.bind(this);
-    const spy = vi.spyOn(TreeNames.prototype, 'set').mockImplementation(function (this: TreeNames, ...request) {
-      return observe(set.bind(this), ...request);
-    });
-    this.restore = () => spy.mockRestore();
+    const spies = [
+      vi.spyOn(TreeNames.prototype, 'set').mockImplementation(function (this: TreeNames, added, checkBlobs) {
+        return observe(
+          (reading) => set.call(this, added, reading(added.tree, checkBlobs)),
+          (named) => named,
+        );
+      }),
+      vi.spyOn(TreeNames.prototype, 'edit').mockImplementation(function (this: TreeNames, added, derive) {
+        return observe(
+          (reading) =>
+            edit.call(this, added, async (latest) => {
+              const derived = await derive(latest);
+              return { ...derived, checkBlobs: reading(derived.version.tree, derived.checkBlobs) };
+            }),
+          ({ named }) => named,
+        );
+      }),
+    ];
+    this.restore = () => {
+      for (const spy of spies) spy.mockRestore();
+    };
   }
 
   /** Resolves once the server has finished the changes that it has begun. */
@@ -38,17 +60,18 @@ export class VersionLedger {
     return this.#versions.get(`${name}@${version}`);
   }
 
-  #observe(set: TreeNames['set'], ...[added, checkBlobs]: Parameters<TreeNames['set']>): ReturnType<TreeNames['set']> {
+  #observe<T>(change: (reading: Reading) => Promise<T>, namedOf: (result: T) => NamedTree): Promise<T> {
     const contents = new Map<string, string>();
-    const checkAndRead = async () => {
+    const setting = change((tree, checkBlobs) => async () => {
       await checkBlobs();
-      const reader = await TreeReader.open(treeSource(this.client), added.tree);
+      contents.clear();
+      const reader = await TreeReader.open(treeSource(this.client), tree);
       for await (const item of reader.items()) if (item.kind !== 'directory') contents.set(item.path, contentOf(item));
-    };
-    const setting = set(added, checkAndRead).then((named) => {
-      this.#versions.set(`${named.name}@${named.version}`, contents);
+    }).then((result) => {
+      const { name, version } = namedOf(result);
+      this.#versions.set(`${name}@${version}`, contents);
       for (const content of contents.values()) this.#contents.add(content);
-      return named;
+      return result;
     });
     this.#setting.add(setting);
     return setting.finally(() => this.#setting.delete(setting));

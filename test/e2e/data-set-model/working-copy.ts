@@ -17,21 +17,36 @@ import type { SeededRandom } from '../../support/simulation/random.js';
 
 /** Few, so that people meet at the same paths, and a path is now a file and now a directory. */
 const paths = ['labels', 'notes', 'day', 'day/1', 'day/2', 'train/a', 'train/deep/b'];
+const pathsInFolder = ['a', 'c', 'deep', 'deep/b'];
 
 /** The files and links by path, each as `contentOf` describes it. */
 export type Contents = ReadonlyMap<string, string>;
 
+export function differing(a: Contents, b: Contents): string[] {
+  return [...new Set([...a.keys(), ...b.keys()])].filter((path) => a.get(path) !== b.get(path));
+}
+
 export class WorkingCopy {
   /** The version of its last checkout or sync, as its owner remembers it. */
   version = 0;
+  /** What the directory is based on. Undefined if a mishap or a conflict has left that open. */
+  base: Contents | undefined;
+  /** The paths that its owner has changed since the last sync. Undefined if the directory may have other stale entries. */
+  touched: Set<string> | undefined = new Set();
+  hasConflict = false;
 
-  constructor(readonly path: string) {
+  /** `folder` is the part of the data set that it has: `train`, or empty for all. */
+  constructor(
+    readonly path: string,
+    readonly folder: string,
+  ) {
     mkdirSync(path, { recursive: true });
   }
 
   /** Returns what it has done. Every content that it writes is new. */
   edit(random: SeededRandom): string {
-    const path = random.pick(paths);
+    const path = random.pick(this.folder === '' ? paths : pathsInFolder);
+    const before = this.contents();
     const absolute = join(this.path, path);
     for (let above = dirname(path); above !== '.'; above = dirname(above)) {
       if (this.contents().has(above)) rmSync(join(this.path, above));
@@ -43,7 +58,16 @@ export class WorkingCopy {
     mkdirSync(dirname(absolute), { recursive: true });
     if (kind === 'link') symlinkSync(Buffer.from(random.bytes(8)).toString('hex'), absolute);
     if (kind === 'write') writeFileSync(absolute, random.bytes(random.chance(0.1) ? 300_000 : 16));
+    for (const changed of differing(before, this.contents())) this.touched?.add(changed);
     return `${kind} ${path}`;
+  }
+
+  /** Its part of a version. */
+  partOf(version: Contents = new Map()): Contents {
+    const top = this.folder === '' ? '' : `${this.folder}/`;
+    return new Map(
+      [...version].filter(([path]) => path.startsWith(top)).map(([path, it]) => [path.slice(top.length), it]),
+    );
   }
 
   contents(): Contents {
