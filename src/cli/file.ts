@@ -7,6 +7,7 @@ import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { fileLimits } from '../base/limits/file.js';
 import { protocolLimits } from '../base/limits/protocol.js';
+import { unstoredMessageWarning } from '../base/names/version-message.js';
 import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
 import { resolveRange } from '../base/range.js';
@@ -156,6 +157,9 @@ export function addFileCommand(program: Command): void {
         const options = { ...versionOptionsOf(flags), into: flags.into, signal: context.signal };
         const stored = await client.snapshot(folderPrefix(folder), name, options);
         const { removed = 0, removed_paths: removedPaths = [] } = stored;
+        // A caller that may not read gets neither the count nor the message.
+        if (flags.message && stored.count > 0 && stored.message !== flags.message)
+          context.log(`warning: ${unstoredMessageWarning}`);
         if (!context.json) logRemoved(context, { removed, removedPaths });
         show(context, stored, `${formatPath(`${name}@${stored.version}`)}\t${stored.tree}`);
       }),

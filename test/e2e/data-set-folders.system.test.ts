@@ -60,8 +60,15 @@ describe('a sync into a folder', () => {
     const days = Array.from({ length: 12 }, (_, day) => `${10 + day}`);
     const job = async (into: string, at: number) =>
       client.sync(await jobWith({ rows: into }), { name: 'daily/set', into, ifUnmoved: at % 2 === 0 });
-    await Promise.all([...days.map(job), cairn('gc')]);
+    const first = await jobWith({ rows: 'first' });
+    const options = { name: 'daily/set', into: days[0], ifUnmoved: true };
+    await client.sync(first, options);
+    await Promise.all([...days.slice(1).map(job), cairn('gc')]);
+    await teams.runTasks(60);
     await cairn('gc');
+    await expect(latestOf('daily/set@1')).rejects.toMatchObject({ code: 'not_found' });
+    writeFileSync(join(first, 'rows'), 'corrected');
+    await client.sync(first, options);
     expect(await pathsOf('daily/set')).toEqual(days.map((day) => `${day}/rows`));
     expect(await client.checkTree((await latestOf('daily/set')).tree, { asParts: true })).toMatchObject({
       complete: true,
@@ -77,6 +84,10 @@ describe('a sync into a folder', () => {
     const edited = await (await writer.namedTrees()).removePath('inbox/set', 'day');
     expect(edited).toMatchObject({ version: 3, tree: withheldHash, itemCount: 0, fileBytes: 0, removed: 0 });
     expect(edited.omissions).toBeUndefined();
+    expect(await (await writer.namedTrees()).removePath('inbox/set', 'absent')).toMatchObject({
+      version: 4,
+      isAdded: true,
+    });
     await expect(writer.sync(await jobWith(), { ...options, maxRemoved: 9 })).rejects.toMatchObject({
       code: 'permission_denied',
     });
@@ -114,6 +125,22 @@ describe('a sync into a folder', () => {
     await client.sync(await jobWith(), { name: 'unmoved', into: 'a' });
     await expect(client.sync(ann, { ...options, into: 'a' })).rejects.toThrow('has moved from version 3 to 4');
   });
+});
+
+it('does not take a new name with the same number for unmoved', async () => {
+  const directory = await publish('again', { a: '' });
+  await cairn('trees', 'rm', 'again');
+  await publish('again', { b: '' });
+  await expect(client.sync(directory, { name: 'again', ifUnmoved: true })).rejects.toThrow('has moved');
+});
+
+it('replaces a damaged version by a snapshot, and previews that', async () => {
+  const directory = await publish('damaged', { lost: 'lost' });
+  await client.delete([(await latestOf('damaged')).tree], { force: true });
+  writeFileSync(join(directory, 'new'), '');
+  expect(await cairn('sync', directory, '--name', 'damaged', '--dry-run')).toMatchObject({ code: 0 });
+  await (await client.files()).upload('repair/a', Buffer.from('a'));
+  expect(await (await client.files()).snapshot('repair/', 'damaged')).toMatchObject({ version: 2 });
 });
 
 it('snapshots a stored folder into a version, and removes a path', async () => {
@@ -186,6 +213,11 @@ describe('.cairnignore', () => {
     await client.sync(day, { name: 'ignoring', into: 'day' });
     expect(await pathsOf('ignoring')).toEqual(['.cairnignore', 'b.tmp', 'day/.cairnignore', 'day/rows']);
     await expect(client.sync(day, { name: 'ignoring', into: 'scratch' })).rejects.toThrow('excludes scratch');
+  });
+
+  it('does not exclude itself', async () => {
+    await publish('dotted', { '.cairnignore': '.*', '.env': '' });
+    expect(await pathsOf('dotted')).toEqual(['.cairnignore']);
   });
 
   it('is refused by name if it is not UTF-8', async () => {

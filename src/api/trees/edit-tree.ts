@@ -3,8 +3,9 @@
 // conditional on it.
 
 import { type BlobHash, emptyDigest, hashesEqual } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { withFolderOmissions } from '../../base/names/folder-omissions.js';
+import { mib } from '../../base/units.js';
 import { folderReader, inFolder } from '../../format/tree/folder-reader.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
 import {
@@ -20,6 +21,9 @@ import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import type { NewNamedTree, TreeNames } from '../../names/tree/tree-names.js';
 import { refuseIncomplete, type TreeCheckDeps } from './refuse-incomplete.js';
 import { callNodes, storingNodes } from './tree-nodes.js';
+
+/** A longer path makes the server write every entry of the source again, and a quota counts only the bytes of files. */
+const addedPathBytesMax = 256 * mib;
 
 export interface EditTreeDeps extends TreeCheckDeps {
   readonly treeNames: Pick<TreeNames, 'edit'>;
@@ -41,6 +45,7 @@ export interface TreeEdit
 export interface EditedTree extends RemovedEntries {
   readonly named: NamedTree;
   readonly isAdded: boolean;
+  readonly hasDroppedOmissions: boolean;
 }
 
 /** Throws `failed_precondition` if a blob is missing, the version is not the expected one, or too many entries would go. */
@@ -50,24 +55,48 @@ export async function editTree(deps: EditTreeDeps, edit: TreeEdit): Promise<Edit
   const read = callNodes(deps.store, signal);
   const endHold = deps.beginHold();
   try {
-    const { named, derived } = await deps.treeNames.edit({ isEdit: path !== '', ...version }, async (latest) => {
-      if (latest === undefined && source === undefined)
-        throw new CairnError('not_found', `tree ${JSON.stringify(edit.name)} not found`);
-      const { digest, itemCount, fileBytes, keptNodes } = await editedRoot(deps, read, latest, edit);
-      const tree = digest.hash;
-      const omissions = path === '' ? edit.omissions : withFolderOmissions(latest?.omissions, path, edit.omissions);
-      const removed = latest && removals ? await removedEntries(read, latest.tree, tree) : nothingRemoved;
-      refuseRemovals(removed, removals?.countMax);
-      return {
-        version: { tree, itemCount, fileBytes, omissions },
-        checkBlobs: () => refuseIncomplete(deps, tree, signal, keptNodes),
-        outcome: { isAdded: latest === undefined || !hashesEqual(latest.tree, tree), ...removed },
-      };
-    });
+    // Whether an edit changes anything would tell a caller that may not read what the path had.
+    const addsEqual = path !== '' && removals === undefined;
+    const { named, derived } = await deps.treeNames.edit(
+      { isEdit: path !== '', addsEqual, ...version },
+      async (latest) => {
+        if (latest === undefined && source === undefined)
+          throw new CairnError('not_found', `tree ${JSON.stringify(edit.name)} not found`);
+        const { digest, itemCount, fileBytes, keptNodes } = await editedRoot(deps, read, latest, edit);
+        const tree = digest.hash;
+        const { omissions, hasDroppedOmissions } =
+          path === ''
+            ? { omissions: edit.omissions, hasDroppedOmissions: false }
+            : withFolderOmissions(latest?.omissions, path, edit.omissions);
+        const removed =
+          latest && removals ? await checkRemovals(read, latest.tree, tree, removals.countMax) : nothingRemoved;
+        const isAdded = addsEqual || latest === undefined || !hashesEqual(latest.tree, tree);
+        return {
+          version: { tree, itemCount, fileBytes, omissions },
+          checkBlobs: () => refuseIncomplete(deps, tree, signal, keptNodes),
+          outcome: { isAdded, hasDroppedOmissions, ...removed },
+        };
+      },
+    );
     return { named, ...derived.outcome };
   } finally {
     endHold();
   }
+}
+
+async function checkRemovals(
+  read: NodeSource,
+  older: BlobHash,
+  newer: BlobHash,
+  countMax: number,
+): Promise<RemovedEntries> {
+  const removed = await removedEntries(read, older, newer).catch((error: unknown) => {
+    // A new version must be able to replace a damaged one.
+    if (countMax < Infinity || !['not_found', 'corrupt', 'invalid_argument'].includes(errorCode(error))) throw error;
+    return nothingRemoved;
+  });
+  refuseRemovals(removed, countMax);
+  return removed;
 }
 
 function checkEditedPaths({ path, source }: TreeEdit): void {
@@ -98,6 +127,12 @@ async function editedRoot(
 
 /** What the tree has at `from`, moved to `to`. */
 async function contentOf(reader: TreeReader, from: string, to: string): Promise<NewContent> {
+  const addedBytes = reader.itemCount * (Buffer.byteLength(to) - Buffer.byteLength(from));
+  if (addedBytes > addedPathBytesMax)
+    throw new CairnError(
+      'too_large',
+      `the path would add more than ${addedPathBytesMax} bytes to the source's entries`,
+    );
   const { value: first } = await reader.items({ path: from }).next();
   if (first === undefined && from !== '')
     throw new CairnError('invalid_argument', `the source has no path ${JSON.stringify(from)}`);

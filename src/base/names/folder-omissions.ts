@@ -1,6 +1,10 @@
 // The omissions of a version that differs from the one before in one folder.
 
-import { anyPath, mayBeTruncated, type TreeOmissions, truncateOmissions } from './tree-omissions.js';
+import { protocolLimits } from '../limits/protocol.js';
+import { anyPath, mayBeTruncated, omissionsFit, type TreeOmissions, truncateOmissions } from './tree-omissions.js';
+
+/** The patterns of daily folders add up. They must leave room for skipped paths, which readers need more. */
+const patternsCharactersMax = protocolLimits.treeOmissionsBytesMax / 2;
 
 const nothing: TreeOmissions = { patterns: [], paths: [], incomplete: false };
 
@@ -9,7 +13,7 @@ export function withFolderOmissions(
   whole: TreeOmissions = nothing,
   folder: string,
   own: TreeOmissions = nothing,
-): TreeOmissions {
+): { readonly omissions: TreeOmissions; readonly hasDroppedOmissions: boolean } {
   const top = `/${folder.replace(/[\\*?[\]]/g, '\\$&')}/`;
   const isOutside = (path: string) => !`${path}/`.startsWith(`${folder}/`);
   const patterns = whole.patterns.filter((pattern) => !pattern.replace(/^!/, '').startsWith(top));
@@ -24,13 +28,16 @@ export function withFolderOmissions(
     ? own.patterns
     : own.patterns.filter((pattern) => !isRepeated(pattern));
   const below = (path: string) => `${folder}/${path}`;
-  return truncateOmissions({
-    patterns: [...patterns, ...added.map((pattern) => anchored(top, pattern))],
+  const allPatterns = [...patterns, ...added.map((pattern) => anchored(top, pattern))];
+  const hasRoom = added.length === 0 || allPatterns.join('').length <= patternsCharactersMax;
+  const wanted = {
+    patterns: hasRoom ? allPatterns : patterns,
     // The mark for dropped paths cannot be confined to the folder.
     paths: [...new Set([...paths, ...own.paths.map((path) => (path === anyPath ? path : below(path)))])],
     incomplete: staysIncomplete || own.incomplete,
     changedPaths: [...changedPaths, ...(own.changedPaths ?? []).map(below)],
-  });
+  };
+  return { omissions: truncateOmissions(wanted), hasDroppedOmissions: !hasRoom || !omissionsFit(wanted) };
 }
 
 /** A pattern without a slash before its end matches at any depth. */

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import { folderArgument } from '../../client/arguments.js';
+import type { ResolvedTree } from '../../client/services/named-tree-client.js';
 import { baseVersionOf } from '../../client/sync/directory-origin.js';
 import { withIgnoreFiles } from '../../client/sync/ignore-file.js';
 import { previewSync } from '../../client/sync/preview-sync.js';
@@ -44,14 +45,10 @@ async function changes(
 ): Promise<void> {
   const { client, clock, signal } = context;
   const directory = realDirectory(resolve(path));
-  const base = text === undefined ? baseVersionOf(directory) : undefined;
-  if (text === undefined && base === undefined)
-    throw new CairnError(
-      'failed_precondition',
-      `${path} is no checkout or sync of a named tree: give the tree to compare it with`,
-    );
-  const { tree: before, name } = await resolveTree(context, text ?? `${base!.name}@${base!.version}`);
-  const into = flags.path === undefined ? base?.folder || undefined : folderArgument(flags.path, '--path');
+  const { tree: before, name } =
+    text === undefined ? await ownVersion(context, directory) : await resolveTree(context, text);
+  const recorded = name === undefined ? undefined : baseVersionOf(directory, name)?.folder || undefined;
+  const into = flags.path === undefined ? recorded : folderArgument(flags.path, '--path');
   const patterns = (await readExcludes(flags))?.patterns ?? [];
   const excludes = await withIgnoreFiles({ client, signal, directory, name, into }, patterns);
   const { onProblem, onChanged, onWarning } = new SyncReports(context);
@@ -59,4 +56,18 @@ async function changes(
   const deps = { client, clock, signal, reader, directory, memory, into, excludes, onProblem, onChanged, onWarning };
   const { tree, nodes } = await previewSync({ ...deps, asParts: true }).finally(() => reader.close());
   await showChanges(context, diffPath(nodes, before, tree, into ?? ''));
+}
+
+async function ownVersion(context: CommandContext, directory: string): Promise<ResolvedTree> {
+  const base = baseVersionOf(directory);
+  if (base === undefined) {
+    const message = `${directory} is no checkout or sync of a named tree: give the tree to compare it with`;
+    throw new CairnError('failed_precondition', message);
+  }
+  const { name, version, tree } = base;
+  if (tree === undefined) return resolveTree(context, `${name}@${version}`);
+  // The tree outlasts its version until the next GC.
+  if ((await context.client.stat([tree], { signal: context.signal }))[0] !== undefined) return { name, tree };
+  const message = `${name}@${version}, which the directory is based on, is removed: give ${name} as the tree to compare it with`;
+  throw new CairnError('not_found', message);
 }

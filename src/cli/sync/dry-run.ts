@@ -2,8 +2,8 @@
 
 import { warnBefore } from '../../client/sync/named-sync.js';
 import { type PreviewDeps, previewSync } from '../../client/sync/preview-sync.js';
-import { findReplaced, warnOfLostWork } from '../../client/sync/replaced-version.js';
-import { nothingRemoved, refuseRemovals, removedEntries } from '../../format/tree/removed-entries.js';
+import { findRemoved, findReplaced, warnOfLostWork } from '../../client/sync/replaced-version.js';
+import { nothingRemoved, refuseRemovals } from '../../format/tree/removed-entries.js';
 import type { CommandContext } from '../command/command-context.js';
 import { logRemoved } from '../command/version-options.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -19,7 +19,7 @@ export async function dryRun(context: CommandContext, deps: PreviewDeps, name: s
     uploadBytes += bytes;
     output.line(json ? JSON.stringify({ action: 'upload', path, size: bytes }) : `upload ${formatPath(path)}`);
   });
-  const removals = latest === undefined ? nothingRemoved : await removedEntries(nodes, latest.tree, tree, deps.into);
+  const removals = latest === undefined ? nothingRemoved : await findRemoved(deps, latest, tree, nodes);
   const { removed } = removals;
   if (!json) logRemoved(context, removals, 'would remove');
   const most = `${uploads} of ${count(files, 'file', 'files')} (${formatBytes(uploadBytes)})`;

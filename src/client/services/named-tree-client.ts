@@ -64,6 +64,8 @@ export interface EditOptions extends Omit<NameOptions, 'isRestored'> {
 export interface EditedTree extends NamedTree, RemovedEntries {
   /** False if the edit has left the latest version as it was. */
   readonly isAdded: boolean;
+  /** The version has no room for all of the given omissions. */
+  readonly hasDroppedOmissions: boolean;
 }
 
 export interface PruneOptions extends CallOptions {
@@ -132,8 +134,8 @@ export class NamedTreeClient {
         cause,
       });
     });
-    const { tree, isAdded, removedCount, removedPaths } = response;
-    return { ...decode(tree!), isAdded, removed: Number(removedCount), removedPaths };
+    const { tree, isAdded, hasDroppedOmissions, removedCount, removedPaths } = response;
+    return { ...decode(tree!), isAdded, hasDroppedOmissions, removed: Number(removedCount), removedPaths };
   }
 
   /**

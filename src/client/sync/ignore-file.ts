@@ -23,6 +23,8 @@ export async function withIgnoreFiles(
 ): Promise<Excludes | undefined> {
   const { directory, name, into } = deps;
   const own = readOwn(`${directory}/${fileName}`);
+  // A pattern such as `.*` must not keep the file from the team.
+  if (own.length > 0 && new Excludes([], own).isExcluded(fileName, false)) own.push(`!/${fileName}`);
   const top = name === undefined || into === undefined ? undefined : await readStored(deps, name);
   if (top?.isExcluded(into!, true))
     throw new CairnError('failed_precondition', `the ${fileName} of ${name} excludes ${formatPath(into!)}`);
@@ -50,12 +52,11 @@ async function readStored(
   const latest = await (await client.namedTrees()).find(name, { signal }).catch((error: unknown) => {
     if (!['not_found', 'permission_denied'].includes(errorCode(error))) throw error;
   });
-  const source = treeSource(client, signal);
-  const item = latest && (await (await TreeReader.open(source, latest.tree)).find(fileName));
+  const item = latest && (await (await TreeReader.open(treeSource(client, signal), latest.tree)).find(fileName));
   if (item?.kind !== 'file') return undefined;
   const shown = `the ${fileName} of ${name}`;
   refuseLarge(shown, item.digest.size);
-  const bytes = await source(item.digest.hash);
+  const [bytes] = await client.readBatch([item.digest], { signal });
   if (bytes === undefined) throw new CairnError('not_found', `the server lacks ${shown}`);
   return new Excludes([], linesOf(shown, bytes));
 }

@@ -10,6 +10,9 @@ import { coversOmissions, truncateOmissions } from '../../base/names/tree-omissi
 import { checkMessage, unstoredMessageWarning } from '../../base/names/version-message.js';
 import { nothingRemoved, type RemovedEntries } from '../../format/tree/removed-entries.js';
 import { checkPath } from '../../format/tree/tree-item.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import { treeSource } from '../blobs/tree-source.js';
+import { orFallBack } from '../delta/fall-back.js';
 import type { DirectoryClient } from '../directory-client.js';
 import type { EditedTree, NamedTree } from '../services/named-tree-client.js';
 import { joinHold } from '../services/shared-holds.js';
@@ -43,7 +46,9 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
   checkMessage(deps.message);
   if (into !== undefined) checkPath(into);
   const names = await client.namedTrees();
-  const measure = () => directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, followsLinks, signal });
+  const measure = async () =>
+    (await directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, followsLinks, signal })) +
+    (await bytesBeside(deps, name));
   await names.checkQuota(name, measure, { signal });
   let unchangedRoundsCount = 0;
   for (let before: NamedTree | undefined, round = 1; ; round++) {
@@ -81,6 +86,19 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
   }
 }
 
+/** The size of the files that a sync into a folder keeps, as far as the caller may know it. */
+async function bytesBeside({ client, signal, into }: SyncDeps, name: string): Promise<number> {
+  if (into === undefined) return 0;
+  const measure = async () => {
+    const { tree, fileBytes } = await (await client.namedTrees()).find(name, { signal });
+    let bytes = fileBytes;
+    for await (const item of (await TreeReader.open(treeSource(client, signal), tree)).items({ path: into }))
+      if (item.kind === 'file') bytes -= item.digest.size;
+    return bytes;
+  };
+  return (await orFallBack(measure(), signal)) ?? 0;
+}
+
 /** The warnings that a user can still act on. `latest` is undefined if the sync has no version to compare with. */
 export async function warnBefore(deps: PreviewDeps, latest: NamedTree | undefined): Promise<void> {
   if (latest !== undefined) warnOfOtherPart(deps, latest);
@@ -89,7 +107,9 @@ export async function warnBefore(deps: PreviewDeps, latest: NamedTree | undefine
 
 function relativeTo(folder: string | undefined, paths: ReadonlySet<string>): ReadonlySet<string> {
   if (folder === undefined) return paths;
-  return new Set([...paths].filter((path) => path.startsWith(`${folder}/`)).map((path) => path.slice(folder.length + 1)));
+  return new Set(
+    [...paths].filter((path) => path.startsWith(`${folder}/`)).map((path) => path.slice(folder.length + 1)),
+  );
 }
 
 async function setName(deps: SyncDeps, name: string, result: SyncResult): Promise<NamedTree | EditedTree> {
@@ -101,8 +121,8 @@ async function setName(deps: SyncDeps, name: string, result: SyncResult): Promis
     into === undefined && maxRemoved === undefined
       ? await names.set(name, result.tree, options)
       : await names.replace(name, into ?? '', result.tree, { sourcePath: into, maxRemoved, ...options });
-  if (!coversOmissions(into === undefined ? named.omissions : options.omissions, omitted))
-    onWarning(name, unrecordedWarning);
+  const isRecorded = coversOmissions(into === undefined ? named.omissions : options.omissions, omitted);
+  if (!isRecorded || ('isAdded' in named && named.hasDroppedOmissions)) onWarning(name, unrecordedWarning);
   if (message && named.message !== message && !('isAdded' in named && named.isAdded))
     onWarning(name, unstoredMessageWarning);
   return named;

@@ -1,9 +1,10 @@
 // The version that a named sync replaces: whether the directory is based on it, and what the new one drops of it.
 
-import type { BlobHash } from '../../base/digest.js';
+import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { diffPath } from '../../format/tree/diff-trees.js';
+import type { NodeSource } from '../../format/tree/node-source.js';
 import { nothingRemoved, type RemovedEntries, removedEntries } from '../../format/tree/removed-entries.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
@@ -56,13 +57,18 @@ async function hasMoved(
   base: BaseVersion | undefined,
   latest: NamedTree,
 ): Promise<boolean> {
-  if (base?.version === latest.version) return false;
+  const source = treeSource(client, signal);
+  const entries = async () => (await TreeReader.open(source, latest.tree)).items({ path: into });
   try {
-    const before = base && (await (await client.namedTrees()).find(`${base.name}@${base.version}`, { signal }));
-    const source = treeSource(client, signal);
-    if (before === undefined)
-      return !(await (await TreeReader.open(source, latest.tree)).items({ path: into }).next()).done;
-    return !(await diffPath(source, before.tree, latest.tree, into).next()).done;
+    if (base === undefined) return !(await (await entries()).next()).done;
+    // This needs no earlier version, which a keep rule may have removed.
+    if (into !== '' && base.syncedTree !== undefined)
+      return !hashesEqual(
+        (await (await import('../../format/tree/build-tree.js')).buildTree(await entries(), () => {})).digest.hash,
+        base.syncedTree,
+      );
+    if (base.tree === undefined) return base.version !== latest.version;
+    return !(await diffPath(source, base.tree, latest.tree, into).next()).done;
   } catch (error) {
     if (!(error instanceof CairnError) || signal.aborted) throw error;
     return true;
@@ -109,11 +115,15 @@ export async function warnOfLostWork(deps: Deps, replaced: NamedTree): Promise<v
   onWarning(replaced.name, `${describeMove(base, replaced, into)}, and ${advice}`);
 }
 
-/** The new version is stored by now, so a failure is only a warning. */
-export async function findRemoved(deps: Deps, replaced: NamedTree, tree: BlobHash): Promise<RemovedEntries> {
-  const { client, signal, onWarning } = deps;
+/** A damaged version must not keep a sync from replacing it, so a failure is only a warning. */
+export async function findRemoved(
+  { client, signal, into, onWarning }: Deps,
+  replaced: NamedTree,
+  tree: BlobHash,
+  nodes: NodeSource = treeSource(client, signal),
+): Promise<RemovedEntries> {
   try {
-    return await removedEntries(treeSource(client, signal), replaced.tree, tree);
+    return await removedEntries(nodes, replaced.tree, tree, into);
   } catch (error) {
     if (!(error instanceof CairnError) || signal.aborted) throw error;
     onWarning(replaced.name, `cannot list what was removed since version ${replaced.version}: ${error.message}`);

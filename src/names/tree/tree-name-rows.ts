@@ -71,7 +71,8 @@ interface VersionJson {
   readonly omissions?: TreeOmissions;
   readonly by?: unknown;
   readonly message?: string | undefined;
-  readonly edit?: true | undefined;
+  /** In place of `by`, for whose writer earlier releases would show the whole version. Null without a writer. */
+  readonly editBy?: unknown;
   readonly restored?: true | undefined;
   readonly wasComplete?: true | undefined;
 }
@@ -105,9 +106,8 @@ function versionJson({
     host,
     entries: itemCount,
     bytes: fileBytes,
-    by: encodeWriter(writer),
+    ...(isEdit ? { editBy: encodeWriter(writer) ?? null } : { by: encodeWriter(writer) }),
     message: message || undefined,
-    edit: isEdit || undefined,
     restored: isRestored || undefined,
     wasComplete: wasComplete || undefined,
     ...omissionsProperty(omissions),
@@ -125,7 +125,7 @@ function versionOf({
   omissions,
   by,
   message,
-  edit,
+  editBy,
   restored,
   wasComplete,
 }: VersionJson): NamedTree {
@@ -137,9 +137,9 @@ function versionOf({
     host,
     itemCount: entries,
     fileBytes: bytes,
-    writer: decodeWriter(by),
+    writer: decodeWriter(editBy ?? by),
     message,
-    isEdit: edit,
+    isEdit: editBy !== undefined || undefined,
     isRestored: restored,
     wasComplete,
     ...omissionsProperty(omissions),

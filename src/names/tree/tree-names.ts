@@ -109,22 +109,30 @@ export class TreeNames {
 
   /**
    * Like `set`, for a tree that `derive` makes from the latest version, or from none. It is called again if the name changes
-   * meanwhile, so the new version may rely on the blobs of the one that it was given. Returns its last result too.
+   * meanwhile, so the new version may rely on the blobs of the one that it was given. Returns its last result too. With
+   * `addsEqual`, it adds a version even if the tree stays the same.
    */
   async edit<Derived extends DerivedTree>(
-    { expectedVersion, ...added }: Omit<NewNamedTree, 'tree' | 'itemCount' | 'fileBytes'>,
+    {
+      expectedVersion,
+      addsEqual,
+      ...added
+    }: Omit<NewNamedTree, 'tree' | 'itemCount' | 'fileBytes'> & { readonly addsEqual: boolean },
     derive: (latest: NamedTree | undefined) => Promise<Derived>,
   ): Promise<{ readonly named: NamedTree; readonly derived: Derived }> {
     checkVersion(added);
     const attempt = async () => {
       const found = await this.#readExpected(added.name, expectedVersion);
-      const derived = await derive(found && decodeTreeName(found.value).latest).catch(async (error: unknown) => {
-        // A keep rule may have removed the version that it was reading.
+      // A keep rule may have removed the version that this attempt was reading.
+      const unlessChanged = async (error: unknown) => {
         if ((await this.deps.kv.get(treeNameKeys.name(added.name)))?.revision === found?.revision) throw error;
-      });
+        return undefined;
+      };
+      const derived = await derive(found && decodeTreeName(found.value).latest).catch(unlessChanged);
       if (derived === undefined) return undefined;
-      const add = (writer: RootWriter) => this.#add(found, { ...added, ...derived.version }, writer);
-      const named = await this.deps.retention.commitRoot(derived.checkBlobs, add);
+      const add = (writer: RootWriter) => this.#add(found, { ...added, ...derived.version }, writer, addsEqual);
+      // If the row has changed, the commit fails too.
+      const named = await this.deps.retention.commitRoot(() => derived.checkBlobs().catch(unlessChanged), add);
       return named && { named, derived };
     };
     // The edits of one node take turns, so that only those of different nodes repeat their work.
@@ -158,7 +166,12 @@ export class TreeNames {
   }
 
   /** Returns undefined if the name's row is no longer `found`. */
-  async #add(found: KeyValue | undefined, added: NewVersion, writer: RootWriter): Promise<NamedTree | undefined> {
+  async #add(
+    found: KeyValue | undefined,
+    added: NewVersion,
+    writer: RootWriter,
+    addsEqual = false,
+  ): Promise<NamedTree | undefined> {
     const { clock, rules } = this.deps;
     const { name, tree, omissions } = added;
     const row = found && decodeTreeName(found.value);
@@ -170,7 +183,7 @@ export class TreeNames {
           { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
         ],
       });
-    if (row !== undefined && hashesEqual(row.latest.tree, tree)) {
+    if (row !== undefined && !addsEqual && hashesEqual(row.latest.tree, tree)) {
       const stored = row.latest.omissions;
       if (omissions === undefined || coversOmissions(stored, omissions) || rules.isWriteOnce(name)) return row.latest;
       const wasComplete = (omissions.incomplete && isComplete(row.latest)) || undefined;

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
-import { withFolderOmissions } from '../../../src/base/names/folder-omissions.js';
+import { withFolderOmissions as merge } from '../../../src/base/names/folder-omissions.js';
 import { Excludes } from '../../../src/client/sync/sync-excludes.js';
 
+const withFolderOmissions = (...parts: Parameters<typeof merge>) => merge(...parts).omissions;
 const excluding = (...patterns: string[]) => ({ patterns, paths: [], incomplete: false });
 const skipping = (...paths: string[]) => ({ patterns: [], paths, incomplete: true });
 
@@ -21,4 +22,13 @@ it('is incomplete until the folders with skipped paths have been replaced', () =
   expect(one).toMatchObject(skipping('b/y'));
   expect(withFolderOmissions(one, 'b')).toMatchObject(excluding());
   expect(withFolderOmissions(skipping('a/x', ''), 'a')).toMatchObject(skipping(''));
+});
+
+it('says when the patterns of many folders no longer fit, and keeps room for skipped paths', () => {
+  let merged = merge(undefined, 'first');
+  let day = 0;
+  while (!merged.hasDroppedOmissions) merged = merge(merged.omissions, `day-${++day}`, excluding('*.tmp', '.env'));
+  expect(day).toBeGreaterThan(100);
+  const incomplete = withFolderOmissions(merged.omissions, 'last', skipping('x'));
+  expect([incomplete.paths, withFolderOmissions(incomplete, 'last').incomplete]).toEqual([['last/x'], false]);
 });

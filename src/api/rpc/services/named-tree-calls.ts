@@ -124,9 +124,9 @@ async function editNamedTree(
     signal: context.signal,
     ...editorOf(principal, name, maxRemoved === undefined ? undefined : Number(maxRemoved)),
   };
-  const { named, isAdded, removed, removedPaths } = await editTree({ ...deps, treeNames, beginHold }, edit);
+  const { named, removed, removedPaths, ...outcome } = await editTree({ ...deps, treeNames, beginHold }, edit);
   const tree = encode(context, visibleEdit(principal, named, path));
-  return { tree, isAdded, removedCount: BigInt(removed), removedPaths: [...removedPaths] };
+  return { tree, ...outcome, removedCount: BigInt(removed), removedPaths: [...removedPaths] };
 }
 
 async function listNamedTrees(
