@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -17,11 +18,13 @@ type subtree struct {
 }
 
 func (t subtree) encode() wire.Message {
-	return wire.Message{}.Bytes(1, t.node.encode()).Text(2, t.firstPath).Int(3, t.entryCount).Int(4, t.fileBytes)
+	return wire.Message{}.Bytes(pb.TreePartNode, t.node.encode()).Text(pb.TreePartFirstPath, t.firstPath).
+		Int(pb.TreePartItemCount, t.entryCount).Int(pb.TreePartFileBytes, t.fileBytes)
 }
 
 func decodeSubtree(fields wire.Fields) subtree {
-	return subtree{decodeDigest(fields.Message(1)), fields.Text(2), fields.Int(3), fields.Int(4)}
+	return subtree{decodeDigest(fields.Message(pb.TreePartNode)), fields.Text(pb.TreePartFirstPath),
+		fields.Int(pb.TreePartItemCount), fields.Int(pb.TreePartFileBytes)}
 }
 
 // encodeNode returns the canonical encoding of a leaf or a branch, and its description.
@@ -32,11 +35,11 @@ func encodeNode(entries []Entry, children []subtree) (node wire.Message, whole s
 		whole.fileBytes += fileBytes
 	}
 	for _, entry := range entries {
-		node = node.Bytes(1, entry.encode())
+		node = node.Bytes(pb.TreeItems, entry.encode())
 		add(entry.Path, 1, entry.Digest.Size)
 	}
 	for _, child := range children {
-		node = node.Bytes(2, child.encode())
+		node = node.Bytes(pb.TreeParts, child.encode())
 		add(child.firstPath, child.entryCount, child.fileBytes)
 	}
 	whole.node = Sum(node)

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/fastcdc"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -43,8 +44,8 @@ func scanChunks(ctx context.Context, content io.ReaderAt, start, length, average
 }
 
 func (s *Store) listPage(ctx context.Context, base, request wire.Message) (rows []chunkRow, page wire.Fields, err error) {
-	page, err = s.unary(ctx, "cairn.v1.DeltaService/ListChunks", request.Bytes(1, base))
-	for rest := page.Bytes(1); len(rest) >= len(chunkRow{}); rest = rest[len(chunkRow{}):] {
+	page, err = s.unary(ctx, "cairn.v1.DeltaService/ListChunks", request.Bytes(pb.ListChunksRequestContent, base))
+	for rest := page.Bytes(pb.ListChunksResponseChunks); len(rest) >= len(chunkRow{}); rest = rest[len(chunkRow{}):] {
 		rows = append(rows, chunkRow(rest))
 	}
 	return rows, page, err
@@ -56,7 +57,8 @@ func (s *Store) listChunks(
 ) (offsets map[chunkRow]int64, size int64, err error) {
 	offsets = map[chunkRow]int64{}
 	for {
-		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(2, average).Int(3, size))
+		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(pb.ListChunksRequestAverageBytes, average).
+			Int(pb.ListChunksRequestStart, size))
 		if err != nil {
 			return nil, 0, err
 		}
@@ -65,7 +67,8 @@ func (s *Store) listChunks(
 			offsets[row] = size
 			size += row.length()
 		}
-		if size == before || size >= min(page.Int(2), enough) || len(offsets) > 2*deltaChunksMax {
+		if size == before || size >= min(page.Int(pb.ListChunksResponseSizeBytes), enough) ||
+			len(offsets) > 2*deltaChunksMax {
 			return offsets, size, nil
 		}
 	}
@@ -77,9 +80,10 @@ func (s *Store) listRanges(
 	ctx context.Context, base wire.Message, average int64, left []byteRange, onChunk func(chunkRow, int64),
 ) {
 	for len(left) > 0 {
-		request := wire.Message{}.Int(2, average)
+		request := wire.Message{}.Int(pb.ListChunksRequestAverageBytes, average)
 		for _, one := range left[:min(len(left), deltaRangesMax)] {
-			request = request.Bytes(5, wire.Message{}.Int(1, one.start).Int(2, one.end-one.start))
+			request = request.Bytes(pb.ListChunksRequestRanges, wire.Message{}.Int(pb.ReadRangesRequestRangeStart, one.start).
+				Int(pb.ReadRangesRequestRangeLength, one.end-one.start))
 		}
 		rows, _, err := s.listPage(ctx, base, request)
 		if err != nil || len(rows) == 0 {
@@ -116,12 +120,14 @@ func (s *Store) looksUnrelated(ctx context.Context, content io.ReaderAt, size in
 		}
 	}
 	for at, end := int64(0), size*deltaRatioMax; at < end; {
-		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(2, average).Int(3, at).Int(4, stride))
+		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(pb.ListChunksRequestAverageBytes, average).
+			Int(pb.ListChunksRequestStart, at).Int(pb.ListChunksRequestStrideBytes, stride))
 		// Servers before 0.5.0 ignore the stride.
-		if err != nil || page.Int(3) < at+stride || slices.ContainsFunc(rows, func(row chunkRow) bool { return local[row] }) {
+		if err != nil || page.Int(pb.ListChunksResponseNextStart) < at+stride ||
+			slices.ContainsFunc(rows, func(row chunkRow) bool { return local[row] }) {
 			return false
 		}
-		at, end = page.Int(3), min(end, page.Int(2))
+		at, end = page.Int(pb.ListChunksResponseNextStart), min(end, page.Int(pb.ListChunksResponseSizeBytes))
 	}
 	return true
 }

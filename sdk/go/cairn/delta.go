@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -49,7 +50,8 @@ func (s *Store) tryDelta(
 		if err != nil || !plan.isWorthwhile() {
 			break
 		}
-		header := slices.Clone(target).Bytes(1, digest.encode()).Bytes(2, base).Int(8, plan.sharedBytes())
+		header := slices.Clone(target).Bytes(pb.AssembleRequestHeaderDigest, digest.encode()).
+			Bytes(pb.AssembleRequestHeaderBase, base).Int(pb.AssembleRequestHeaderSharedBytes, plan.sharedBytes())
 		result, err = s.streamResult(ctx, assembleMethod, plan.requests(content, header, func() error { return nil }))
 		// The server's next list leaves out a chunk that it has found damaged.
 		if err == nil || CodeOf(err) != "corrupt" {
@@ -91,7 +93,7 @@ func (s *Store) planDelta(
 func (p *deltaPlan) requests(content io.ReaderAt, header wire.Message, check func() error) requests {
 	steps := p.steps
 	return requests{
-		first: wire.Message{}.Bytes(1, header),
+		first: wire.Message{}.Bytes(pb.AssembleRequestHeader, header),
 		count: len(steps),
 		work:  time.Duration(p.copied/copyBytesPerSecondMin) * time.Second,
 		build: func(index int) (wire.Message, error) {
@@ -105,19 +107,22 @@ func (p *deltaPlan) requests(content io.ReaderAt, header wire.Message, check fun
 }
 
 func (s step) encode(content io.ReaderAt) (wire.Message, error) {
-	encoded := wire.Message{}.Int(1, s.length)
+	encoded := wire.Message{}.Int(pb.AssembleRequestStepLength, s.length)
 	if s.chunks != nil {
 		var checksums []byte
 		for _, chunk := range s.chunks {
-			encoded, checksums = encoded.Bytes(4, chunk.encode()), append(checksums, chunk.sha256[:]...)
+			encoded, checksums = encoded.Bytes(pb.AssembleRequestStepChunks, chunk.encode()), append(checksums, chunk.sha256[:]...)
 		}
-		return wire.Message{}.Bytes(2, encoded.Bytes(5, checksums)), nil
+		return wire.Message{}.Bytes(pb.AssembleRequestSteps,
+			encoded.Bytes(pb.AssembleRequestStepChunkSha256s, checksums)), nil
 	}
 	if s.isCopy {
-		return wire.Message{}.Bytes(2, encoded.OptionalInt(2, s.baseStart).Bool(3, s.reusesChunks)), nil
+		return wire.Message{}.Bytes(pb.AssembleRequestSteps,
+			encoded.OptionalInt(pb.AssembleRequestStepBaseStart, s.baseStart).
+				Bool(pb.AssembleRequestStepReusesChunks, s.reusesChunks)), nil
 	}
 	data, err := readAt(content, s.start, s.length)
-	return wire.Message{}.Bytes(2, encoded).Bytes(3, data), err
+	return wire.Message{}.Bytes(pb.AssembleRequestSteps, encoded).Bytes(pb.AssembleRequestData, data), err
 }
 
 func (p *deltaPlan) addChunk(row chunkRow) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 	"lukechampine.com/blake3"
 )
@@ -71,12 +72,14 @@ func (r cancelableReader) Read(buffer []byte) (int, error) {
 	return r.content.Read(buffer)
 }
 
-func (d Digest) encode() wire.Message { return wire.Message{}.Int(1, d.Size).Bytes(2, d.Hash[:]) }
+func (d Digest) encode() wire.Message {
+	return wire.Message{}.Int(pb.DigestSizeBytes, d.Size).Bytes(pb.DigestBlake3, d.Hash[:])
+}
 
-// encodeDigests starts a request whose first field is a list of digests.
-func encodeDigests(digests []Digest) (request wire.Message) {
+// encodeDigests starts a request with a list of digests.
+func encodeDigests(field wire.Number, digests []Digest) (request wire.Message) {
 	for _, digest := range digests {
-		request = request.Bytes(1, digest.encode())
+		request = request.Bytes(field, digest.encode())
 	}
 	return request
 }
@@ -87,5 +90,5 @@ func decodeHash(encoded []byte) (hash Hash) {
 }
 
 func decodeDigest(fields wire.Fields) Digest {
-	return Digest{decodeHash(fields.Bytes(2)), fields.Int(1)}
+	return Digest{decodeHash(fields.Bytes(pb.DigestBlake3)), fields.Int(pb.DigestSizeBytes)}
 }

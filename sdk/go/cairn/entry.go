@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -39,28 +40,31 @@ func fileEntry(name string, mode fs.FileMode) Entry {
 }
 
 func (e Entry) encode() wire.Message {
-	item := wire.Message{}.Text(1, e.Path)
+	item := wire.Message{}.Text(pb.VirtualFsItemRelativePath, e.Path)
 	if e.Kind != File {
-		return item.Text(3, e.Target).Bool(4, e.Kind == EmptyDirectory)
+		return item.Text(pb.VirtualFsItemSymlinkTarget, e.Target).
+			Bool(pb.VirtualFsItemEmptyDirectory, e.Kind == EmptyDirectory)
 	}
-	item = item.Bytes(2, e.Digest.encode()).Bool(5, e.Executable).Bool(6, e.ReadOnly)
+	item = item.Bytes(pb.VirtualFsItemDigest, e.Digest.encode()).Bool(pb.VirtualFsItemIsExecutable, e.Executable).
+		Bool(pb.VirtualFsItemIsReadonly, e.ReadOnly)
 	if !e.ModifiedAt.IsZero() {
-		item = item.OptionalInt(100, int64(protowire.EncodeZigZag(e.ModifiedAt.UnixMilli())))
+		item = item.OptionalInt(pb.VirtualFsItemModifiedAtMs, int64(protowire.EncodeZigZag(e.ModifiedAt.UnixMilli())))
 	}
 	return item
 }
 
 func decodeEntry(item wire.Fields) Entry {
-	entry := Entry{Path: item.Text(1)}
+	entry := Entry{Path: item.Text(pb.VirtualFsItemRelativePath)}
 	switch {
-	case item.Has(3):
-		entry.Kind, entry.Target = Symlink, item.Text(3)
-	case item.Has(4):
+	case item.Has(pb.VirtualFsItemSymlinkTarget):
+		entry.Kind, entry.Target = Symlink, item.Text(pb.VirtualFsItemSymlinkTarget)
+	case item.Has(pb.VirtualFsItemEmptyDirectory):
 		entry.Kind = EmptyDirectory
 	default:
-		entry.Digest, entry.Executable, entry.ReadOnly = decodeDigest(item.Message(2)), item.Has(5), item.Has(6)
-		if item.Has(100) {
-			entry.ModifiedAt = time.UnixMilli(protowire.DecodeZigZag(uint64(item.Int(100))))
+		entry.Digest, entry.Executable, entry.ReadOnly = decodeDigest(item.Message(pb.VirtualFsItemDigest)),
+			item.Has(pb.VirtualFsItemIsExecutable), item.Has(pb.VirtualFsItemIsReadonly)
+		if item.Has(pb.VirtualFsItemModifiedAtMs) {
+			entry.ModifiedAt = time.UnixMilli(protowire.DecodeZigZag(uint64(item.Int(pb.VirtualFsItemModifiedAtMs))))
 		}
 	}
 	return entry

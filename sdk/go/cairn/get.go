@@ -13,6 +13,7 @@ import (
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 	"lukechampine.com/blake3/bao"
 )
@@ -149,8 +150,8 @@ func (s *Store) readBatch(ctx context.Context, batch []Digest) ([]wire.Fields, e
 	if isStreamed(batch) {
 		return []wire.Fields{nil}, nil
 	}
-	response, err := s.unary(ctx, "cairn.v1.BlobService/BatchRead", encodeDigests(batch))
-	items := response.Messages(1)
+	response, err := s.unary(ctx, "cairn.v1.BlobService/BatchRead", encodeDigests(pb.BatchReadRequestDigests, batch))
+	items := response.Messages(pb.BatchReadResponseItems)
 	if err == nil && len(items) != len(batch) {
 		err = corrupt("the response has %d of %d blobs", len(items), len(batch))
 	}
@@ -159,7 +160,7 @@ func (s *Store) readBatch(ctx context.Context, batch []Digest) ([]wire.Fields, e
 
 // contentOf verifies an item of a batch. A blob that the batch could not deliver is requested alone.
 func (s *Store) contentOf(ctx context.Context, digest Digest, item wire.Fields) ([]byte, error) {
-	switch err := itemError(item.Message(3)); {
+	switch err := itemError(item.Message(pb.BatchReadResponseItemStatus)); {
 	case errors.Is(err, ErrNotFound):
 		return nil, err
 	case err != nil || item == nil:
@@ -168,17 +169,17 @@ func (s *Store) contentOf(ctx context.Context, digest Digest, item wire.Fields) 
 			return nil, err
 		}
 		return content.Bytes(), nil
-	case Sum(item.Bytes(2)) != digest:
+	case Sum(item.Bytes(pb.BatchReadResponseItemData)) != digest:
 		return nil, corrupt("the response does not match %v", digest.Hash)
 	}
-	return item.Bytes(2), nil
+	return item.Bytes(pb.BatchReadResponseItemData), nil
 }
 
 // Stat returns the digest of a stored blob, with the size that the server reports, or ErrNotFound.
 func (s *Store) Stat(ctx context.Context, hash Hash) (Digest, error) {
-	response, err := s.unary(ctx, "cairn.v1.BlobService/Stat", wire.Message{}.Bytes(1, hash[:]))
-	if err == nil && !response.Message(1).Has(2) {
+	response, err := s.unary(ctx, "cairn.v1.BlobService/Stat", wire.Message{}.Bytes(pb.StatRequestHashes, hash[:]))
+	if err == nil && !response.Message(pb.StatResponseItems).Has(pb.StatResponseItemSizeBytes) {
 		err = bridge.NamedError("not_found", hash.String()+" was not found")
 	}
-	return Digest{hash, response.Message(1).Int(2)}, err
+	return Digest{hash, response.Message(pb.StatResponseItems).Int(pb.StatResponseItemSizeBytes)}, err
 }

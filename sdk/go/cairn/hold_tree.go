@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -30,7 +31,8 @@ func (s *Store) holdTree(ctx context.Context, tree Hash) (release func()) {
 	rand.Read(id[:])
 	renewing, stop := context.WithCancel(ctx)
 	take := func() bool {
-		_, err := s.unary(renewing, method, wire.Message{}.Bytes(1, id[:]).Bytes(2, tree[:]))
+		_, err := s.unary(renewing, method, wire.Message{}.Bytes(pb.HoldContentRequestHoldId, id[:]).
+			Bytes(pb.HoldContentRequestTree, tree[:]))
 		return err == nil
 	}
 	wasHeld, stopped := take(), make(chan struct{})
@@ -50,7 +52,7 @@ func (s *Store) holdTree(ctx context.Context, tree Hash) (release func()) {
 		if <-stopped; wasHeld {
 			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), holdEndTimeout)
 			defer cancel()
-			_, _ = s.unary(ending, method, wire.Message{}.Bytes(1, id[:]))
+			_, _ = s.unary(ending, method, wire.Message{}.Bytes(pb.HoldContentRequestHoldId, id[:]))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -16,7 +17,7 @@ type Link struct {
 
 // BlobLink signs a link that reads a blob. The lifetime of any link is at most 30 days.
 func (s *Store) BlobLink(ctx context.Context, hash Hash, lifetime time.Duration) (Link, error) {
-	return s.link(ctx, wire.Message{}.Bytes(1, hash[:]), lifetime)
+	return s.link(ctx, wire.Message{}.Bytes(pb.CreateLinkRequestBlob, hash[:]), lifetime)
 }
 
 // FileLink signs a link that reads one version of a file, given by id or name. Version 0 is the one that is latest now.
@@ -38,8 +39,11 @@ type FileLinkOptions struct {
 
 // FileLinkWith is FileLink with options.
 func (s *Store) FileLinkWith(ctx context.Context, file string, lifetime time.Duration, options FileLinkOptions) (Link, error) {
-	target := wire.Message{}.Text(1, file).Int(2, int64(options.Version)).Bool(3, options.Inline).Text(4, options.DownloadAs)
-	request := wire.Message{}.Bytes(2, target).Int(8, int64(options.StableFor/time.Second))
+	target := wire.Message{}.Text(pb.CreateLinkRequestFileName, file).
+		Int(pb.CreateLinkRequestFileVersion, int64(options.Version)).Bool(pb.CreateLinkRequestFileInline, options.Inline).
+		Text(pb.CreateLinkRequestFileDownloadAs, options.DownloadAs)
+	request := wire.Message{}.Bytes(pb.CreateLinkRequestFile, target).
+		Int(pb.CreateLinkRequestStableSeconds, int64(options.StableFor/time.Second))
 	return s.linkWith(ctx, request, lifetime, options != FileLinkOptions{Version: options.Version})
 }
 
@@ -55,18 +59,24 @@ type UploadTerms struct {
 
 // FileUploadLink signs a link that accepts a PUT, or a resumable upload, of one file.
 func (s *Store) FileUploadLink(ctx context.Context, terms UploadTerms, lifetime time.Duration) (Link, error) {
-	target := wire.Message{}.Text(1, terms.Name).Int(2, terms.BytesMax).Text(3, terms.ContentType).Bool(4, terms.Overwrite)
-	return s.link(ctx, wire.Message{}.Bytes(7, target), lifetime)
+	target := wire.Message{}.Text(pb.CreateLinkRequestUploadFileName, terms.Name).
+		Int(pb.CreateLinkRequestUploadFileBytesMax, terms.BytesMax).
+		Text(pb.CreateLinkRequestUploadFileContentType, terms.ContentType).
+		Bool(pb.CreateLinkRequestUploadFileOverwrite, terms.Overwrite)
+	return s.link(ctx, wire.Message{}.Bytes(pb.CreateLinkRequestUploadFile, target), lifetime)
 }
 
 // TreeLink signs a link that reads the files of a tree.
 func (s *Store) TreeLink(ctx context.Context, tree Hash, lifetime time.Duration) (Link, error) {
-	return s.link(ctx, wire.Message{}.Bytes(3, tree[:]), lifetime)
+	return s.link(ctx, wire.Message{}.Bytes(pb.CreateLinkRequestTree, tree[:]), lifetime)
 }
 
 // UploadLink signs a link that accepts a PUT of exactly this blob.
 func (s *Store) UploadLink(ctx context.Context, digest Digest, lifetime time.Duration) (Link, error) {
-	return s.link(ctx, wire.Message{}.Bytes(5, wire.Message{}.Bytes(1, digest.Hash[:]).Int(2, digest.Size)), lifetime)
+	return s.link(ctx,
+		wire.Message{}.Bytes(pb.CreateLinkRequestUpload,
+			wire.Message{}.Bytes(pb.CreateLinkRequestUploadHash, digest.Hash[:]).
+				Int(pb.CreateLinkRequestUploadSizeBytes, digest.Size)), lifetime)
 }
 
 func (s *Store) link(ctx context.Context, target wire.Message, lifetime time.Duration) (Link, error) {
@@ -74,12 +84,13 @@ func (s *Store) link(ctx context.Context, target wire.Message, lifetime time.Dur
 }
 
 func (s *Store) linkWith(ctx context.Context, target wire.Message, lifetime time.Duration, hasOptions bool) (link Link, err error) {
-	request := target.Int(6, int64(lifetime/time.Second))
+	request := target.Int(pb.CreateLinkRequestExpiresIn, int64(lifetime/time.Second))
 	err = s.unaryWith(ctx, "cairn.v1.AccessService/CreateLink", request, func(response wire.Fields, server string) error {
-		if hasOptions && !response.Has(3) {
+		if hasOptions && !response.Has(pb.CreateLinkResponseHasAppliedOptions) {
 			return errorWithReason("unimplemented", "this server is too old for inline, named or stable links", "old_server")
 		}
-		link = Link{URL: server + "/" + response.Text(1), ExpiresAt: time.UnixMilli(response.Int(2))}
+		link = Link{URL: server + "/" + response.Text(pb.CreateLinkResponsePath),
+			ExpiresAt: time.UnixMilli(response.Int(pb.CreateLinkResponseExpiresAtMs))}
 		return nil
 	})
 	return link, err

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -21,9 +22,11 @@ type Tree struct {
 
 func (s *Store) decodeNamedTree(fields wire.Fields) Tree {
 	tree := Tree{
-		Name: fields.Text(1), Version: int(fields.Int(2)), Hash: decodeHash(fields.Bytes(3)),
-		StoredAt: time.UnixMilli(fields.Int(4)), EntryCount: fields.Int(6), FileBytes: fields.Int(7),
-		omissions: fields.Text(8),
+		Name: fields.Text(pb.NamedTreeName), Version: int(fields.Int(pb.NamedTreeVersion)),
+		Hash:     decodeHash(fields.Bytes(pb.NamedTreeTree)),
+		StoredAt: time.UnixMilli(fields.Int(pb.NamedTreeStoredAtMs)), EntryCount: fields.Int(pb.NamedTreeItemCount),
+		FileBytes: fields.Int(pb.NamedTreeFileBytes),
+		omissions: fields.Text(pb.NamedTreeOmissions),
 	}
 	s.recent.add(tree)
 	return tree
@@ -31,47 +34,67 @@ func (s *Store) decodeNamedTree(fields wire.Fields) Tree {
 
 // FindTree resolves a name such as "docs", "docs@3" or "docs@2026-01-05", or returns ErrNotFound.
 func (s *Store) FindTree(ctx context.Context, name string) (Tree, error) {
-	response, err := s.unary(ctx, "cairn.v1.TreeService/GetNamedTree", wire.Message{}.Text(1, name))
-	return s.decodeNamedTree(response.Message(1)), err
+	response, err := s.unary(ctx, "cairn.v1.TreeService/GetNamedTree",
+		wire.Message{}.Text(pb.GetNamedTreeRequestName, name))
+	return s.decodeNamedTree(response.Message(pb.GetNamedTreeResponseTree)), err
 }
 
 // Trees iterates over the latest version of each named tree, by name. An error ends the iteration.
 func (s *Store) Trees(ctx context.Context) iter.Seq2[Tree, error] {
-	return paged(ctx, s, "cairn.v1.TreeService/ListNamedTrees", s.decodeNamedTree, func(token string) wire.Message {
-		return wire.Message{}.Int(1, treesPage).Text(2, token)
+	return paged(ctx, s, treeListing, s.decodeNamedTree, func(token string) wire.Message {
+		return wire.Message{}.Int(pb.ListNamedTreesRequestPageSize, treesPage).Text(pb.ListNamedTreesRequestPageToken, token)
 	})
 }
 
 // TreeVersions iterates over the versions of a named tree, newest first. An error ends the iteration.
 func (s *Store) TreeVersions(ctx context.Context, name string) iter.Seq2[Tree, error] {
-	return paged(ctx, s, "cairn.v1.TreeService/ListTreeVersions", s.decodeNamedTree, func(token string) wire.Message {
-		return wire.Message{}.Text(1, name).Int(2, treesPage).Text(3, token)
+	return paged(ctx, s, versionListing, s.decodeNamedTree, func(token string) wire.Message {
+		return wire.Message{}.Text(pb.ListTreeVersionsRequestName, name).
+			Int(pb.ListTreeVersionsRequestPageSize, treesPage).Text(pb.ListTreeVersionsRequestPageToken, token)
 	})
 }
 
 // Blobs iterates over all blobs, by hash. An error ends the iteration.
 func (s *Store) Blobs(ctx context.Context) iter.Seq2[Digest, error] {
-	return paged(ctx, s, "cairn.v1.BlobService/List", decodeDigest, func(token string) wire.Message {
-		return wire.Message{}.Text(2, token)
+	return paged(ctx, s, blobListing, decodeDigest, func(token string) wire.Message {
+		return wire.Message{}.Text(pb.ListRequestPageToken, token)
 	})
 }
 
+// listing is a method with pages, and the fields of its response.
+type listing struct {
+	method           string
+	items, nextToken wire.Number
+}
+
+var (
+	treeListing = listing{
+		"cairn.v1.TreeService/ListNamedTrees", pb.ListNamedTreesResponseTrees, pb.ListNamedTreesResponseNextPageToken,
+	}
+	versionListing = listing{
+		"cairn.v1.TreeService/ListTreeVersions", pb.ListTreeVersionsResponseTrees, pb.ListTreeVersionsResponseNextPageToken,
+	}
+	blobListing = listing{
+		"cairn.v1.BlobService/List", pb.ListResponseDigests, pb.ListResponseNextPageToken,
+	}
+)
+
 func paged[T any](
-	ctx context.Context, s *Store, method string, decode func(wire.Fields) T, request func(token string) wire.Message,
+	ctx context.Context, s *Store, list listing, decode func(wire.Fields) T, request func(token string) wire.Message,
 ) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		for token := ""; ; {
-			page, err := s.unary(ctx, method, request(token))
+			page, err := s.unary(ctx, list.method, request(token))
 			if err != nil {
 				yield(*new(T), err)
 				return
 			}
-			for _, fields := range page.Messages(1) {
+			for _, fields := range page.Messages(list.items) {
 				if !yield(decode(fields), nil) {
 					return
 				}
 			}
-			if token = page.Text(2); token == "" {
+			if token = page.Text(list.nextToken); token == "" {
 				return
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -15,11 +16,12 @@ func (s *Store) FindMissing(ctx context.Context, digests []Digest) ([]Digest, er
 
 func (s *Store) findMissing(ctx context.Context, digests []Digest, isCollectable bool) (missing []Digest, err error) {
 	for batch := range slices.Chunk(without(digests, nil), batchItemsMax) {
-		response, err := s.unary(ctx, "cairn.v1.BlobService/FindMissing", encodeDigests(batch).Bool(2, isCollectable))
+		request := encodeDigests(pb.FindMissingRequestDigests, batch).Bool(pb.FindMissingRequestAsParts, isCollectable)
+		response, err := s.unary(ctx, "cairn.v1.BlobService/FindMissing", request)
 		if err != nil {
 			return nil, err
 		}
-		found, err := decodeMissing(response, batch)
+		found, err := decodeMissing(response.Messages(pb.FindMissingResponseMissing), batch)
 		if err != nil {
 			return nil, err
 		}
@@ -34,7 +36,7 @@ func (s *Store) isCache(ctx context.Context) (bool, error) {
 	if CodeOf(err) == CodeUnimplemented {
 		return false, nil
 	}
-	return response.Int(2) != 0, err
+	return response.Int(pb.ExtendLeaseResponseKeptUntilMs) != 0, err
 }
 
 // negotiate returns the digests to upload. For standalone blobs, the server first promotes its collectable copies.
@@ -50,9 +52,10 @@ func (s *Store) negotiate(ctx context.Context, digests []Digest, isCollectable b
 	collectable, err := s.findMissing(ctx, without(digests, missing), false)
 	for batch := range slices.Chunk(collectable, batchItemsMax) {
 		// If promotion fails, the upload either succeeds or reports the real error.
-		result, err := s.streamResult(ctx, "cairn.v1.DeltaService/Promote", requests{first: encodeDigests(batch)})
+		sent := requests{first: encodeDigests(pb.PromoteRequestDigests, batch)}
+		result, err := s.streamResult(ctx, "cairn.v1.DeltaService/Promote", sent)
 		if err == nil {
-			if batch, err = decodeMissing(result, batch); err != nil {
+			if batch, err = decodeMissing(result.Messages(pb.PromoteResponseResultMissing), batch); err != nil {
 				return nil, err
 			}
 		}
@@ -61,8 +64,8 @@ func (s *Store) negotiate(ctx context.Context, digests []Digest, isCollectable b
 	return missing, err
 }
 
-func decodeMissing(response wire.Fields, requested []Digest) (missing []Digest, err error) {
-	for _, fields := range response.Messages(1) {
+func decodeMissing(digests []wire.Fields, requested []Digest) (missing []Digest, err error) {
+	for _, fields := range digests {
 		missing = append(missing, decodeDigest(fields))
 	}
 	if len(without(missing, requested)) > 0 {

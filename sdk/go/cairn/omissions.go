@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -23,7 +24,8 @@ type Omissions struct {
 // Omissions returns what the sync of a named tree left out.
 func (t Tree) Omissions() Omissions {
 	fields, _ := wire.Parse([]byte(t.omissions))
-	return Omissions{Patterns: fields.Texts(1), Paths: fields.Texts(2), Incomplete: fields.Int(3) != 0}
+	return Omissions{Patterns: fields.Texts(pb.TreeOmissionsPatterns), Paths: fields.Texts(pb.TreeOmissionsPaths),
+		Incomplete: fields.Int(pb.TreeOmissionsIncomplete) != 0}
 }
 
 // exclusions are what the sync's caller chose to leave out.
@@ -45,10 +47,10 @@ func encodeOmissions(patterns, paths []string) (message wire.Message) {
 		return text
 	}
 	for _, line := range rulesOf(patterns) {
-		message = message.Text(1, ifFits(line))
+		message = message.Text(pb.TreeOmissionsPatterns, ifFits(line))
 	}
 	for _, name := range paths {
-		message = message.Text(2, ifFits(name))
+		message = message.Text(pb.TreeOmissionsPaths, ifFits(name))
 	}
 	return message
 }

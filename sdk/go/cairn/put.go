@@ -12,6 +12,7 @@ import (
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -123,7 +124,8 @@ func (s *Store) putAll(ctx context.Context, sources map[Digest]source, isCollect
 func (s *Store) putAlone(ctx context.Context, digest Digest, from source, isCollectable bool) error {
 	return from.use(func(content io.ReaderAt) error {
 		if from.like != (Hash{}) {
-			base, target := wire.Message{}.Bytes(1, from.like[:]), wire.Message{}.Bool(3, isCollectable)
+			base, target := wire.Message{}.Bytes(pb.StoredContentBlob, from.like[:]),
+				wire.Message{}.Bool(pb.AssembleRequestHeaderAsPart, isCollectable)
 			if _, isStored := s.tryDelta(ctx, content, digest, base, target); isStored {
 				return nil
 			}
@@ -137,21 +139,22 @@ func (s *Store) writeBatch(ctx context.Context, batch []Digest, sources map[Dige
 	for _, digest := range batch {
 		err := sources[digest].use(func(content io.ReaderAt) error {
 			data, err := readAt(content, 0, digest.Size)
-			request = request.Bytes(1, wire.Message{}.Bytes(1, digest.encode()).Bytes(2, data))
+			request = request.Bytes(pb.BatchWriteRequestItems,
+				wire.Message{}.Bytes(pb.BatchWriteRequestItemDigest, digest.encode()).Bytes(pb.BatchWriteRequestItemData, data))
 			return err
 		})
 		if err != nil {
 			return err
 		}
 	}
-	request = request.Bool(2, isCollectable)
+	request = request.Bool(pb.BatchWriteRequestAsParts, isCollectable)
 	return s.unaryWith(ctx, "cairn.v1.BlobService/BatchWrite", request, func(response wire.Fields, _ string) error {
-		items := response.Messages(1)
+		items := response.Messages(pb.BatchWriteResponseItems)
 		for i, digest := range batch {
-			if i >= len(items) || decodeDigest(items[i].Message(1)) != digest {
+			if i >= len(items) || decodeDigest(items[i].Message(pb.BatchWriteResponseItemDigest)) != digest {
 				return corrupt("the response does not acknowledge %v", digest.Hash)
 			}
-			if err := itemError(items[i].Message(2)); err != nil {
+			if err := itemError(items[i].Message(pb.BatchWriteResponseItemStatus)); err != nil {
 				return sources[digest].describe(err)
 			}
 		}
@@ -165,7 +168,7 @@ func (s *Store) upload(ctx context.Context, content io.ReaderAt, digest Digest, 
 		return server.doTransfer(ctx, server.streamCall(
 			"zako.v1.transport.Transport/Upload",
 			uploadRequests(content, digest, isCollectable, start),
-			func(response wire.Fields) { committed = response.Int(1) },
+			func(response wire.Fields) { committed = response.Int(pb.UploadResponseCommittedSize) },
 		))
 	}
 	var err error
@@ -190,14 +193,16 @@ func (s *Store) upload(ctx context.Context, content io.ReaderAt, digest Digest, 
 
 // uploadRequests returns the messages that send a blob from an offset.
 func uploadRequests(content io.ReaderAt, digest Digest, isCollectable bool, start int64) requests {
-	resource := wire.Message{}.Bytes(1, digest.encode()).Bytes(2, wire.Message{}.OptionalInt(1, start))
+	resource := wire.Message{}.Bytes(pb.BlobResourceDigest, digest.encode()).
+		Bytes(pb.BlobResourceRange, wire.Message{}.OptionalInt(pb.BlobRangeStart, start))
 	return requests{
-		first: wire.Message{}.Bytes(1, resource).Bool(100, isCollectable).Bool(102, true),
+		first: wire.Message{}.Bytes(pb.UploadRequestMetadata, resource).Bool(pb.UploadRequestAsPart, isCollectable).
+			Bool(pb.UploadRequestResumable, true),
 		count: int((digest.Size - start + pieceBytes - 1) / pieceBytes),
 		build: func(index int) (wire.Message, error) {
 			at := start + int64(index)*pieceBytes
 			data, err := readAt(content, at, min(pieceBytes, digest.Size-at))
-			return wire.Message{}.Bytes(2, data), err
+			return wire.Message{}.Bytes(pb.UploadRequestChunk, data), err
 		},
 	}
 }
@@ -206,13 +211,13 @@ func uploadRequests(content io.ReaderAt, digest Digest, isCollectable bool, star
 // retry may be refused until it has a new one.
 func (s *Store) doTransfer(ctx context.Context, call bridge.Call) error {
 	const protocolGRPC = 0
-	request := wire.Message{}.OptionalInt(1, protocolGRPC)
+	request := wire.Message{}.OptionalInt(pb.GetTransportDetailsRequestSupportedProtocols, protocolGRPC)
 	for count := 1; ; count++ {
 		details, err := s.unary(ctx, "zako.v1.cas.ContentAddressableStorage/GetTransportDetails", request)
 		if err != nil {
 			return err
 		}
-		call.Header.Set("X-Cairn-Transport-Token", details.Text(2))
+		call.Header.Set("X-Cairn-Transport-Token", details.Text(pb.TransportDetailsAuthToken))
 		if err := s.caller.Do(ctx, call); count == transportTokensMax || !errors.Is(err, files.ErrAuthenticationFailed) {
 			return err
 		}

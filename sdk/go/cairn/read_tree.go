@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -32,10 +33,10 @@ func (r *treeReader) read(ctx context.Context, node []byte, depth int) (subtree,
 	fields, err := wire.Parse(node)
 	var entries []Entry
 	var children []subtree
-	for _, item := range fields.Messages(1) {
+	for _, item := range fields.Messages(pb.TreeItems) {
 		entries = append(entries, decodeEntry(item))
 	}
-	for _, part := range fields.Messages(2) {
+	for _, part := range fields.Messages(pb.TreeParts) {
 		children = append(children, decodeSubtree(part))
 	}
 	canonical, whole := encodeNode(entries, children)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -50,7 +51,8 @@ func (u *resumableUpload) attempt(ctx context.Context, server *Store, hasRetries
 }
 
 func (u *resumableUpload) getOffset(ctx context.Context, server *Store) (int64, error) {
-	request := wire.Message{}.Bytes(1, u.digest.encode()).Bool(2, u.isCollectable)
+	request := wire.Message{}.Bytes(pb.GetUploadOffsetRequestDigest, u.digest.encode()).
+		Bool(pb.GetUploadOffsetRequestAsPart, u.isCollectable)
 	response, err := server.unary(ctx, "cairn.v1.BlobService/GetUploadOffset", request)
 	if bridge.HasLostServer(err) {
 		return 0, err
@@ -59,7 +61,7 @@ func (u *resumableUpload) getOffset(ctx context.Context, server *Store) (int64, 
 		// An older release does not have the method. The upload reports any other problem.
 		return 0, nil
 	}
-	offset := min(max(response.Int(1), 0), u.digest.Size)
+	offset := min(max(response.Int(pb.GetUploadOffsetResponseOffset), 0), u.digest.Size)
 	u.furthest = max(u.furthest, offset)
 	return offset, nil
 }

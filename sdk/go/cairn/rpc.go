@@ -16,6 +16,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -237,8 +238,8 @@ var statusNames = map[int64]string{
 
 // itemError decodes an ItemStatus.
 func itemError(status wire.Fields) error {
-	if status.Int(1) == 0 {
+	if status.Int(pb.ItemStatusCode) == 0 {
 		return nil
 	}
-	return bridge.NamedError(cmp.Or(statusNames[status.Int(1)], "internal"), status.Text(2))
+	return bridge.NamedError(cmp.Or(statusNames[status.Int(pb.ItemStatusCode)], "internal"), status.Text(pb.ItemStatusMessage))
 }

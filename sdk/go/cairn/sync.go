@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -82,10 +83,11 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 		}
 		return Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
 	}
-	request := wire.Message{}.Text(1, options.Name).Bytes(2, root.node.Hash[:])
-	request = request.Bytes(5, encodeOmissions(options.Ignore, excluded))
+	request := wire.Message{}.Text(pb.SetNamedTreeRequestName, options.Name).
+		Bytes(pb.SetNamedTreeRequestTree, root.node.Hash[:])
+	request = request.Bytes(pb.SetNamedTreeRequestOmissions, encodeOmissions(options.Ignore, excluded))
 	response, err := s.unary(ctx, "cairn.v1.TreeService/SetNamedTree", request)
-	return s.decodeNamedTree(response.Message(1)), err
+	return s.decodeNamedTree(response.Message(pb.SetNamedTreeResponseTree)), err
 }
 
 // refuseEvicted fails if a cache has evicted the first files of a tree to admit the last.
@@ -96,8 +98,9 @@ func (s *Store) refuseEvicted(ctx context.Context, tree Hash) error {
 	} else if !isCache {
 		return err
 	}
-	response, err := s.unary(ctx, "cairn.v1.TreeService/CheckTree", wire.Message{}.Bytes(1, tree[:]).Bool(2, true))
-	if err == nil && response.Int(1) == 0 || errors.Is(err, ErrNotFound) {
+	response, err := s.unary(ctx, "cairn.v1.TreeService/CheckTree",
+		wire.Message{}.Bytes(pb.CheckTreeRequestTree, tree[:]).Bool(pb.CheckTreeRequestAsParts, true))
+	if err == nil && response.Int(pb.CheckTreeResponseComplete) == 0 || errors.Is(err, ErrNotFound) {
 		return bridge.NamedError("no_space", "the cache evicted part of the tree during the sync: enlarge the cache, or sync less")
 	}
 	return err

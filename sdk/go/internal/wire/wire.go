@@ -4,6 +4,9 @@ package wire
 
 import "google.golang.org/protobuf/encoding/protowire"
 
+// Number identifies a field. Package pb has the values.
+type Number = protowire.Number
+
 // Message is an encoded message. Its methods append a field.
 type Message []byte
 

@@ -15,11 +15,12 @@ from .blobs.write import put_blob, put_missing
 from .calls import Calls
 from .content import Content
 from .errors import FileNotFound
+from .formats import pb
 from .formats.digest import Digest, decode_digest, hash_of, is_digest
 from .formats.protobuf import field
 from .formats.tree_entry import TreeEntry
 from .links import Link, create_link
-from .rpc import paged
+from .rpc import Listing, paged
 from .trees.checkout import check_out
 from .trees.checkout_plan import CheckoutOptions
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
@@ -29,6 +30,9 @@ from .trees.scan import scan
 from .trees.sync import store_tree
 
 D = TypeVar("D", bound="Digest | str")
+_BLOBS = Listing(
+    "BlobService/List", pb.LIST_REQUEST_PAGE_TOKEN, pb.LIST_RESPONSE_DIGESTS, pb.LIST_RESPONSE_NEXT_PAGE_TOKEN
+)
 
 
 class ContentClient:
@@ -79,7 +83,7 @@ class ContentClient:
 
     async def iter_blobs(self) -> AsyncGenerator[Digest, None]:
         """Yields all blobs, sorted by hash."""
-        async for item in paged(self._calls, "BlobService/List", 2):
+        async for item in paged(self._calls, _BLOBS):
             yield decode_digest(item)
 
     async def sync(
@@ -151,7 +155,7 @@ class ContentClient:
 
     async def link_blob(self, digest: Digest | str, *, expires_in: int = 3600) -> Link:
         """Signs a link that reads a blob for this many seconds."""
-        return await create_link(self._calls, field(1, hash_of(digest)), expires_in)
+        return await create_link(self._calls, field(pb.CREATE_LINK_REQUEST_BLOB, hash_of(digest)), expires_in)
 
     async def link_file(
         self,
@@ -168,9 +172,12 @@ class ContentClient:
         `inline` and `download_as` serve the stored content type. With `stable_for`, the URL is the same throughout each
         period of that many seconds, and browsers may cache the file. `expires_in` must then be longer than the period.
         """
-        target = field(1, check_text(file, "file")) + field(2, check_count(version or 0, "version"))
-        target += field(3, bool(inline)) + field(4, check_text(download_as or "", "download_as"))
-        request = field(2, target) + field(8, check_count(stable_for, "stable_for"))
+        target = field(pb.CREATE_LINK_REQUEST_FILE_NAME, check_text(file, "file"))
+        target += field(pb.CREATE_LINK_REQUEST_FILE_VERSION, check_count(version or 0, "version"))
+        target += field(pb.CREATE_LINK_REQUEST_FILE_INLINE, bool(inline))
+        target += field(pb.CREATE_LINK_REQUEST_FILE_DOWNLOAD_AS, check_text(download_as or "", "download_as"))
+        request = field(pb.CREATE_LINK_REQUEST_FILE, target)
+        request += field(pb.CREATE_LINK_REQUEST_STABLE_SECONDS, check_count(stable_for, "stable_for"))
         has_options = bool(inline or download_as or stable_for)
         return await create_link(self._calls, request, expires_in, has_options=has_options)
 
@@ -184,17 +191,25 @@ class ContentClient:
         expires_in: int = 3600,
     ) -> Link:
         """Signs a link that stores one file. Without `overwrite`, it works only while no file has the name."""
-        target = field(1, check_text(file_name, "file_name")) + field(2, check_count(bytes_max, "bytes_max"))
-        target += field(3, check_text(content_type or "", "content_type")) + field(4, bool(overwrite))
-        return await create_link(self._calls, field(7, target), expires_in)
+        target = field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE_NAME, check_text(file_name, "file_name"))
+        target += field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE_BYTES_MAX, check_count(bytes_max, "bytes_max"))
+        target += field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE_CONTENT_TYPE, check_text(content_type or "", "content_type"))
+        target += field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE_OVERWRITE, bool(overwrite))
+        return await create_link(self._calls, field(pb.CREATE_LINK_REQUEST_UPLOAD_FILE, target), expires_in)
 
     async def link_tree(self, tree: Digest | str, *, expires_in: int = 3600) -> Link:
         """Signs a link to a tree. Append a path to its URL."""
-        target = field(3, hash_of(tree)) if is_digest(tree) else field(4, check_text(tree, "tree"))
+        target = (
+            field(pb.CREATE_LINK_REQUEST_TREE, hash_of(tree))
+            if is_digest(tree)
+            else field(pb.CREATE_LINK_REQUEST_TREE_NAME, check_text(tree, "tree"))
+        )
         return await create_link(self._calls, target, expires_in)
 
     async def link_upload(self, digest: Digest, *, expires_in: int = 3600) -> Link:
         """Signs a link that stores exactly this blob with one PUT."""
         if not isinstance(digest, Digest):
             raise wrong_argument("digest", "must be a Digest, because an upload link needs the size")
-        return await create_link(self._calls, field(5, field(1, digest.hash) + field(2, digest.size)), expires_in)
+        target = field(pb.CREATE_LINK_REQUEST_UPLOAD_HASH, digest.hash)
+        target += field(pb.CREATE_LINK_REQUEST_UPLOAD_SIZE_BYTES, digest.size)
+        return await create_link(self._calls, field(pb.CREATE_LINK_REQUEST_UPLOAD, target), expires_in)

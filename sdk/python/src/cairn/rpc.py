@@ -36,14 +36,21 @@ async def unary(calls: Calls, method: str, *fields: bytes, serves_download: bool
     )
 
 
-async def paged(calls: Calls, method: str, token_field: int, *fields: bytes) -> AsyncGenerator[Message, None]:
-    """Yields the items of all pages. Every list has its items in field 1, and its next token in field 2."""
+class Listing:
+    """A method with pages, and the numbers of the request's token, and of the response's items and token."""
+
+    def __init__(self, method: str, token: int, items: int, next_token: int) -> None:
+        self.method, self.token, self.items, self.next_token = method, token, items, next_token
+
+
+async def paged(calls: Calls, listing: Listing, *fields: bytes) -> AsyncGenerator[Message, None]:
+    """Yields the items of all pages."""
     token = ""
     while True:
-        page = await unary(calls, method, *fields, field(token_field, token))
-        for item in page.messages(1):
+        page = await unary(calls, listing.method, *fields, field(listing.token, token))
+        for item in page.messages(listing.items):
             yield item
-        token = page.text(2)
+        token = page.text(listing.next_token)
         if not token:
             return
 

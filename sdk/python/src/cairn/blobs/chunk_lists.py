@@ -12,6 +12,7 @@ from itertools import islice
 from .. import limits
 from ..calls import Calls
 from ..content import Part
+from ..formats import pb
 from ..formats.chunks import Chunker
 from ..formats.digest import Digest
 from ..formats.protobuf import Message, field
@@ -35,8 +36,8 @@ def average_for(size: int) -> int:
 
 
 async def list_page(calls: Calls, base: bytes, *fields: bytes) -> tuple[list[Row], Message]:
-    page = await unary(calls, "DeltaService/ListChunks", field(1, base), *fields)
-    rows = page.data(1)
+    page = await unary(calls, "DeltaService/ListChunks", field(pb.LIST_CHUNKS_REQUEST_CONTENT, base), *fields)
+    rows = page.data(pb.LIST_CHUNKS_RESPONSE_CHUNKS)
     return [] if len(rows) % _ROW.size else list(_ROW.iter_unpack(rows)), page
 
 
@@ -54,8 +55,10 @@ async def list_base(calls: Calls, base: bytes, average: int, end: int) -> tuple[
     offsets: dict[Row, int] = {}
     at = 0
     while at < end:
-        rows, page = await list_page(calls, base, field(2, average), field(3, at))
-        end = min(end, page.integer(2)) if rows else at
+        rows, page = await list_page(
+            calls, base, field(pb.LIST_CHUNKS_REQUEST_AVERAGE_BYTES, average), field(pb.LIST_CHUNKS_REQUEST_START, at)
+        )
+        end = min(end, page.integer(pb.LIST_CHUNKS_RESPONSE_SIZE_BYTES)) if rows else at
         for row in rows:
             offsets.setdefault(row, at)
             at += row[0]
@@ -71,8 +74,15 @@ async def list_ranges(
     """Yields each chunk of ascending ranges that do not touch, and its offset."""
     left = deque(ranges)
     while left:
-        asked = (field(5, field(1, one.start) + field(2, len(one))) for one in islice(left, limits.DELTA_RANGES_MAX))
-        rows, _ = await list_page(calls, base, field(2, average), *asked)
+        asked = (
+            field(
+                pb.LIST_CHUNKS_REQUEST_RANGES,
+                field(pb.READ_RANGES_REQUEST_RANGE_START, one.start)
+                + field(pb.READ_RANGES_REQUEST_RANGE_LENGTH, len(one)),
+            )
+            for one in islice(left, limits.DELTA_RANGES_MAX)
+        )
+        rows, _ = await list_page(calls, base, field(pb.LIST_CHUNKS_REQUEST_AVERAGE_BYTES, average), *asked)
         if not rows:
             break
         for row in rows:
@@ -102,9 +112,18 @@ async def looks_unrelated(calls: Calls, content: Part, base: bytes) -> bool:
         local.update([row async for row in local_rows(calls, content, start, start + run)])
     at, end = 0, content.size * limits.DELTA_RATIO_MAX
     while at < end:
-        rows, page = await list_page(calls, base, field(2, average), field(3, at), field(4, stride))
+        rows, page = await list_page(
+            calls,
+            base,
+            field(pb.LIST_CHUNKS_REQUEST_AVERAGE_BYTES, average),
+            field(pb.LIST_CHUNKS_REQUEST_START, at),
+            field(pb.LIST_CHUNKS_REQUEST_STRIDE_BYTES, stride),
+        )
         # Servers before 0.5.0 ignore the stride.
-        if page.integer(3) < at + stride or not local.isdisjoint(rows):
+        if page.integer(pb.LIST_CHUNKS_RESPONSE_NEXT_START) < at + stride or not local.isdisjoint(rows):
             return False
-        at, end = page.integer(3), min(end, page.integer(2))
+        at, end = (
+            page.integer(pb.LIST_CHUNKS_RESPONSE_NEXT_START),
+            min(end, page.integer(pb.LIST_CHUNKS_RESPONSE_SIZE_BYTES)),
+        )
     return True

@@ -13,6 +13,7 @@ from .. import limits
 from ..calls import Calls
 from ..content import Part
 from ..errors import CairnError, InvalidParameter, StorageError
+from ..formats import pb
 from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import Message, field
 from ..rpc import send_stream
@@ -27,7 +28,7 @@ async def try_delta(calls: Calls, content: Part, digest: Digest, base: bytes, ta
             if await looks_unrelated(calls, content, base):
                 break
             plan = await _plan_blob(calls, content, base)
-            fields = target + field(8, plan.shared_bytes())
+            fields = target + field(pb.ASSEMBLE_REQUEST_HEADER_SHARED_BYTES, plan.shared_bytes())
             return await assemble(calls, content, digest, base, fields, plan.steps) if plan.has_copies() else None
         except CairnError as error:
             # The server's next list leaves out a chunk that it has found damaged.
@@ -68,26 +69,39 @@ async def assemble(
             await check()
 
     async def messages() -> AsyncGenerator[bytes, None]:
-        yield field(1, field(1, None if digest is None else encode_digest(digest)) + field(2, base) + target)
+        yield field(
+            pb.ASSEMBLE_REQUEST_HEADER,
+            field(pb.ASSEMBLE_REQUEST_HEADER_DIGEST, None if digest is None else encode_digest(digest))
+            + field(pb.ASSEMBLE_REQUEST_HEADER_BASE, base)
+            + target,
+        )
         end = offset
         for step in steps:
             start, end = end, end + step.length
             if not step.is_sent:
                 await check_if_last(end)
-                copy = field(2, step.base_start) + field(3, step.reuses_chunks or None)
-                chunks = b"".join(field(4, encode_digest(chunk)) for chunk, _ in step.chunks)
-                chunks += field(5, b"".join(sha256 for _, sha256 in step.chunks) or None)
-                yield field(2, field(1, step.length) + copy + chunks)
+                copy = field(pb.ASSEMBLE_REQUEST_STEP_BASE_START, step.base_start)
+                copy += field(pb.ASSEMBLE_REQUEST_STEP_REUSES_CHUNKS, step.reuses_chunks or None)
+                chunks = b"".join(
+                    field(pb.ASSEMBLE_REQUEST_STEP_CHUNKS, encode_digest(chunk)) for chunk, _ in step.chunks
+                )
+                chunks += field(
+                    pb.ASSEMBLE_REQUEST_STEP_CHUNK_SHA256S, b"".join(sha256 for _, sha256 in step.chunks) or None
+                )
+                yield field(
+                    pb.ASSEMBLE_REQUEST_STEPS, field(pb.ASSEMBLE_REQUEST_STEP_LENGTH, step.length) + copy + chunks
+                )
                 continue
             for at in range(start, end, limits.DELTA_DATA_BYTES_MAX):
                 stop = min(end, at + limits.DELTA_DATA_BYTES_MAX)
                 data = b"".join([piece async for piece in content.pieces(at, stop)])
                 await check_if_last(stop)
-                yield field(2, field(1, len(data))) + field(3, data)
+                literal = field(pb.ASSEMBLE_REQUEST_STEP_LENGTH, len(data))
+                yield field(pb.ASSEMBLE_REQUEST_STEPS, literal) + field(pb.ASSEMBLE_REQUEST_DATA, data)
                 on_reached(stop)
 
     copy_seconds = saved_bytes(steps) / limits.COPY_BYTES_PER_SECOND_MIN
     response = await send_stream(calls, "DeltaService/Assemble", messages, copy_seconds, is_repeatable)
-    if not response.has(1):
+    if not response.has(pb.ASSEMBLE_RESPONSE_RESULT):
         raise StorageError("the server did not confirm the upload")
-    return response.message(1)
+    return response.message(pb.ASSEMBLE_RESPONSE_RESULT)

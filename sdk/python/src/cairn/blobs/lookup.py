@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from ..calls import Calls
 from ..errors import CairnError, StorageError
+from ..formats import pb
 from ..formats.digest import Digest, decode_digest, encode_digest, hash_of
 from ..formats.protobuf import field
 from ..limits import DIGESTS_MAX, SMALL_BYTES_MAX
@@ -17,8 +18,16 @@ async def with_sizes(calls: Calls, digests: Sequence[Digest | str]) -> list[Dige
     hashes = [hash_of(digest) for digest in digests if not isinstance(digest, Digest)]
     found: dict[bytes, Digest] = {}
     for at in range(0, len(hashes), DIGESTS_MAX):
-        response = await unary(calls, "BlobService/Stat", *(field(1, each) for each in hashes[at : at + DIGESTS_MAX]))
-        found |= {item.data(1): Digest(item.data(1), item.integer(2)) for item in response.messages(1) if item.has(2)}
+        response = await unary(
+            calls, "BlobService/Stat", *(field(pb.STAT_REQUEST_HASHES, each) for each in hashes[at : at + DIGESTS_MAX])
+        )
+        found |= {
+            item.data(pb.STAT_RESPONSE_ITEM_HASH): Digest(
+                item.data(pb.STAT_RESPONSE_ITEM_HASH), item.integer(pb.STAT_RESPONSE_ITEM_SIZE_BYTES)
+            )
+            for item in response.messages(pb.STAT_RESPONSE_ITEMS)
+            if item.has(pb.STAT_RESPONSE_ITEM_SIZE_BYTES)
+        }
     return [digest if isinstance(digest, Digest) else found.get(hash_of(digest)) for digest in digests]
 
 
@@ -27,9 +36,13 @@ async def find_missing(calls: Calls, digests: Iterable[Digest], *, collectable: 
     unique = list(dict.fromkeys(digests))
     missing: list[Digest] = []
     for at in range(0, len(unique), DIGESTS_MAX):
-        fields = (field(1, encode_digest(digest)) for digest in unique[at : at + DIGESTS_MAX])
-        response = await unary(calls, "BlobService/FindMissing", *fields, field(2, collectable))
-        missing += map(decode_digest, response.messages(1))
+        fields = (
+            field(pb.FIND_MISSING_REQUEST_DIGESTS, encode_digest(digest)) for digest in unique[at : at + DIGESTS_MAX]
+        )
+        response = await unary(
+            calls, "BlobService/FindMissing", *fields, field(pb.FIND_MISSING_REQUEST_AS_PARTS, collectable)
+        )
+        missing += map(decode_digest, response.messages(pb.FIND_MISSING_RESPONSE_MISSING))
     if not set(missing).issubset(unique):
         raise StorageError("the server reported a blob that was not requested")
     return missing
@@ -38,7 +51,7 @@ async def find_missing(calls: Calls, digests: Iterable[Digest], *, collectable: 
 async def is_cache(calls: Calls) -> bool:
     """Whether the server evicts blobs. Only a cache reports when a lease ends."""
     try:
-        return (await unary(calls, "RetentionService/ExtendLease")).integer(2) != 0
+        return (await unary(calls, "RetentionService/ExtendLease")).integer(pb.EXTEND_LEASE_RESPONSE_KEPT_UNTIL_MS) != 0
     except CairnError as error:
         if error.error_code != "unimplemented":
             raise

@@ -21,6 +21,7 @@ from .. import limits
 from ..calls import Calls
 from ..content import Part
 from ..errors import StorageError
+from ..formats import pb
 from ..formats.chunks import Chunker, Chunking, Cutter
 from ..formats.digest import Digest
 from ..formats.protobuf import Message, field
@@ -154,22 +155,30 @@ async def list_stored(calls: Calls, base: bytes, is_blob: bool = False) -> tuple
     stored: list[Row] = []
     at = 0
     while len(stored) <= limits.STORED_CHUNKS_MAX:
-        rows, page = await list_page(calls, base, field(3, at))
+        rows, page = await list_page(calls, base, field(pb.LIST_CHUNKS_REQUEST_START, at))
         stored += rows
         at += sum(length for length, _ in rows)
         chunking = chunking_of(page, is_blob)
         if not rows or chunking is None:
             break
-        if at >= page.integer(2):
+        if at >= page.integer(pb.LIST_CHUNKS_RESPONSE_SIZE_BYTES):
             return stored, chunking
     raise StorageError("the base has no usable chunk list")
 
 
 def chunking_of(page: Message, is_blob: bool = False) -> Chunking | None:
     """How the server cuts new content, by a response of ListChunks. None if that allows no delta."""
-    chunk_bytes = page.integer(6) if is_blob else page.integer(4) or page.integer(5)
+    chunk_bytes = (
+        page.integer(pb.LIST_CHUNKS_RESPONSE_BLOB_AVERAGE_BYTES)
+        if is_blob
+        else page.integer(pb.LIST_CHUNKS_RESPONSE_AVERAGE_BYTES) or page.integer(pb.LIST_CHUNKS_RESPONSE_FIXED_BYTES)
+    )
     is_usable = limits.DELTA_CHUNK_BYTES_MIN <= chunk_bytes <= 4 * limits.DELTA_CHUNK_BYTES_MAX
-    return Chunking(chunk_bytes, is_fixed=page.has(5) and not is_blob) if is_usable else None
+    return (
+        Chunking(chunk_bytes, is_fixed=page.has(pb.LIST_CHUNKS_RESPONSE_FIXED_BYTES) and not is_blob)
+        if is_usable
+        else None
+    )
 
 
 async def hash_chunks(

@@ -11,6 +11,7 @@ from ..batching import in_batches
 from ..calls import Calls, has_lost_server
 from ..download import wanted_range
 from ..errors import CairnError
+from ..formats import pb
 from ..formats.digest import Digest, encode_digest, hash_of, mismatch
 from ..formats.protobuf import field
 from ..formats.slices import SliceDecoder
@@ -94,8 +95,14 @@ async def read_blobs(calls: Calls, digests: Iterable[Digest]) -> AsyncGenerator[
     for batch in in_batches(digests, lambda digest: digest.size):
         received = {}
         if len(batch) > 1:
-            response = await unary(calls, "BlobService/BatchRead", *(field(1, encode_digest(d)) for d in batch))
-            received = {d: item.data(2) for d, item in zip(batch, response.messages(1)) if not item.message(3).has(1)}
+            response = await unary(
+                calls, "BlobService/BatchRead", *(field(pb.BATCH_READ_REQUEST_DIGESTS, encode_digest(d)) for d in batch)
+            )
+            received = {
+                d: item.data(pb.BATCH_READ_RESPONSE_ITEM_DATA)
+                for d, item in zip(batch, response.messages(pb.BATCH_READ_RESPONSE_ITEMS))
+                if not item.message(pb.BATCH_READ_RESPONSE_ITEM_STATUS).has(pb.ITEM_STATUS_CODE)
+            }
         for digest in batch:
             if digest not in received:
                 # A request of its own retries a failed item, or raises its exact error.

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 
 from ..calls import Calls, has_lost_server
 from ..errors import CairnError, InvalidParameter, Timeout
+from ..formats import pb
 from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import field
 from ..rpc import unary
@@ -23,8 +24,12 @@ async def resume_upload(
     async def get_offset(server: Calls) -> int:
         nonlocal furthest
         try:
-            request = field(1, encode_digest(digest)), field(2, collectable)
-            offset = min((await unary(server, "BlobService/GetUploadOffset", *request)).integer(1), digest.size)
+            request = (
+                field(pb.GET_UPLOAD_OFFSET_REQUEST_DIGEST, encode_digest(digest)),
+                field(pb.GET_UPLOAD_OFFSET_REQUEST_AS_PART, collectable),
+            )
+            response = await unary(server, "BlobService/GetUploadOffset", *request)
+            offset = min(response.integer(pb.GET_UPLOAD_OFFSET_RESPONSE_OFFSET), digest.size)
         except CairnError as error:
             if has_lost_server(error):
                 raise

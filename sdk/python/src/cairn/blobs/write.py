@@ -15,6 +15,7 @@ from ..batching import in_batches
 from ..calls import Calls, data_of
 from ..content import BytesPart, Content, FilePart, Part, body_of_part, open_path, pieces_of, whole_part
 from ..errors import FileAlreadyExists, InvalidParameter, PermissionDenied, StorageError
+from ..formats import pb
 from ..formats.digest import Digest, encode_digest
 from ..formats.protobuf import field
 from ..limits import DELTAS_MAX, PART_BYTES, RESUMABLE_BLOB_BYTES_MIN, TRANSFERS_MAX
@@ -113,9 +114,20 @@ async def _rereadable(calls: Calls, content: Content | os.PathLike[str]) -> Asyn
 
 
 async def _write_batch(calls: Calls, blobs: Mapping[Digest, bytes], collectable: bool) -> None:
-    items = (field(1, field(1, encode_digest(digest)) + field(2, data)) for digest, data in blobs.items())
-    response = await unary(calls, "BlobService/BatchWrite", *items, field(2, collectable))
-    stored = {digest for digest, item in zip(blobs, response.messages(1)) if not item.message(2).has(1)}
+    items = (
+        field(
+            pb.BATCH_WRITE_REQUEST_ITEMS,
+            field(pb.BATCH_WRITE_REQUEST_ITEM_DIGEST, encode_digest(digest))
+            + field(pb.BATCH_WRITE_REQUEST_ITEM_DATA, data),
+        )
+        for digest, data in blobs.items()
+    )
+    response = await unary(calls, "BlobService/BatchWrite", *items, field(pb.BATCH_WRITE_REQUEST_AS_PARTS, collectable))
+    stored = {
+        digest
+        for digest, item in zip(blobs, response.messages(pb.BATCH_WRITE_RESPONSE_ITEMS))
+        if not item.message(pb.BATCH_WRITE_RESPONSE_ITEM_STATUS).has(pb.ITEM_STATUS_CODE)
+    }
     for digest, data in blobs.items():
         if digest not in stored:
             # A request of its own retries a failed item, or raises its exact error.
@@ -123,16 +135,17 @@ async def _write_batch(calls: Calls, blobs: Mapping[Digest, bytes], collectable:
 
 
 async def _write(calls: Calls, content: Part, digest: Digest, base: bytes | None, collectable: bool) -> None:
-    target = field(3, collectable)
-    if base is not None and await try_delta(calls, content, digest, field(1, base), target):
+    target = field(pb.ASSEMBLE_REQUEST_HEADER_AS_PART, collectable)
+    if base is not None and await try_delta(calls, content, digest, field(pb.STORED_CONTENT_BLOB, base), target):
         return
 
     async def send(via: Calls, start: int) -> None:
         if collectable or calls.config.compression:
             # PUT stores only standalone blobs, and limits the compression ratio. The empty blob is always a valid base.
-            empty, rest = field(1, Digest.of(b"").hash), [Step(digest.size - start)]
+            empty, rest = field(pb.STORED_CONTENT_BLOB, Digest.of(b"").hash), [Step(digest.size - start)]
             with suppress(FileAlreadyExists):
-                await assemble(via, content, digest, empty, target + field(6, start), rest, start)
+                resumed = target + field(pb.ASSEMBLE_REQUEST_HEADER_RESUME_OFFSET, start)
+                await assemble(via, content, digest, empty, resumed, rest, start)
         else:
             headers, body = {"cairn-resume-offset": str(start)}, body_of_part(content, start, digest.size)
             await via.exchange("PUT", f"/blobs/{digest.hash.hex()}", data_of, headers=headers, body=body)
@@ -151,8 +164,14 @@ async def _write_in_parts(calls: Calls, content: Part, digest: Digest, collectab
     at = 0
     while True:
         data = b"".join([piece async for piece in content.pieces(at, min(digest.size, at + PART_BYTES))])
-        request = field(1, encode_digest(digest)), field(2, collectable), field(4, at), field(5, data)
-        before, at = at, (await unary(calls, "BlobService/UploadPart", *request)).integer(1)
+        request = (
+            field(pb.UPLOAD_PART_REQUEST_DIGEST, encode_digest(digest)),
+            field(pb.UPLOAD_PART_REQUEST_COLLECTABLE, collectable),
+            field(pb.UPLOAD_PART_REQUEST_OFFSET, at),
+            field(pb.UPLOAD_PART_REQUEST_DATA, data),
+        )
+        response = await unary(calls, "BlobService/UploadPart", *request)
+        before, at = at, response.integer(pb.UPLOAD_PART_RESPONSE_OFFSET)
         if at == digest.size:
             return
         if not before < at < digest.size:

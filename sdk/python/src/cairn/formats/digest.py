@@ -9,6 +9,7 @@ from blake3 import blake3
 
 from ..arguments import check_bytes, check_count, wrong_argument
 from ..errors import StorageError
+from . import pb
 from .protobuf import Message, field
 
 
@@ -50,13 +51,13 @@ def hash_of(digest: Digest | str) -> bytes:
 
 
 def encode_digest(digest: Digest) -> bytes:
-    return field(1, digest.size or None) + field(2, digest.hash)
+    return field(pb.DIGEST_SIZE_BYTES, digest.size or None) + field(pb.DIGEST_BLAKE3, digest.hash)
 
 
 def decode_digest(message: Message) -> Digest:
-    if len(message.data(2)) != 32:
+    if len(message.data(pb.DIGEST_BLAKE3)) != 32:
         raise StorageError("the data contains an invalid digest")
-    return Digest(message.data(2), message.integer(1))
+    return Digest(message.data(pb.DIGEST_BLAKE3), message.integer(pb.DIGEST_SIZE_BYTES))
 
 
 def mismatch(blob: bytes) -> StorageError:

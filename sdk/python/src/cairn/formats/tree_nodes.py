@@ -9,6 +9,7 @@ from blake3 import blake3
 
 from ..errors import InvalidParameter, StorageError
 from ..limits import TREE_NODE_BYTES_MAX
+from . import pb
 from .digest import Digest, decode_digest, encode_digest
 from .protobuf import Message, field
 from .tree_entry import EntryCheck, TreeEntry
@@ -70,7 +71,10 @@ def child_of(node: Digest, rows: Sequence[TreeEntry | Child]) -> Child:
 
 
 def encode_node(rows: Sequence[TreeEntry | Child]) -> bytes:
-    return b"".join(field(2, _encode_child(r)) if isinstance(r, Child) else field(1, _encode_entry(r)) for r in rows)
+    return b"".join(
+        field(pb.TREE_PARTS, _encode_child(r)) if isinstance(r, Child) else field(pb.TREE_ITEMS, _encode_entry(r))
+        for r in rows
+    )
 
 
 def decode_node(encoded: bytes) -> Sequence[TreeEntry | Child]:
@@ -78,7 +82,8 @@ def decode_node(encoded: bytes) -> Sequence[TreeEntry | Child]:
     rows: Sequence[TreeEntry | Child]
     try:
         node = Message(encoded)
-        rows = [_decode_entry(row) for row in node.messages(1)] or [_decode_child(row) for row in node.messages(2)]
+        rows = [_decode_entry(row) for row in node.messages(pb.TREE_ITEMS)]
+        rows = rows or [_decode_child(row) for row in node.messages(pb.TREE_PARTS)]
     except StorageError as error:
         raise not_a_tree() from error
     if encode_node(rows) != encoded:
@@ -91,27 +96,53 @@ def not_a_tree() -> InvalidParameter:
 
 
 def _encode_child(child: Child) -> bytes:
-    counts = field(3, child.entry_count or None) + field(4, child.file_bytes or None)
-    return field(1, encode_digest(child.node)) + field(2, child.path) + counts
+    counts = field(pb.TREE_PART_ITEM_COUNT, child.entry_count or None)
+    counts += field(pb.TREE_PART_FILE_BYTES, child.file_bytes or None)
+    return field(pb.TREE_PART_NODE, encode_digest(child.node)) + field(pb.TREE_PART_FIRST_PATH, child.path) + counts
 
 
 def _decode_child(row: Message) -> Child:
-    return Child(decode_digest(row.message(1)), row.text(2), row.integer(3), row.integer(4))
+    return Child(
+        decode_digest(row.message(pb.TREE_PART_NODE)),
+        row.text(pb.TREE_PART_FIRST_PATH),
+        row.integer(pb.TREE_PART_ITEM_COUNT),
+        row.integer(pb.TREE_PART_FILE_BYTES),
+    )
 
 
 def _encode_entry(entry: TreeEntry) -> bytes:
-    path = field(1, entry.path)
+    path = field(pb.VIRTUAL_FS_ITEM_RELATIVE_PATH, entry.path)
     if entry.digest is None:
-        return path + (field(4, True) if entry.target is None else field(3, entry.target))
+        return path + (
+            field(pb.VIRTUAL_FS_ITEM_EMPTY_DIRECTORY, True)
+            if entry.target is None
+            else field(pb.VIRTUAL_FS_ITEM_SYMLINK_TARGET, entry.target)
+        )
     time = entry.modified_at_ms
     zigzag = None if time is None else (time << 1) ^ (time >> 127)
-    modes = field(5, entry.executable or None) + field(6, entry.readonly or None)
-    return path + field(2, encode_digest(entry.digest)) + modes + field(100, zigzag)
+    modes = field(pb.VIRTUAL_FS_ITEM_IS_EXECUTABLE, entry.executable or None)
+    modes += field(pb.VIRTUAL_FS_ITEM_IS_READONLY, entry.readonly or None)
+    return (
+        path
+        + field(pb.VIRTUAL_FS_ITEM_DIGEST, encode_digest(entry.digest))
+        + modes
+        + field(pb.VIRTUAL_FS_ITEM_MODIFIED_AT_MS, zigzag)
+    )
 
 
 def _decode_entry(row: Message) -> TreeEntry:
-    if not row.has(2):
-        return TreeEntry(row.text(1), target=row.text(3) if row.has(3) else None)
+    if not row.has(pb.VIRTUAL_FS_ITEM_DIGEST):
+        return TreeEntry(
+            row.text(pb.VIRTUAL_FS_ITEM_RELATIVE_PATH),
+            target=row.text(pb.VIRTUAL_FS_ITEM_SYMLINK_TARGET) if row.has(pb.VIRTUAL_FS_ITEM_SYMLINK_TARGET) else None,
+        )
     zigzag = row.integer(100)
-    time = (zigzag >> 1) ^ -(zigzag & 1) if row.has(100) else None
-    return TreeEntry(row.text(1), decode_digest(row.message(2)), None, row.has(5), row.has(6), time)
+    time = (zigzag >> 1) ^ -(zigzag & 1) if row.has(pb.VIRTUAL_FS_ITEM_MODIFIED_AT_MS) else None
+    return TreeEntry(
+        row.text(pb.VIRTUAL_FS_ITEM_RELATIVE_PATH),
+        decode_digest(row.message(pb.VIRTUAL_FS_ITEM_DIGEST)),
+        None,
+        row.has(pb.VIRTUAL_FS_ITEM_IS_EXECUTABLE),
+        row.has(pb.VIRTUAL_FS_ITEM_IS_READONLY),
+        time,
+    )

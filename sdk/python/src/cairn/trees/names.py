@@ -8,11 +8,25 @@ from datetime import datetime, timezone
 
 from ..arguments import check_text
 from ..calls import Calls
+from ..formats import pb
 from ..formats.digest import Digest, hash_of, is_digest
 from ..formats.protobuf import Message, field
 from ..limits import LIST_PAGE
-from ..rpc import paged, unary
+from ..rpc import Listing, paged, unary
 from .omissions import NO_OMISSIONS, Omissions, decode_omissions
+
+_TREES = Listing(
+    "TreeService/ListNamedTrees",
+    pb.LIST_NAMED_TREES_REQUEST_PAGE_TOKEN,
+    pb.LIST_NAMED_TREES_RESPONSE_TREES,
+    pb.LIST_NAMED_TREES_RESPONSE_NEXT_PAGE_TOKEN,
+)
+_VERSIONS = Listing(
+    "TreeService/ListTreeVersions",
+    pb.LIST_TREE_VERSIONS_REQUEST_PAGE_TOKEN,
+    pb.LIST_TREE_VERSIONS_RESPONSE_TREES,
+    pb.LIST_TREE_VERSIONS_RESPONSE_NEXT_PAGE_TOKEN,
+)
 
 
 @dataclass(frozen=True)
@@ -29,7 +43,8 @@ class NamedTree:
 
 
 async def get_named_tree(calls: Calls, name: object) -> NamedTree:
-    return _decode((await unary(calls, "TreeService/GetNamedTree", field(1, check_text(name, "tree")))).message(1))
+    request = field(pb.GET_NAMED_TREE_REQUEST_NAME, check_text(name, "tree"))
+    return _decode((await unary(calls, "TreeService/GetNamedTree", request)).message(pb.GET_NAMED_TREE_RESPONSE_TREE))
 
 
 async def root_of(calls: Calls, tree: Digest | str) -> bytes:
@@ -45,16 +60,30 @@ async def resolve_tree(calls: Calls, tree: Digest | str) -> tuple[bytes, Omissio
 
 
 async def iter_trees(calls: Calls) -> AsyncGenerator[NamedTree, None]:
-    async for item in paged(calls, "TreeService/ListNamedTrees", 2, field(1, LIST_PAGE)):
+    async for item in paged(calls, _TREES, field(pb.LIST_NAMED_TREES_REQUEST_PAGE_SIZE, LIST_PAGE)):
         yield _decode(item)
 
 
 async def iter_tree_versions(calls: Calls, name: str) -> AsyncGenerator[NamedTree, None]:
-    async for item in paged(calls, "TreeService/ListTreeVersions", 3, field(1, name), field(2, LIST_PAGE)):
+    async for item in paged(
+        calls,
+        _VERSIONS,
+        field(pb.LIST_TREE_VERSIONS_REQUEST_NAME, name),
+        field(pb.LIST_TREE_VERSIONS_REQUEST_PAGE_SIZE, LIST_PAGE),
+    ):
         yield _decode(item)
 
 
 def _decode(item: Message) -> NamedTree:
-    tree, stored_at = f"blake3:{item.data(3).hex()}", datetime.fromtimestamp(item.integer(4) / 1000, timezone.utc)
-    omissions = decode_omissions(item.message(8))
-    return NamedTree(item.text(1), item.integer(2), tree, stored_at, item.integer(6), item.integer(7), omissions)
+    tree = f"blake3:{item.data(pb.NAMED_TREE_TREE).hex()}"
+    stored_at = datetime.fromtimestamp(item.integer(pb.NAMED_TREE_STORED_AT_MS) / 1000, timezone.utc)
+    omissions = decode_omissions(item.message(pb.NAMED_TREE_OMISSIONS))
+    return NamedTree(
+        item.text(pb.NAMED_TREE_NAME),
+        item.integer(pb.NAMED_TREE_VERSION),
+        tree,
+        stored_at,
+        item.integer(pb.NAMED_TREE_ITEM_COUNT),
+        item.integer(pb.NAMED_TREE_FILE_BYTES),
+        omissions,
+    )

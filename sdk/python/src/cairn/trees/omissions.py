@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from ..formats import pb
 from ..formats.protobuf import Message, field
 from ..limits import TREE_OMISSION_OVERHEAD_BYTES, TREE_OMISSIONS_BYTES_MAX
 from .patterns import Patterns
@@ -27,17 +28,21 @@ NO_OMISSIONS = Omissions()
 def encode_omissions(omissions: Omissions) -> bytes:
     """Drops the paths, and then the patterns, that exceed the limit of a version."""
     fields, size = [], 0
-    for number, texts in ((1, omissions.patterns), (2, omissions.paths)):
+    for number, texts in ((pb.TREE_OMISSIONS_PATTERNS, omissions.patterns), (pb.TREE_OMISSIONS_PATHS, omissions.paths)):
         for text in texts:
             data = _replace_invalid(text).encode()
             size += len(data) + TREE_OMISSION_OVERHEAD_BYTES
             if size <= TREE_OMISSIONS_BYTES_MAX:
                 fields.append(field(number, data))
-    return b"".join(fields) + field(3, omissions.incomplete)
+    return b"".join(fields) + field(pb.TREE_OMISSIONS_INCOMPLETE, omissions.incomplete)
 
 
 def decode_omissions(message: Message) -> Omissions:
-    return Omissions(tuple(message.texts(1)), tuple(message.texts(2)), bool(message.integer(3)))
+    return Omissions(
+        tuple(message.texts(pb.TREE_OMISSIONS_PATTERNS)),
+        tuple(message.texts(pb.TREE_OMISSIONS_PATHS)),
+        bool(message.integer(pb.TREE_OMISSIONS_INCOMPLETE)),
+    )
 
 
 def matcher_of(omissions: Omissions) -> Callable[[str, bool], bool]:

@@ -9,6 +9,7 @@ from contextlib import suppress
 
 from ..calls import Calls, has_lost_server
 from ..errors import CairnError
+from ..formats import pb
 from ..formats.protobuf import field
 from ..rpc import unary
 
@@ -20,7 +21,7 @@ _RENEWAL_SECONDS = 30
 class ReadHold:
     def __init__(self, calls: Calls, root: bytes) -> None:
         self._calls, self._root = calls, root
-        self._id_field = field(1, os.urandom(16))
+        self._id_field = field(pb.HOLD_CONTENT_REQUEST_HOLD_ID, os.urandom(16))
         self._renews_at = -math.inf
         self._was_held = False
 
@@ -30,7 +31,13 @@ class ReadHold:
             return
         self._renews_at = time.monotonic() + _RENEWAL_SECONDS
         with suppress(CairnError):
-            await unary(self._calls, _METHOD, self._id_field, field(2, self._root), serves_download=True)
+            await unary(
+                self._calls,
+                _METHOD,
+                self._id_field,
+                field(pb.HOLD_CONTENT_REQUEST_TREE, self._root),
+                serves_download=True,
+            )
             self._was_held = True
 
     async def __aenter__(self) -> None:

@@ -17,6 +17,7 @@ from ..blobs.node_cache import NodeCache
 from ..blobs.write import put_missing
 from ..calls import Calls
 from ..errors import CairnError, FileNotFound, PermissionDenied, StorageError, error_of_name
+from ..formats import pb
 from ..formats.digest import Digest
 from ..formats.protobuf import field
 from ..formats.tree_entry import TreeEntry
@@ -50,8 +51,12 @@ async def store_tree(
         with suppress(PermissionDenied):
             await _refuse_evicted(calls, root)
         return root
-    request = field(1, name) + field(2, root.hash) + field(3, socket.gethostname())
-    request += field(5, encode_omissions(omissions))
+    request = (
+        field(pb.SET_NAMED_TREE_REQUEST_NAME, name)
+        + field(pb.SET_NAMED_TREE_REQUEST_TREE, root.hash)
+        + field(pb.SET_NAMED_TREE_REQUEST_HOST, socket.gethostname())
+    )
+    request += field(pb.SET_NAMED_TREE_REQUEST_OMISSIONS, encode_omissions(omissions))
     rounds = 0
     while True:
         async with hold(calls):
@@ -70,8 +75,9 @@ async def _refuse_evicted(calls: Calls, root: Digest) -> None:
     """A cache may evict the first files of a tree to admit the last."""
     if not await is_cache(calls):
         return
+    request = field(pb.CHECK_TREE_REQUEST_TREE, root.hash), field(pb.CHECK_TREE_REQUEST_AS_PARTS, True)
     with suppress(FileNotFound):
-        if (await unary(calls, "TreeService/CheckTree", field(1, root.hash), field(2, True))).integer(1):
+        if (await unary(calls, "TreeService/CheckTree", *request)).integer(pb.CHECK_TREE_RESPONSE_COMPLETE):
             return
     message = "the cache evicted part of the tree during the sync: enlarge the cache, or sync less"
     raise error_of_name("no_space", message)
