@@ -13,9 +13,10 @@ import { clientsDirectory, installed, run } from './toolchains.js';
 describeWith('the Go package cas', 'go', installed('go'), () => {
   let cwd: string;
   let server: CairnServerProcess;
+  let writeToken: string;
 
   async function execute(program: string, ...args: string[]): Promise<string> {
-    const env = { ...process.env, CAIRN_SERVER: server.url, CAIRN_PASSWORD: password };
+    const env = { ...process.env, CAIRN_SERVER: server.url, CAIRN_PASSWORD: password, WRITE_TOKEN: writeToken };
     return (await run(program, args, [0], { cwd, env })).stdout;
   }
 
@@ -28,6 +29,8 @@ describeWith('the Go package cas', 'go', installed('go'), () => {
       });
       expect(code, stderr).toBe(0);
     }
+    const token = await runCairn(['token', 'create', '--account', 'root', '--allow', 'write', ...data]);
+    writeToken = token.stdout.trim();
     server = await startCairnServer([...data, '--transport-tokens', 'required']);
     await cp(join(clientsDirectory, 'go-content'), cwd, { recursive: true });
     await cp(join(projectRoot, 'sdk/checkout-cases.json'), join(cwd, 'checkout-cases.json'));

@@ -88,6 +88,17 @@ func (e Entry) check() error {
 	return nil
 }
 
+// checkPath validates an argument that names a file or folder of a tree.
+func checkPath(name string) error { return Entry{Path: name}.check() }
+
+// checkFolder also accepts "", which stands for the whole tree.
+func checkFolder(name string) error {
+	if name == "" {
+		return nil
+	}
+	return checkPath(name)
+}
+
 func isRelative(text string) bool {
 	return text != "" && text[0] != '/' && len(text) <= pathBytesMax && utf8.ValidString(text) && !strings.Contains(text, "\x00")
 }

@@ -60,12 +60,13 @@ const (
 	// The ranges are listed if the content has one chunk of the sample for this many windows.
 	windowsPerMatchMax = 8
 
-	treesPage      = 100
-	nameBytesMax   = 255
-	pathBytesMax   = 4096
-	nodeBytesMax   = 64 << 10
-	treeHeightMax  = 32
-	treeEntriesMax = 10_000_000
+	treesPage           = 100
+	nameBytesMax        = 255
+	pathBytesMax        = 4096
+	treeMessageBytesMax = 4 << 10
+	nodeBytesMax        = 64 << 10
+	treeHeightMax       = 32
+	treeEntriesMax      = 10_000_000
 	// The patterns and paths that a version records as left out, and what each counts beyond its length.
 	omissionsBytesMax, omissionOverheadBytes = 16 << 10, 4
 	// The versions whose omissions a Store remembers.

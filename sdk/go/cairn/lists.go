@@ -16,6 +16,8 @@ type Tree struct {
 	Name                  string
 	Version               int
 	StoredAt              time.Time
+	// Message says why a version exists.
+	Message string
 	// omissions stay encoded, so that trees can be compared with ==.
 	omissions string
 }
@@ -26,6 +28,7 @@ func (s *Store) decodeNamedTree(fields wire.Fields) Tree {
 		Hash:     decodeHash(fields.Bytes(pb.NamedTreeTree)),
 		StoredAt: time.UnixMilli(fields.Int(pb.NamedTreeStoredAtMs)), EntryCount: fields.Int(pb.NamedTreeItemCount),
 		FileBytes: fields.Int(pb.NamedTreeFileBytes),
+		Message:   fields.Text(pb.NamedTreeMessage),
 		omissions: fields.Text(pb.NamedTreeOmissions),
 	}
 	s.recent.add(tree)

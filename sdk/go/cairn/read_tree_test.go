@@ -30,7 +30,7 @@ func TestInvalidTreesAreRefused(t *testing.T) {
 		"truncated":           leaf(Entry{Path: "a"})[:9],
 		"empty child":         wire.Message{}.Bytes(2, subtree{}.encode()),
 	} {
-		if _, err := new(treeReader).read(context.Background(), node, 1); !errors.Is(err, files.ErrInvalidParameter) {
+		if _, err := new(treeReader).read(context.Background(), node, "", 1); !errors.Is(err, files.ErrInvalidParameter) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -12,19 +12,27 @@ import (
 	"strings"
 )
 
-// scanDirectory returns the entries of a directory with their digests, sorted by path.
-func scanDirectory(ctx context.Context, directory string, exclude matcher) ([]Entry, error) {
+// scanDirectory returns the entries of a directory with their digests, sorted by path. Their paths begin with
+// folder, so links may lead out of it.
+func scanDirectory(ctx context.Context, directory, folder string, exclude matcher) ([]Entry, error) {
 	scan := directoryScan{root: directory, exclude: exclude}
 	if err := scan.walk(ctx, "."); err != nil {
 		return nil, err
 	}
 	slices.SortFunc(scan.entries, func(a, b Entry) int { return strings.Compare(a.Path, b.Path) })
+	if len(scan.entries) == 0 && folder != "" {
+		return []Entry{{Path: folder, Kind: EmptyDirectory}}, nil
+	}
 	return scan.entries, inParallel(ctx, len(scan.entries), scansMax, func(ctx context.Context, i int) error {
 		entry := &scan.entries[i]
+		location := filepath.Join(directory, entry.Path)
+		if folder != "" {
+			entry.Path = folder + "/" + entry.Path
+		}
 		if err := entry.check(); err != nil || entry.Kind != File {
 			return err
 		}
-		return source{path: filepath.Join(directory, entry.Path)}.use(func(content io.ReaderAt) (err error) {
+		return source{path: location}.use(func(content io.ReaderAt) (err error) {
 			entry.Digest, err = sumAll(ctx, content)
 			return err
 		})

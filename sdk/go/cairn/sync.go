@@ -1,6 +1,7 @@
 package cairn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -26,21 +27,45 @@ type SyncOptions struct {
 	Exclude func(path string) bool
 	// Ignore leaves out what matches these .gitignore patterns.
 	Ignore []string
+	// Into is the folder of the latest version that the directory replaces. The rest of that version stays.
+	// Into and the options below require Name.
+	Into string
+	// Message, ExpectedVersion and MaxRemoved are as in VersionOptions.
+	Message                     string
+	ExpectedVersion, MaxRemoved *int
 }
 
 // Sync stores a directory as a tree, and uploads only what the server lacks. It fails on an entry that it cannot read
 // or that a tree cannot represent, such as a socket or a link that leads outside. A named version records what was
 // left out, up to 16 KiB of patterns and paths.
 func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions) (Tree, error) {
+	version, err := s.sync(ctx, directory, options, false)
+	return version.Tree, err
+}
+
+// SyncVersion is Sync for a Name, and also returns what the new version has removed. It needs a server of 0.11.0.
+func (s *Store) SyncVersion(ctx context.Context, directory string, options SyncOptions) (NewVersion, error) {
+	return s.sync(ctx, directory, options, true)
+}
+
+func (s *Store) sync(ctx context.Context, directory string, options SyncOptions, countsRemoved bool) (NewVersion, error) {
+	version := VersionOptions{options.Message, options.ExpectedVersion, options.MaxRemoved}
+	isNamed, isEdit := options.Name != "", countsRemoved || options.Into != "" || options.MaxRemoved != nil
+	if !isNamed && (isEdit || version != VersionOptions{}) {
+		return NewVersion{}, invalid("SyncVersion, Into, Message, ExpectedVersion and MaxRemoved require Name")
+	}
+	if err := cmp.Or(version.check(), checkFolder(options.Into)); err != nil {
+		return NewVersion{}, err
+	}
 	if directory == "" {
-		return Tree{}, invalid("directory is empty")
+		return NewVersion{}, invalid("directory is empty")
 	}
 	if err := checkIgnore(options.Ignore, directory, nil, sendsLocal); err != nil {
-		return Tree{}, err
+		return NewVersion{}, err
 	}
 	var excluded []string
 	ignored := compilePatterns(options.Ignore)
-	entries, err := scanDirectory(ctx, directory, func(name string, isDirectory bool) bool {
+	entries, err := scanDirectory(ctx, directory, options.Into, func(name string, isDirectory bool) bool {
 		if options.Exclude != nil && options.Exclude(name) {
 			excluded = append(excluded, name)
 			return true
@@ -48,25 +73,25 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 		return unfinished.MatchString(name) || ignored.match(name, isDirectory)
 	})
 	if err != nil {
-		return Tree{}, err
+		return NewVersion{}, err
 	}
 	root, nodes := buildTree(entries)
 	earlier, files := s.earlierEntries(ctx, root.node.Hash, options), map[Digest]source{}
 	for _, entry := range entries {
 		if entry.Kind == File {
-			file := source{path: filepath.Join(directory, entry.Path), like: files[entry.Digest].like}
+			location := filepath.Join(directory, entry.Path[len(options.Into):])
+			file := source{path: location, like: files[entry.Digest].like}
 			if at, isFound := findEntry(earlier, entry.Path); isFound {
 				file.like = earlier[at].Digest.Hash
 			}
 			files[entry.Digest] = file
 		}
 	}
-	isNamed := options.Name != ""
 	ctx, release := context.WithCancel(ctx)
 	defer release()
 	if isNamed {
 		if err := s.hold(ctx); err != nil {
-			return Tree{}, err
+			return NewVersion{}, err
 		}
 	}
 	// The root goes last, so that an interrupted sync leaves no incomplete tree.
@@ -74,20 +99,22 @@ func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions)
 	delete(nodes, root.node)
 	for _, sources := range []map[Digest]source{files, nodes, last} {
 		if err := s.putAll(ctx, sources, isNamed); err != nil {
-			return Tree{}, err
+			return NewVersion{}, err
 		}
 	}
 	if !isNamed {
 		if err := s.refuseEvicted(ctx, root.node.Hash); err != nil {
-			return Tree{}, err
+			return NewVersion{}, err
 		}
-		return Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
+		return NewVersion{Tree: Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}}, nil
 	}
-	request := wire.Message{}.Text(pb.SetNamedTreeRequestName, options.Name).
-		Bytes(pb.SetNamedTreeRequestTree, root.node.Hash[:])
-	request = request.Bytes(pb.SetNamedTreeRequestOmissions, encodeOmissions(options.Ignore, excluded))
-	response, err := s.unary(ctx, "cairn.v1.TreeService/SetNamedTree", request)
-	return s.decodeNamedTree(response.Message(pb.SetNamedTreeResponseTree)), err
+	omissions := encodeOmissions(options.Ignore, excluded)
+	if !isEdit {
+		return s.setName(ctx, options.Name, root.node.Hash, omissions, version)
+	}
+	change := wire.Message{}.Bytes(pb.EditNamedTreeRequestSourceTree, root.node.Hash[:]).
+		Text(pb.EditNamedTreeRequestSourcePath, options.Into).Bytes(pb.EditNamedTreeRequestOmissions, omissions)
+	return s.edit(ctx, options.Name, options.Into, change, version)
 }
 
 // refuseEvicted fails if a cache has evicted the first files of a tree to admit the last.
@@ -116,7 +143,7 @@ func (s *Store) earlierEntries(ctx context.Context, current Hash, options SyncOp
 	if like == (Hash{}) || like == current {
 		return nil
 	}
-	entries, _ := s.ReadTree(ctx, like)
+	entries, _ := s.readPath(ctx, like, scope(options.Into))
 	return entries
 }
 

@@ -28,6 +28,14 @@ func (m Message) OptionalInt(number protowire.Number, value int64) Message {
 	return protowire.AppendVarint(protowire.AppendTag(m, number, protowire.VarintType), uint64(value))
 }
 
+// IntIfSet appends an integer unless it is nil.
+func (m Message) IntIfSet(number protowire.Number, value *int) Message {
+	if value == nil {
+		return m
+	}
+	return m.OptionalInt(number, int64(*value))
+}
+
 // Int appends an integer unless it is zero.
 func (m Message) Int(number protowire.Number, value int64) Message {
 	if value == 0 {

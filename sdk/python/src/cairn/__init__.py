@@ -13,7 +13,9 @@ from .formats.tree_entry import TreeEntry
 from .links import Link
 from .shapes import FileEntry, FileInfo
 from .trees.names import NamedTree
+from .trees.new_version import NewVersion
 from .trees.omissions import Omissions
+from .trees.sync import SyncResult
 from .upload_session import AsyncUploadSession
 
 __all__ = [
@@ -29,7 +31,9 @@ __all__ = [
     "FileInfo",
     "Link",
     "NamedTree",
+    "NewVersion",
     "Omissions",
+    "SyncResult",
     "TreeEntry",
     "UploadSession",
     "connect",

@@ -73,6 +73,7 @@ class Client:
     find_missing = _method(AsyncClient.find_missing)
     iter_blobs = _iterator(AsyncClient.iter_blobs)
     sync = _method(AsyncClient.sync)
+    remove_path = _method(AsyncClient.remove_path)
     checkout = _method(AsyncClient.checkout)
     iter_tree = _iterator(AsyncClient.iter_tree)
     iter_trees = _iterator(AsyncClient.iter_trees)

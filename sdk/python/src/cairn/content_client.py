@@ -18,16 +18,17 @@ from .errors import FileNotFound
 from .formats import pb
 from .formats.digest import Digest, decode_digest, hash_of, is_digest
 from .formats.protobuf import field
-from .formats.tree_entry import TreeEntry
+from .formats.tree_entry import TreeEntry, check_path
 from .links import Link, create_link
 from .rpc import Listing, paged
 from .trees.checkout import check_out
 from .trees.checkout_plan import CheckoutOptions
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
+from .trees.new_version import Naming, NewVersion, remove_path
 from .trees.patterns import Patterns
 from .trees.reader import TreeReader
 from .trees.scan import scan
-from .trees.sync import store_tree
+from .trees.sync import SyncResult, store_tree
 
 D = TypeVar("D", bound="Digest | str")
 _BLOBS = Listing(
@@ -95,21 +96,44 @@ class ContentClient:
         exclude: Callable[[str], bool] | None = None,
         ignore: Iterable[str] = (),
         times: bool = False,
-    ) -> Digest:
+        into: str | None = None,
+        message: str = "",
+        expected_version: int | None = None,
+        max_removed: int | None = None,
+    ) -> SyncResult:
         """
         Stores a directory as a tree, and as the next version of `name`. Returns the tree's digest.
 
         A large file is sent as its changes since the tree `like`, which defaults to `name`. `exclude` gets each
         relative path, and skips it by returning True. `ignore` skips what matches these .gitignore patterns. `times`
         records modification times.
+
+        With `into`, the directory replaces only that folder of the latest version. `message` says why the version exists.
+        The sync fails unless `expected_version` is the latest one, where 0 requires a new name, or if it would remove
+        more entries than `max_removed`.
         """
-        if name is not None and ("@" in check_text(name, "name") or is_digest(name)):
-            raise wrong_argument("name", "must not contain '@' or look like a digest")
+        folder = "" if into is None else check_path(into, "into")
+        naming = None if name is None else Naming(name, folder, message, expected_version, max_removed)
+        if naming is None and (folder or message or expected_version is not None or max_removed is not None):
+            raise wrong_argument("name", "is required with into, message, expected_version and max_removed")
         if exclude is not None and not callable(exclude):
             raise wrong_argument("exclude", "must be a function of the path; for patterns, use `ignore`")
         patterns = Patterns(ignore)
         entries, omissions = await self._calls.wire.offload(lambda: scan(Path(directory), exclude, patterns, times))
-        return await store_tree(self._calls, Path(directory), entries, omissions, name, like)
+        return await store_tree(self._calls, Path(directory), entries, omissions, naming, like)
+
+    async def remove_path(
+        self,
+        name: str,
+        path: str,
+        *,
+        message: str = "",
+        expected_version: int | None = None,
+        max_removed: int | None = None,
+    ) -> NewVersion:
+        """Stores the next version of a named tree without a file or folder. An absent path adds no version."""
+        naming = Naming(name, check_path(path, "path"), message, expected_version, max_removed)
+        return await remove_path(self._calls, naming)
 
     async def checkout(
         self,

@@ -55,6 +55,12 @@ class EntryCheck:
         prefixes.append(path)
 
 
+def check_path(path: str, parameter: str) -> str:
+    """Validates an argument that names a file or folder of a tree."""
+    EntryCheck().check(TreeEntry(check_text(path, parameter)))
+    return path
+
+
 def _is_relative(path: str) -> bool:
     return 0 < len(check_text(path, "path").encode()) <= TREE_PATH_BYTES_MAX and "\0" not in path and path[0] != "/"
 

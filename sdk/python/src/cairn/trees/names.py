@@ -40,11 +40,15 @@ class NamedTree:
     entry_count: int
     file_bytes: int
     omissions: Omissions = NO_OMISSIONS
+    message: str = ""
+    """Why the version exists."""
 
 
 async def get_named_tree(calls: Calls, name: object) -> NamedTree:
     request = field(pb.GET_NAMED_TREE_REQUEST_NAME, check_text(name, "tree"))
-    return _decode((await unary(calls, "TreeService/GetNamedTree", request)).message(pb.GET_NAMED_TREE_RESPONSE_TREE))
+    return decode_named_tree(
+        (await unary(calls, "TreeService/GetNamedTree", request)).message(pb.GET_NAMED_TREE_RESPONSE_TREE)
+    )
 
 
 async def root_of(calls: Calls, tree: Digest | str) -> bytes:
@@ -61,7 +65,7 @@ async def resolve_tree(calls: Calls, tree: Digest | str) -> tuple[bytes, Omissio
 
 async def iter_trees(calls: Calls) -> AsyncGenerator[NamedTree, None]:
     async for item in paged(calls, _TREES, field(pb.LIST_NAMED_TREES_REQUEST_PAGE_SIZE, LIST_PAGE)):
-        yield _decode(item)
+        yield decode_named_tree(item)
 
 
 async def iter_tree_versions(calls: Calls, name: str) -> AsyncGenerator[NamedTree, None]:
@@ -71,10 +75,10 @@ async def iter_tree_versions(calls: Calls, name: str) -> AsyncGenerator[NamedTre
         field(pb.LIST_TREE_VERSIONS_REQUEST_NAME, name),
         field(pb.LIST_TREE_VERSIONS_REQUEST_PAGE_SIZE, LIST_PAGE),
     ):
-        yield _decode(item)
+        yield decode_named_tree(item)
 
 
-def _decode(item: Message) -> NamedTree:
+def decode_named_tree(item: Message) -> NamedTree:
     tree = f"blake3:{item.data(pb.NAMED_TREE_TREE).hex()}"
     stored_at = datetime.fromtimestamp(item.integer(pb.NAMED_TREE_STORED_AT_MS) / 1000, timezone.utc)
     omissions = decode_omissions(item.message(pb.NAMED_TREE_OMISSIONS))
@@ -86,4 +90,5 @@ def _decode(item: Message) -> NamedTree:
         item.integer(pb.NAMED_TREE_ITEM_COUNT),
         item.integer(pb.NAMED_TREE_FILE_BYTES),
         omissions,
+        item.text(pb.NAMED_TREE_MESSAGE),
     )

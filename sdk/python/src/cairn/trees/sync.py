@@ -7,12 +7,12 @@ trees, so a lost hold costs another round, and never data.
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 
-from ..blobs.lookup import is_cache, is_small
+from ..blobs.lookup import is_cache, is_small, with_sizes
 from ..blobs.node_cache import NodeCache
 from ..blobs.write import put_missing
 from ..calls import Calls
@@ -25,8 +25,22 @@ from ..formats.tree_nodes import build_tree
 from ..limits import SYNC_ROUNDS_MAX
 from ..rpc import hold, unary
 from .names import root_of
-from .omissions import Omissions, encode_omissions
+from .new_version import Naming, NewVersion, replace_path
+from .omissions import Omissions
 from .reader import TreeReader
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class SyncResult(Digest):
+    """The digest of a synced tree. It equals the plain `Digest`."""
+
+    named: NewVersion | None = None
+    """The name's latest version after the sync, with what it has removed."""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Digest) and (self.hash, self.size) == (other.hash, other.size)
+
+    __hash__ = Digest.__hash__
 
 
 async def store_tree(
@@ -34,41 +48,43 @@ async def store_tree(
     directory: Path,
     entries: Sequence[TreeEntry],
     omissions: Omissions,
-    name: str | None,
+    naming: Naming | None,
     like: Digest | str | None,
-) -> Digest:
-    root, nodes = await calls.wire.offload(lambda: build_tree(entries))
+) -> SyncResult:
     sources: dict[Digest, bytes | Path] = {entry.digest: directory / entry.path for entry in entries if entry.digest}
+    folder = naming.path if naming else ""
+    if folder:
+        # At their places in the whole tree, links may lead out of the folder.
+        entries = [replace(entry, path=f"{folder}/{entry.path}") for entry in entries] or [TreeEntry(folder)]
+    root, nodes = await calls.wire.offload(lambda: build_tree(entries))
     sources.update(nodes)
-    earlier = like or name
-    bases = {} if earlier is None else await _find_bases(calls, entries, earlier)
+    earlier = like or (naming.name if naming else None)
+    bases = {} if earlier is None else await _find_bases(calls, entries, earlier, folder)
     # The root goes last, so that an interrupted sync leaves no incomplete tree.
     stages = (sources, {root: sources.pop(root)})
-    if name is None:
+    if naming is None:
         for stage in stages:
             await put_missing(calls, stage, bases)
         # A caller that may only write cannot check a tree.
         with suppress(PermissionDenied):
             await _refuse_evicted(calls, root)
-        return root
-    request = (
-        field(pb.SET_NAMED_TREE_REQUEST_NAME, name)
-        + field(pb.SET_NAMED_TREE_REQUEST_TREE, root.hash)
-        + field(pb.SET_NAMED_TREE_REQUEST_HOST, socket.gethostname())
-    )
-    request += field(pb.SET_NAMED_TREE_REQUEST_OMISSIONS, encode_omissions(omissions))
+        return SyncResult(root.hash, root.size)
     rounds = 0
     while True:
         async with hold(calls):
             for stage in stages:
                 await put_missing(calls, stage, bases, collectable=True)
             try:
-                await unary(calls, "TreeService/SetNamedTree", request)
-                return root
+                named = await replace_path(calls, naming, root, omissions)
+                break
             except CairnError as error:
                 rounds += 1
-                if error.status not in (404, 412) or rounds == SYNC_ROUNDS_MAX:
+                if error.status not in (404, 412) or error.reason == "too_many_removed" or rounds == SYNC_ROUNDS_MAX:
                     raise
+    # A caller that may only write learns nothing of the whole tree, and keeps the digest of its own part.
+    if folder and named.entry_count:
+        root = (await with_sizes(calls, [named.tree]))[0] or root
+    return SyncResult(root.hash, root.size, named)
 
 
 async def _refuse_evicted(calls: Calls, root: Digest) -> None:
@@ -83,14 +99,16 @@ async def _refuse_evicted(calls: Calls, root: Digest) -> None:
     raise error_of_name("no_space", message)
 
 
-async def _find_bases(calls: Calls, entries: Sequence[TreeEntry], earlier: Digest | str) -> dict[Digest, bytes]:
+async def _find_bases(
+    calls: Calls, entries: Sequence[TreeEntry], earlier: Digest | str, folder: str
+) -> dict[Digest, bytes]:
     """Pairs each large file with the file at the same path of an earlier tree, as far as that can be read."""
     large = {entry.path: entry.digest for entry in entries if entry.digest and not is_small(entry.digest)}
     bases = {}
     with suppress(FileNotFound, PermissionDenied, StorageError):
         reader = TreeReader(NodeCache(calls), await root_of(calls, earlier))
         if large:
-            async for entry in reader.entries():
+            async for entry in reader.entries(folder):
                 if entry.digest and entry.path in large:
                     bases[large[entry.path]] = entry.digest.hash
     return bases

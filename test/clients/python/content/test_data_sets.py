@@ -1,0 +1,55 @@
+"""Changing and reading one folder of a named tree."""
+
+import pytest
+from cairn import CairnError, Client, ClientConfig, Digest
+from directories import write
+
+
+def refusal(code, call, *args, **options):
+    with pytest.raises(CairnError) as raised:
+        call(*args, **options)
+    assert raised.value.error_code == code
+    return raised.value
+
+
+@pytest.mark.parametrize("operations", ["write", "read,write"])
+def test_into_gives_the_tree_of_a_whole_sync(client, server, options, tmp_path, operations):
+    name, others = (
+        f"into-{len(operations)}",
+        {f"{folder}/{i}": b"x" for folder in ("a", "d/1-", "z") for i in range(99)},
+    )
+    whole = write(tmp_path, others | {"d/1/old": b"old"})
+    client.sync(whole, name=name)
+    (whole / "d/1/old").rename(whole / "d/1/new")
+    (whole / "d/1/link").symlink_to("../../a/0")
+    (whole / "e").mkdir()
+    token = server.cairn("token", "create", "--user", "root", "--allow", operations)
+    with Client(ClientConfig(**options | {"token": token})) as job:
+        job.sync(whole / "e", name=name, into="e")
+        result = job.sync(whole / "d/1", name=name, into="d/1", message="why")
+        refusal("invalid_argument", job.sync, whole / "d/1", name=name, into="shallow")
+    latest, expected = next(client.iter_tree_versions(name)), client.sync(whole)
+    assert (latest.tree, latest.version, latest.message) == (str(expected), 3, "why")
+    may_read = "read" in operations
+    assert (result in {Digest(expected.hash, expected.size)}) == may_read
+    assert (result.named.version, result.named.removed_paths) == (3, ("d/1/old",) if may_read else ())
+
+
+def test_a_version_is_restricted_and_reports_its_removals(client, tmp_path):
+    client.sync(write(tmp_path / "1", {"a": b"", "b": b"", "d/c": b""}), name="guarded", expected_version=0)
+    less = write(tmp_path / "2", {"a": b"", "d/c": b""})
+    for restriction in ({"expected_version": 0}, {"max_removed": 0}):
+        refusal("failed_precondition", client.sync, less, name="guarded", **restriction)
+        refusal("failed_precondition", client.remove_path, "guarded", "d", **restriction)
+        refusal("invalid_argument", client.sync, less, **restriction)
+    for wrong in ({"into": ""}, {"into": "../a"}, {"message": "x" * 4097}):
+        refusal("invalid_argument", client.sync, less, name="guarded", **wrong)
+    assert client.sync(less, name="guarded", expected_version=1).named.removed_paths == ("b",)
+    named = client.remove_path("guarded", "d", message="wrong", expected_version=2, max_removed=1)
+    assert (named.version, named.message, named.removed, named.removed_paths) == (3, "wrong", 1, ("d/c",))
+
+
+def test_a_sync_replaces_a_version_whose_nodes_are_lost(client, server, tmp_path):
+    server.remove_blob(client.sync(write(tmp_path, {"lost version": b""}), name="repaired"))
+    named = client.sync(write(tmp_path, {"b": b""}), name="repaired", message="again", expected_version=1).named
+    assert (named.version, named.message) == (2, "again")
