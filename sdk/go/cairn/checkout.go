@@ -13,10 +13,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 )
 
 // CheckoutOptions configure Checkout. By default it only adds to the directory.
 type CheckoutOptions struct {
+	// Path is the only folder of the tree that the directory gets. A link that leads out of it is not created.
+	Path string
 	// Previous is the tree that the directory was last checked out from or synced to. Entries that still have its
 	// content are replaced without Overwrite.
 	Previous Hash
@@ -30,7 +35,8 @@ type CheckoutOptions struct {
 	Exclude func(path string) bool
 	// Ignore leaves untouched what matches these .gitignore patterns, which are relative to the directory.
 	Ignore []string
-	// OnWarning is called for an incomplete version, and for each removed file that was edited since Previous.
+	// OnWarning is called for an incomplete version, for each link that leads out of Path, and for each removed file
+	// that was edited since Previous.
 	OnWarning func(message string)
 }
 
@@ -54,13 +60,16 @@ func (s *Store) Checkout(ctx context.Context, tree Hash, directory string, optio
 
 // CheckoutVersion is Checkout for a named version. It preserves what the version's sync left out.
 func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string, options CheckoutOptions) error {
+	if err := checkFolder(options.Path); err != nil {
+		return err
+	}
 	defer s.holdTree(ctx, tree.Hash)()
 	isEvictable := false
 	if tree.Name == "" {
 		// A tier cannot tell while its upstream is away, and may still have the tree.
 		isEvictable, _ = s.isCache(ctx)
 	}
-	entries, err := s.ReadTree(ctx, tree.Hash)
+	entries, err := s.readPath(ctx, tree.Hash, scope(options.Path))
 	if tree.Name != "" {
 		err = asLost(err)
 	} else if isEvictable && isLost(err) {
@@ -69,6 +78,12 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 	if err != nil {
 		return err
 	}
+	if options.Path != "" && len(entries) == 0 {
+		return bridge.NamedError("not_found", fmt.Sprintf("the tree has no folder %q", options.Path))
+	} else if options.Path != "" && entries[0].Path == options.Path && entries[0].Kind != EmptyDirectory {
+		return invalid("%q is not a folder of the tree", options.Path)
+	}
+	entries, outwardLinks := belowFolder(entries, options.Path)
 	for _, entry := range entries {
 		_, err := filepath.Localize(entry.Path)
 		if err != nil || filepath.ToSlash(entry.Target) != entry.Target || filepath.VolumeName(entry.Target) != "" {
@@ -86,14 +101,28 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 		CheckoutOptions: options, ignored: compilePatterns(options.Ignore), directories: map[string]string{".": "."},
 	}
 	if options.Previous != (Hash{}) {
-		if target.previous, err = s.ReadTree(ctx, options.Previous); err != nil {
+		previous, err := s.readPath(ctx, options.Previous, scope(options.Path))
+		if err != nil {
 			return fmt.Errorf("the previous tree: %w", err)
 		}
+		target.previous, _ = belowFolder(previous, options.Path)
 	}
 	if !options.DeleteExcluded {
-		target.omitted = []matcher{tree.Omissions().matcher(), s.recent.find(options.Previous).Omissions().matcher()}
-		target.excludedByVersion = tree.Omissions().exclusions().matcher()
+		target.omitted = []matcher{
+			tree.Omissions().matcher().below(options.Path),
+			s.recent.find(options.Previous).Omissions().matcher().below(options.Path),
+		}
+		target.excludedByVersion = tree.Omissions().exclusions().matcher().below(options.Path)
 	}
+	var kept Omissions
+	for _, name := range outwardLinks {
+		target.warn(fmt.Sprintf("did not create the link %q, which leads out of the folder", name))
+		// The directory may have it from the sync that has stored it.
+		if _, wasWritten := findEntry(target.previous, name); !wasWritten {
+			kept.Paths = append(kept.Paths, name)
+		}
+	}
+	target.omitted = append(target.omitted, kept.matcher())
 	if tree.Omissions().Incomplete {
 		target.warn("this version is incomplete: its sync could not store every entry intact")
 	}
@@ -124,6 +153,26 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 		return target.prune(ctx, ".", childrenByDirectory(entries))
 	}
 	return nil
+}
+
+// belowFolder takes the entries at and below a folder. It returns those below it with relative paths, and apart from
+// them the links that lead out of it.
+func belowFolder(entries []Entry, folder string) (inside []Entry, outwardLinks []string) {
+	if folder == "" {
+		return entries, nil
+	}
+	for _, entry := range entries {
+		if entry.Path == folder {
+			continue
+		}
+		entry.Path = entry.Path[len(folder)+1:]
+		if entry.Kind == Symlink && !staysInside(entry.Target, strings.Count(entry.Path, "/")) {
+			outwardLinks = append(outwardLinks, entry.Path)
+		} else {
+			inside = append(inside, entry)
+		}
+	}
+	return inside, outwardLinks
 }
 
 func (s *Store) apply(ctx context.Context, target *destination, changes []change) error {

@@ -63,6 +63,11 @@ var invalidRun = regexp.MustCompile(`\x{FFFD}+`)
 // matcher reports whether a path is left out.
 type matcher func(name string, isDirectory bool) bool
 
+// below takes paths that are relative to a folder.
+func (m matcher) below(folder string) matcher {
+	return func(name string, isDirectory bool) bool { return m(path.Join(folder, name), isDirectory) }
+}
+
 func (o Omissions) matcher() matcher {
 	rules, paths := compilePatterns(o.Patterns), map[string]bool{}
 	for _, name := range o.Paths {

@@ -69,3 +69,31 @@ func TestAVersionIsRestrictedAndReportsItsRemovals(t *testing.T) {
 	last := must(f.RemovePath(ctx, name, "d", cairn.VersionOptions{Message: "wrong", ExpectedVersion: count(2)}))
 	equal(t, []any{last.Version, last.Message, last.RemovedPaths}, []any{3, "wrong", []string{"d/c"}})
 }
+
+func TestCheckoutOfOneFolder(t *testing.T) {
+	f, whole, part := connect(t), dataSet(t, texts{"d/1/a": "1", "d/1/old": ""}), t.TempDir()
+	check(os.Symlink("a", whole+"/d/1/in"))
+	check(os.Symlink("../../a/0", whole+"/d/1/out"))
+	first := must(f.Sync(ctx, whole, cairn.SyncOptions{Name: t.Name(), Ignore: []string{"/d/1/own"}}))
+	var warnings []string
+	f.traffic.Store(0)
+	warn := func(message string) { warnings = append(warnings, message) }
+	check(f.CheckoutVersion(ctx, first, part, cairn.CheckoutOptions{Path: "d/1", OnWarning: warn}))
+	equal(t, f.traffic.Load() < 25_000, true)
+	equal(t, warnings, []string{`did not create the link "out", which leads out of the folder`})
+	equal(t, must(os.Readlink(part+"/in")), "a")
+	failsWith(t, errorOf(os.Lstat(part+"/out")), os.ErrNotExist)
+	check(os.Remove(whole + "/d/1/old"))
+	check(os.WriteFile(whole+"/d/1/a", []byte("2"), 0o644))
+	check(os.WriteFile(part+"/own", nil, 0o644))
+	second := must(f.Sync(ctx, whole, cairn.SyncOptions{Name: t.Name()}))
+	options := cairn.CheckoutOptions{Path: "d/1", Previous: first.Hash, Delete: true}
+	check(f.CheckoutVersion(ctx, second, part, options))
+	equal(t, textsOf(part), texts{"a": "2", "own": ""})
+	check(f.CheckoutVersion(ctx, second, whole+"/d/1", options))
+	must(os.Readlink(whole + "/d/1/out"))
+	for name, code := range map[string]cairn.Code{"d/2": cairn.CodeNotFound, "d/1/a": cairn.CodeInvalidArgument} {
+		options.Path = name
+		equal(t, cairn.CodeOf(f.CheckoutVersion(ctx, second, part, options)), code)
+	}
+}

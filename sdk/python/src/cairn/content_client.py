@@ -140,6 +140,7 @@ class ContentClient:
         tree: Digest | str,
         directory: str | os.PathLike[str],
         *,
+        path: str | None = None,
         previous: Digest | str | None = None,
         force: bool = False,
         delete: bool = False,
@@ -155,12 +156,15 @@ class ContentClient:
 
         `delete` removes the paths that the tree lacks, once all of it has been written. What the sync of either named
         version left out stays, unless `delete_excluded` is set. What matches a pattern in `ignore` is never touched.
+
+        With `path`, the directory gets only that folder of the tree, without the links that lead out of it.
         """
         for name, flag in (("delete", delete), ("delete_excluded", delete_excluded)):
             # A value such as "false" must not destroy files.
             if not isinstance(flag, bool):
                 raise wrong_argument(name, "must be True or False")
-        options = CheckoutOptions(force, delete, delete_excluded, Patterns(ignore))
+        folder = "" if path is None else check_path(path, "path")
+        options = CheckoutOptions(force, delete, delete_excluded, Patterns(ignore), folder)
         return await check_out(self._calls, tree, previous, Path(directory), options)
 
     async def iter_tree(self, tree: Digest | str, directory: str = "") -> AsyncGenerator[TreeEntry, None]:

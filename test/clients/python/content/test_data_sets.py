@@ -2,7 +2,7 @@
 
 import pytest
 from cairn import CairnError, Client, ClientConfig, Digest
-from directories import write
+from directories import read, write
 
 
 def refusal(code, call, *args, **options):
@@ -53,3 +53,24 @@ def test_a_sync_replaces_a_version_whose_nodes_are_lost(client, server, tmp_path
     server.remove_blob(client.sync(write(tmp_path, {"lost version": b""}), name="repaired"))
     named = client.sync(write(tmp_path, {"b": b""}), name="repaired", message="again", expected_version=1).named
     assert (named.version, named.message) == (2, "again")
+
+
+def test_a_checkout_of_one_folder(client, proxy, tmp_path, caplog):
+    others = {f"{folder}/{i}": b"x" for folder in ("a", "d/1-", "z") for i in range(500)}
+    whole = write(tmp_path / "whole", others | {"d/1/a": b"1", "d/1/old": b""})
+    (whole / "d/1/in").symlink_to("a")
+    (whole / "d/1/out").symlink_to("../../a/0")
+    client.sync(whole, name="folder", ignore=["/d/1/own"])
+    proxy.reset()
+    assert client.checkout("folder", tmp_path / "part", path="d/1") == ["a", "in", "old"]
+    assert proxy.received < 25_000
+    assert "'out', which leads out" in caplog.text
+    (whole / "d/1/old").unlink()
+    client.sync(write(whole, {"d/1/a": b"2"}), name="folder")
+    part = write(tmp_path / "part", {"own": b""})
+    client.checkout("folder", part, path="d/1", previous="folder@1", delete=True)
+    assert read(part) == {"a": b"2", "in": b"2", "own": b""}
+    client.checkout("folder", whole / "d/1", path="d/1", delete=True)
+    assert (whole / "d/1/out").is_symlink()
+    refusal("not_found", client.checkout, "folder", part, path="d/2", delete=True)
+    refusal("invalid_argument", client.checkout, "folder", part, path="d/1/a", delete=True)

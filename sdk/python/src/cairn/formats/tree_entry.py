@@ -42,7 +42,7 @@ class EntryCheck:
         names = path.split("/")
         if not _is_relative(path) or any(n in ("", ".", "..") or len(n.encode()) > TREE_NAME_BYTES_MAX for n in names):
             raise _refused(path, "the path is invalid")
-        if entry.target is not None and not _stays_inside(entry.target, len(names) - 1):
+        if leads_out(entry):
             raise _refused(path, f"the link to {entry.target!r} could lead out of the tree")
         if not TREE_TIME_MS_MIN <= (entry.modified_at_ms or 0) <= TREE_TIME_MS_MAX:
             raise _refused(path, "its time is out of range")
@@ -53,6 +53,11 @@ class EntryCheck:
         if any(path[len(prefix)] == "/" for prefix in prefixes):
             raise _refused(path, "it is below another entry")
         prefixes.append(path)
+
+
+def leads_out(entry: TreeEntry) -> bool:
+    """Whether the entry is a link that could lead out of the directory that its path is relative to."""
+    return entry.target is not None and not _stays_inside(entry.target, entry.path.count("/"))
 
 
 def check_path(path: str, parameter: str) -> str:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +20,7 @@ from ..blobs.read import read_blobs, stream_blob
 from ..calls import Calls
 from ..errors import CairnError, error_of_name, referenced_content
 from ..formats.digest import Digest, is_digest
-from ..formats.tree_entry import TreeEntry
+from ..formats.tree_entry import TreeEntry, leads_out
 from ..limits import BATCH_ITEM_BYTES_MAX, TRANSFERS_MAX
 from .check_ignore import check_ignore
 from .checkout_plan import CheckoutOptions, CheckoutPlan
@@ -38,12 +39,17 @@ async def check_out(
     hold = ReadHold(calls, root)
     async with hold:
         try:
-            entries = await _read_entries(calls, tree, root)
+            reader = _reader_of(calls, tree, root)
+            entries, outward_links = await _read_folder(reader, options.folder)
+            if options.folder and not entries:
+                await _require_folder(reader, tree, options.folder)
         except CairnError as error:
             if error.reason == "content_lost" and await _is_evictable(calls, tree):
                 raise _evicted(tree) from error
             raise
-        earlier, earlier_omissions = ([], NO_OMISSIONS) if previous is None else await _read_tree(calls, previous)
+        earlier, earlier_omissions = await _read_previous(calls, previous, options.folder)
+        for path in outward_links:
+            logging.getLogger(__name__).warning("did not create the link %r, which leads out of the folder", path)
         if omissions.incomplete:
             logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry intact", tree)
         is_destructive = options.delete or options.force
@@ -51,7 +57,7 @@ async def check_out(
             lambda: check_ignore(options.ignore, directory, entries, "destroyed" if is_destructive else "kept")
         )
         destination = Destination(directory, options.force)
-        plan = CheckoutPlan(destination, options, earlier, omissions, earlier_omissions)
+        plan = CheckoutPlan(destination, options, earlier, omissions, earlier_omissions, outward_links)
         await calls.wire.offload(lambda: plan.compare(entries))
         await hold.renew()
         if plan.writes and await _is_evictable(calls, tree) and await _lacks_content(calls, plan.writes):
@@ -61,13 +67,32 @@ async def check_out(
     return [write.entry.path for write in plan.writes]
 
 
-async def _read_tree(calls: Calls, tree: Digest | str) -> tuple[list[TreeEntry], Omissions]:
+async def _read_previous(calls: Calls, tree: Digest | str | None, folder: str) -> tuple[list[TreeEntry], Omissions]:
+    if tree is None:
+        return [], NO_OMISSIONS
     root, omissions = await resolve_tree(calls, tree)
-    return await _read_entries(calls, tree, root), omissions
+    return (await _read_folder(_reader_of(calls, tree, root), folder))[0], omissions
 
 
-async def _read_entries(calls: Calls, tree: Digest | str, root: bytes) -> list[TreeEntry]:
-    return [entry async for entry in TreeReader(NodeCache(calls), root, is_named=not is_digest(tree)).entries()]
+def _reader_of(calls: Calls, tree: Digest | str, root: bytes) -> TreeReader:
+    return TreeReader(NodeCache(calls), root, is_named=not is_digest(tree))
+
+
+async def _read_folder(reader: TreeReader, folder: str) -> tuple[list[TreeEntry], list[str]]:
+    """Returns the entries with paths relative to the folder, and apart from them the links that lead out of it."""
+    entries = [entry async for entry in reader.entries(folder)]
+    if not folder:
+        return entries, []
+    entries = [replace(entry, path=entry.path[len(folder) + 1 :]) for entry in entries]
+    return [entry for entry in entries if not leads_out(entry)], [entry.path for entry in entries if leads_out(entry)]
+
+
+async def _require_folder(reader: TreeReader, tree: Digest | str, folder: str) -> None:
+    found = await reader.find(folder)
+    if found is None:
+        raise error_of_name("not_found", f"{tree} has no folder {folder!r}")
+    if found.kind != "directory":
+        raise error_of_name("invalid_argument", f"{folder!r} is not a folder of {tree}")
 
 
 async def _is_evictable(calls: Calls, tree: Digest | str) -> bool:

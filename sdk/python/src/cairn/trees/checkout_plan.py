@@ -23,6 +23,8 @@ class CheckoutOptions:
     delete: bool
     delete_excluded: bool
     ignore: Patterns
+    folder: str
+    """Empty for the whole tree."""
 
 
 class CheckoutPlan:
@@ -33,6 +35,7 @@ class CheckoutPlan:
         previous: Iterable[TreeEntry],
         omissions: Omissions,
         previous_omissions: Omissions,
+        outward_links: Iterable[str],
     ) -> None:
         self.writes: list[Write] = []
         self.staged: dict[str, str] = {}
@@ -41,9 +44,13 @@ class CheckoutPlan:
         self._options = options
         self._previous = {entry.path: entry for entry in previous}
         omitted = () if options.delete_excluded else (omissions, previous_omissions)
-        self._preserved = [options.ignore.match, *map(matcher_of, omitted)]
+        self._preserved = [options.ignore.match, *(matcher_of(each, options.folder) for each in omitted)]
+        # The directory may have such a link from the sync that has stored it.
+        if links := tuple(path for path in outward_links if path not in self._previous):
+            self._preserved.append(matcher_of(Omissions(paths=links)))
         # The paths of an incomplete version are those that its sync could not store.
-        self._is_excluded_by_version = matcher_of(replace(omissions, paths=()) if omissions.incomplete else omissions)
+        excluded = replace(omissions, paths=()) if omissions.incomplete else omissions
+        self._is_excluded_by_version = matcher_of(excluded, options.folder)
         self._entries: list[TreeEntry] = []
         # For each directory of the tree: where it is written, and the paths of its children.
         self._locations = {"": ""}

@@ -45,12 +45,13 @@ def decode_omissions(message: Message) -> Omissions:
     )
 
 
-def matcher_of(omissions: Omissions) -> Callable[[str, bool], bool]:
-    """The function takes a path, and whether it is a directory."""
+def matcher_of(omissions: Omissions, folder: str = "") -> Callable[[str, bool], bool]:
+    """The function takes a path that is relative to the folder, and whether it is a directory."""
     patterns = Patterns(omissions.patterns)
     prefixes = tuple(f"{_replace_invalid(path)}/" for path in omissions.paths)
 
     def match(path: str, is_directory: bool) -> bool:
+        path = f"{folder}/{path}" if folder else path
         return f"{_replace_invalid(path)}/".startswith(prefixes) or patterns.match(path, is_directory)
 
     return match
