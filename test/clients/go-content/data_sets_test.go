@@ -97,3 +97,22 @@ func TestCheckoutOfOneFolder(t *testing.T) {
 		equal(t, cairn.CodeOf(f.CheckoutVersion(ctx, second, part, options)), code)
 	}
 }
+
+func TestHistoryOfAPath(t *testing.T) {
+	f, name, whole := connect(t), t.Name(), dataSet(t, texts{"d/1/a": "1"})
+	must(f.Sync(ctx, whole, cairn.SyncOptions{Name: name}))
+	for _, changed := range []string{"d/1/a", "d/1-/250", "d/10"} {
+		check(os.WriteFile(filepath.Join(whole, changed), []byte("y"), 0o644))
+		must(f.Sync(ctx, whole, cairn.SyncOptions{Name: name}))
+	}
+	must(f.RemovePath(ctx, name, "d/1/a", cairn.VersionOptions{}))
+	for path, want := range map[string][]int{
+		"d": {5, 4, 3, 2, 1}, "d/1": {5, 2, 1}, "d/1-": {3, 1}, "d/1-/25": {1}, "d/10": {4}, "z": {1}, "none": nil,
+	} {
+		var got []int
+		for _, version := range collect(f.PathVersions(ctx, name, path)) {
+			got = append(got, version.Version)
+		}
+		equal(t, fmt.Sprint(path, got), fmt.Sprint(path, want))
+	}
+}

@@ -25,6 +25,7 @@ from .trees.checkout import check_out
 from .trees.checkout_plan import CheckoutOptions
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
 from .trees.new_version import Naming, NewVersion, remove_path
+from .trees.path_history import iter_changing_versions
 from .trees.patterns import Patterns
 from .trees.reader import TreeReader
 from .trees.scan import scan
@@ -177,9 +178,11 @@ class ContentClient:
         """Yields the latest version of each named tree."""
         return iter_trees(self._calls)
 
-    def iter_tree_versions(self, name: str) -> AsyncGenerator[NamedTree, None]:
-        """Yields the versions of a named tree, newest first."""
-        return iter_tree_versions(self._calls, check_text(name, "name"))
+    def iter_tree_versions(self, name: str, path: str | None = None) -> AsyncGenerator[NamedTree, None]:
+        """Yields the versions of a named tree, newest first. With `path`, only those that have changed it."""
+        if path is None:
+            return iter_tree_versions(self._calls, check_text(name, "name"))
+        return iter_changing_versions(self._calls, check_text(name, "name"), check_path(path, "path"))
 
     async def link_blob(self, digest: Digest | str, *, expires_in: int = 3600) -> Link:
         """Signs a link that reads a blob for this many seconds."""

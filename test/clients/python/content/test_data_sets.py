@@ -74,3 +74,14 @@ def test_a_checkout_of_one_folder(client, proxy, tmp_path, caplog):
     assert (whole / "d/1/out").is_symlink()
     refusal("not_found", client.checkout, "folder", part, path="d/2", delete=True)
     refusal("invalid_argument", client.checkout, "folder", part, path="d/1/a", delete=True)
+
+
+def test_the_history_of_a_path(client, tmp_path):
+    many = {f"{folder}/{i}": b"x" for folder in ("d", "d-", "z") for i in range(300)}
+    for files in (many, {"d/150": b"y"}, {"d-/299": b"y", "c": b"", "d0": b""}, {"d/new": b""}):
+        client.sync(write(tmp_path, files), name="history")
+    client.remove_path("history", "d/150")
+    expected = {"d": [5, 4, 2, 1], "d/150": [5, 2, 1], "d/15": [1], "d-": [3, 1], "c": [3], "z": [1], "none": []}
+    assert {
+        path: [each.version for each in client.iter_tree_versions("history", path)] for path in expected
+    } == expected

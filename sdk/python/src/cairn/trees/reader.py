@@ -72,6 +72,35 @@ class TreeReader:
                     names, links = found.target.split("/") + names, links + 1
         return current
 
+    async def differs(self, other: TreeReader | None, path: str) -> bool:
+        """Whether the other tree, or an empty one, differs at or below the path. Skips the nodes that they share."""
+        mine = await self._rows_at(path)
+        theirs = await other._rows_at(path) if other else []
+        while mine or theirs:
+            left, right = (rows[-1][0] if rows else None for rows in (mine, theirs))
+            if left == right:
+                del mine[-1], theirs[-1]
+            elif isinstance(left, Child) and not (isinstance(right, Child) and right.entry_count > left.entry_count):
+                mine += await self._rows_at(path, left, *mine.pop()[1:])
+            elif isinstance(right, Child) and other:
+                theirs += await other._rows_at(path, right, *theirs.pop()[1:])
+            else:
+                return True
+        return False
+
+    async def _rows_at(
+        self, path: str, child: Child | None = None, end: str | None = None, depth: int = 1
+    ) -> list[tuple[TreeEntry | Child, str | None, int]]:
+        """Returns the rows of a node that may be at or below the path, each with its bound and depth."""
+        rows = await self._load(child, end, depth)
+        found: list[tuple[TreeEntry | Child, str | None, int]] = [
+            (row, None, depth) for row in rows if isinstance(row, TreeEntry) and f"{row.path}/".startswith(f"{path}/")
+        ]
+        for each, bound in _with_bounds(rows, path, end):
+            if each.path <= path or (each.path < f"{path}0" and (bound is None or bound > f"{path}/")):
+                found.append((each, bound, depth + 1))
+        return found
+
     async def _seek(
         self, start: str, child: Child | None = None, end: str | None = None, depth: int = 1
     ) -> list[TreeEntry]:
