@@ -63,6 +63,7 @@ const (
 	treesPage           = 100
 	nameBytesMax        = 255
 	pathBytesMax        = 4096
+	ignoreFileBytesMax  = 1 << 20
 	treeMessageBytesMax = 4 << 10
 	nodeBytesMax        = 64 << 10
 	treeHeightMax       = 32

@@ -107,13 +107,16 @@ func (p patterns) match(name string, isDirectory bool) bool {
 	if len(p) == 0 || name == "." {
 		return false
 	}
+	isExcluded, _ := p.decide(name, isDirectory)
+	return isExcluded || p.match(path.Dir(name), true)
+}
+
+// decide applies the last pattern that matches the path itself.
+func (p patterns) decide(name string, isDirectory bool) (isExcluded, isMatched bool) {
 	for _, rule := range slices.Backward(p) {
 		if (isDirectory || !rule.isDirectoryOnly) && rule.expression.MatchString(name) {
-			if !rule.isNegated {
-				return true
-			}
-			break
+			return !rule.isNegated, true
 		}
 	}
-	return p.match(path.Dir(name), true)
+	return false, false
 }

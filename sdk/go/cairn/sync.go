@@ -25,7 +25,7 @@ type SyncOptions struct {
 	Like Hash
 	// Exclude reports whether to leave out a path and everything below it. Paths are relative, with slashes.
 	Exclude func(path string) bool
-	// Ignore leaves out what matches these .gitignore patterns.
+	// Ignore leaves out what matches these .gitignore patterns. They follow those of the directory's .cairnignore.
 	Ignore []string
 	// Into is the folder of the latest version that the directory replaces. The rest of that version stays.
 	// Into and the options below require Name.
@@ -63,14 +63,25 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 	if err := checkIgnore(options.Ignore, directory, nil, sendsLocal); err != nil {
 		return NewVersion{}, err
 	}
+	lines, err := readOwnIgnoreFile(directory)
+	if err != nil {
+		return NewVersion{}, err
+	}
+	stored, err := s.readStoredIgnoreFile(ctx, options.Name, options.Into)
+	if err != nil {
+		return NewVersion{}, err
+	}
+	// The caller's patterns come last, so that they win.
+	lines = append(lines, options.Ignore...)
 	var excluded []string
-	ignored := compilePatterns(options.Ignore)
+	ignored, ignoredAbove := compilePatterns(lines), matcher(stored.match).below(options.Into)
 	entries, err := scanDirectory(ctx, directory, options.Into, func(name string, isDirectory bool) bool {
 		if options.Exclude != nil && options.Exclude(name) {
 			excluded = append(excluded, name)
 			return true
 		}
-		return unfinished.MatchString(name) || ignored.match(name, isDirectory)
+		isIgnored, isMatched := ignored.decide(name, isDirectory)
+		return isIgnored || unfinished.MatchString(name) || !isMatched && ignoredAbove(name, isDirectory)
 	})
 	if err != nil {
 		return NewVersion{}, err
@@ -108,7 +119,7 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 		}
 		return NewVersion{Tree: Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}}, nil
 	}
-	omissions := encodeOmissions(options.Ignore, excluded)
+	omissions := encodeOmissions(lines, excluded)
 	if !isEdit {
 		return s.setName(ctx, options.Name, root.node.Hash, omissions, version)
 	}

@@ -8,8 +8,11 @@ import { errorCode } from '../../../src/base/errors.js';
 import { clientLimits } from '../../../src/base/limits/client.js';
 import { protocolLimits } from '../../../src/base/limits/protocol.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import { type CairnClient, connect, digestBlob } from '../../../src/client/client.js';
 import { Excludes } from '../../../src/client/sync/sync-excludes.js';
+import { folderReader } from '../../../src/format/tree/folder-reader.js';
+import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import { snapshot } from '../../support/disk/file-tree.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
 import { readProjectFile } from '../../support/runner/source-tree.js';
@@ -32,6 +35,9 @@ interface CheckoutCase extends Partial<Record<'delete' | 'deleteExcluded' | 'for
 const cases: {
   readonly checkouts: CheckoutCase[];
   readonly uploads: { readonly directory: Entries; readonly refused: string[][]; readonly accepted: string[][] };
+  readonly ignoreFiles: ({ name: string } & Partial<
+    Record<'own' | 'top' | 'error', string> & Record<'ignore' | 'stored', string[]>
+  >)[];
   readonly patterns: Record<'patterns' | 'excluded' | 'included', string[]>[];
 } = JSON.parse(readProjectFile('sdk/checkout-cases.json'));
 
@@ -116,6 +122,22 @@ it.each(cases.patterns)('matches $patterns', ({ patterns, excluded, included }) 
   const { isExcluded } = new Excludes(patterns);
   const matches = (path: string) => isExcluded(path.replace(/\/$/, ''), path.endsWith('/'));
   expect([...excluded, ...included].filter(matches)).toEqual(excluded);
+});
+
+it.each(cases.ignoreFiles)('obeys .cairnignore: $name', async ({ name, own, top, ignore, stored, error }) => {
+  const source = await directoryOf({ a: '', b: '', 'd/c': '' });
+  if (own !== undefined) await writeFile(join(source, '.cairnignore'), own);
+  if (top !== undefined) {
+    const whole = await directoryOf({});
+    await writeFile(join(whole, '.cairnignore'), top);
+    await client.sync(whole, { name });
+  }
+  const syncing = client.sync(source, { name, exclude: ignore, into: top === undefined ? undefined : 'f' });
+  if (error !== undefined) return expect(syncing).rejects.toMatchObject({ code: error });
+  const paths: string[] = [];
+  const reader = await TreeReader.open(treeSource(client, new AbortController().signal), (await syncing).tree);
+  for await (const { path } of folderReader(reader, top === undefined ? '' : 'f').items()) paths.push(path);
+  expect(paths).toEqual(stored);
 });
 
 it.each(cases.checkouts)('$name', async (each) => {

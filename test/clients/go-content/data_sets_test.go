@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -115,4 +116,46 @@ func TestHistoryOfAPath(t *testing.T) {
 		}
 		equal(t, fmt.Sprint(path, got), fmt.Sprint(path, want))
 	}
+}
+
+func TestIgnoreFiles(t *testing.T) {
+	var cases struct {
+		IgnoreFiles []struct {
+			Name, Own, Top string
+			Ignore, Stored []string
+			Error          cairn.Code
+		}
+	}
+	check(json.Unmarshal(must(os.ReadFile("checkout-cases.json")), &cases))
+	f := connect(t)
+	for _, c := range cases.IgnoreFiles {
+		files, options := texts{"a": "", "b": "", "d/c": ""}, cairn.SyncOptions{Name: "ignore " + c.Name, Ignore: c.Ignore}
+		if c.Own != "" {
+			files[".cairnignore"] = c.Own
+		}
+		if c.Top != "" {
+			must(f.Sync(ctx, directoryOf(t, texts{".cairnignore": c.Top}), cairn.SyncOptions{Name: options.Name}))
+			options.Into = "f"
+		}
+		tree, err := f.Sync(ctx, directoryOf(t, files), options)
+		var stored []string
+		if err == nil {
+			for _, entry := range must(f.ReadTree(ctx, tree.Hash)) {
+				if name, isInside := strings.CutPrefix(entry.Path, "f/"); isInside || c.Top == "" {
+					stored = append(stored, name)
+				}
+			}
+		}
+		equal(t, []any{c.Name, cairn.CodeOf(err), stored}, []any{c.Name, c.Error, c.Stored})
+	}
+}
+
+func TestAVersionRecordsTheIgnoreFileWhichMustBeText(t *testing.T) {
+	sync := func(text string) (cairn.Tree, error) {
+		options := cairn.SyncOptions{Name: t.Name(), Ignore: []string{"b"}}
+		return connect(t).Sync(ctx, directoryOf(t, texts{".cairnignore": text}), options)
+	}
+	equal(t, must(sync("# own\n.env\n")).Omissions().Patterns, []string{".env", "b"})
+	equal(t, cairn.CodeOf(errorOf(sync("caf\xe9"))), cairn.CodeInvalidArgument)
+	equal(t, cairn.CodeOf(errorOf(sync(strings.Repeat("\n", 1<<20+1)))), cairn.CodeTooLarge)
 }

@@ -23,6 +23,7 @@ from .links import Link, create_link
 from .rpc import Listing, paged
 from .trees.checkout import check_out
 from .trees.checkout_plan import CheckoutOptions
+from .trees.ignore_file import read_stored
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
 from .trees.new_version import Naming, NewVersion, remove_path
 from .trees.path_history import iter_changing_versions
@@ -107,7 +108,7 @@ class ContentClient:
 
         A large file is sent as its changes since the tree `like`, which defaults to `name`. `exclude` gets each
         relative path, and skips it by returning True. `ignore` skips what matches these .gitignore patterns. `times`
-        records modification times.
+        records modification times. The patterns of the directory's `.cairnignore` apply too.
 
         With `into`, the directory replaces only that folder of the latest version. `message` says why the version exists.
         The sync fails unless `expected_version` is the latest one, where 0 requires a new name, or if it would remove
@@ -120,7 +121,10 @@ class ContentClient:
         if exclude is not None and not callable(exclude):
             raise wrong_argument("exclude", "must be a function of the path; for patterns, use `ignore`")
         patterns = Patterns(ignore)
-        entries, omissions = await self._calls.wire.offload(lambda: scan(Path(directory), exclude, patterns, times))
+        above = await read_stored(self._calls, naming.name, folder) if naming and folder else None
+        entries, omissions = await self._calls.wire.offload(
+            lambda: scan(Path(directory), exclude, patterns, times, above)
+        )
         return await store_tree(self._calls, Path(directory), entries, omissions, naming, like)
 
     async def remove_path(

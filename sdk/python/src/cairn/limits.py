@@ -176,6 +176,7 @@ TREE_NODE_BYTES_MAX = 64 * KIB
 TREE_HEIGHT_MAX = 32
 TREE_ENTRIES_MAX = 10_000_000
 # The patterns and paths that a version records as left out, and what each counts beyond its length.
+IGNORE_FILE_BYTES_MAX = 1024 * KIB
 TREE_MESSAGE_BYTES_MAX = 4 * KIB
 TREE_OMISSIONS_BYTES_MAX = 16 * KIB
 TREE_OMISSION_OVERHEAD_BYTES = 4

@@ -1,8 +1,13 @@
 """Changing and reading one folder of a named tree."""
 
+import json
+from pathlib import Path
+
 import pytest
 from cairn import CairnError, Client, ClientConfig, Digest
 from directories import read, write
+
+CASES = json.loads((Path(__file__).parents[4] / "sdk/checkout-cases.json").read_bytes())
 
 
 def refusal(code, call, *args, **options):
@@ -85,3 +90,26 @@ def test_the_history_of_a_path(client, tmp_path):
     assert {
         path: [each.version for each in client.iter_tree_versions("history", path)] for path in expected
     } == expected
+
+
+@pytest.mark.parametrize("case", CASES["ignoreFiles"], ids=lambda case: case["name"])
+def test_ignore_files(client, tmp_path, case):
+    source = write(tmp_path / "source", {"a": b"", "b": b"", "d/c": b""})
+    options = {"name": f"ignore {case['name']}", "ignore": case.get("ignore", [])}
+    if "own" in case:
+        write(source, {".cairnignore": case["own"].encode()})
+    if "top" in case:
+        client.sync(write(tmp_path / "top", {".cairnignore": case["top"].encode()}), name=options["name"])
+        options["into"] = "f"
+    if "error" in case:
+        refusal(case["error"], client.sync, source, **options)
+    else:
+        entries = client.iter_tree(client.sync(source, **options), options.get("into", ""))
+        assert [entry.path.removeprefix("f/") for entry in entries] == case["stored"]
+
+
+def test_a_version_records_the_ignore_file_which_must_be_text(client, tmp_path):
+    named = client.sync(write(tmp_path, {".cairnignore": b"# own\n.env\n"}), name="recorded", ignore=["b"]).named
+    assert named.omissions.patterns == (".env", "b")
+    refusal("invalid_argument", client.sync, write(tmp_path, {".cairnignore": b"caf\xe9"}))
+    refusal("too_large", client.sync, write(tmp_path, {".cairnignore": b"\n" * (2**20 + 1)}))

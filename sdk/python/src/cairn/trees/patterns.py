@@ -51,13 +51,17 @@ class Patterns:
     def match(self, path: str, is_directory: bool) -> bool:
         """Whether the path, or a directory above it, is excluded. For each, the last matching pattern decides."""
         while path and self._rules:
-            for rule in self._rules:
-                if (is_directory or not rule.is_directory_only) and rule.expression.fullmatch(path):
-                    if not rule.is_negated:
-                        return True
-                    break
+            if self.decide(path, is_directory):
+                return True
             path, is_directory = path.rpartition("/")[0], True
         return False
+
+    def decide(self, path: str, is_directory: bool) -> bool | None:
+        """Whether the last pattern that matches the path itself excludes it. None if there is none."""
+        for rule in self._rules:
+            if (is_directory or not rule.is_directory_only) and rule.expression.fullmatch(path):
+                return not rule.is_negated
+        return None
 
 
 def _compile(line: str) -> _Rule:

@@ -15,6 +15,7 @@ from ..formats.digest import Digest
 from ..formats.tree_entry import TreeEntry
 from ..limits import PIECE_BYTES, TREE_TIME_MS_MAX, TREE_TIME_MS_MIN
 from .check_ignore import check_ignore
+from .ignore_file import read_own
 from .omissions import Omissions
 from .patterns import Patterns
 
@@ -23,10 +24,21 @@ _UNFINISHED = re.compile(r"\.cairn-[0-9a-f]{32}\.part\Z")
 
 
 def scan(
-    root: Path, exclude: Callable[[str], bool] | None, ignore: Patterns, times: bool
+    root: Path,
+    exclude: Callable[[str], bool] | None,
+    ignore: Patterns,
+    times: bool,
+    above: Callable[[str, bool], bool] | None,
 ) -> tuple[list[TreeEntry], Omissions]:
-    """Returns the entries sorted by path, and what was left out."""
+    """Returns the entries sorted by path, and what was left out. `above` decides where no pattern matches."""
     check_ignore(ignore, root, (), "sent")
+    # The caller's patterns come last, so that they win.
+    ignore = Patterns([*read_own(root), *ignore.lines])
+
+    def is_ignored(path: str, is_directory: bool) -> bool:
+        decision = ignore.decide(path, is_directory)
+        return above(path, is_directory) if decision is None and above else bool(decision)
+
     entries, excluded = [], []
     pending = [""]
     while pending:
@@ -36,7 +48,7 @@ def scan(
             path = prefix + child.name
             if exclude is not None and exclude(path):
                 excluded.append(path)
-            elif not _UNFINISHED.search(path) and not ignore.match(path, child.is_dir(follow_symlinks=False)):
+            elif not _UNFINISHED.search(path) and not is_ignored(path, child.is_dir(follow_symlinks=False)):
                 paths.append(path)
         if prefix and not paths:
             entries.append(TreeEntry(prefix[:-1]))
