@@ -102,7 +102,11 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 	}
 	if options.Previous != (Hash{}) {
 		previous, err := s.readPath(ctx, options.Previous, scope(options.Path))
-		if err != nil {
+		if CodeOf(err) == CodeNotFound || isLost(err) {
+			return fmt.Errorf("the previous tree is gone, perhaps pruned, so nothing was written: omit Previous, and check "+
+				"out into an empty directory or set Overwrite, which also replaces local edits. "+
+				"To keep a tree for later updates, give it a name of its own with `cairn trees set` (%w)", err)
+		} else if err != nil {
 			return fmt.Errorf("the previous tree: %w", err)
 		}
 		target.previous, _ = belowFolder(previous, options.Path)

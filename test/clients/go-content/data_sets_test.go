@@ -159,3 +159,11 @@ func TestAVersionRecordsTheIgnoreFileWhichMustBeText(t *testing.T) {
 	equal(t, cairn.CodeOf(errorOf(sync("caf\xe9"))), cairn.CodeInvalidArgument)
 	equal(t, cairn.CodeOf(errorOf(sync(strings.Repeat("\n", 1<<20+1)))), cairn.CodeTooLarge)
 }
+
+func TestAPreviousTreeThatIsGoneNamesTheRemedies(t *testing.T) {
+	f := connect(t)
+	tree := must(f.Sync(ctx, directoryOf(t, texts{"a": "2"}), cairn.SyncOptions{}))
+	err := f.Checkout(ctx, tree.Hash, t.TempDir(), cairn.CheckoutOptions{Previous: cairn.Sum(noise(t, 9)).Hash})
+	failsWith(t, err, cairn.ErrNotFound)
+	equal(t, strings.Contains(err.Error(), "previous tree is gone") && strings.Contains(err.Error(), "Overwrite"), true)
+}

@@ -113,3 +113,13 @@ def test_a_version_records_the_ignore_file_which_must_be_text(client, tmp_path):
     assert named.omissions.patterns == (".env", "b")
     refusal("invalid_argument", client.sync, write(tmp_path, {".cairnignore": b"caf\xe9"}))
     refusal("too_large", client.sync, write(tmp_path, {".cairnignore": b"\n" * (2**20 + 1)}))
+
+
+def test_a_previous_tree_that_is_gone_names_the_remedies(client, server, tmp_path):
+    for content in (b"1", b"2"):
+        client.sync(write(tmp_path / "source", {"a": content}), name="pruned")
+    server.call("TreeService/PruneNamedTree", {"name": "pruned", "keepLast": 1})
+    mirror = write(tmp_path / "mirror", {"a": b"1"})
+    error = refusal("not_found", client.checkout, "pruned", mirror, previous="pruned@1")
+    assert "previous tree pruned@1 is gone" in str(error) and "force=True" in str(error)
+    assert client.checkout("pruned", mirror, force=True) == ["a"]

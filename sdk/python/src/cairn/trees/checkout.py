@@ -18,7 +18,7 @@ from ..blobs.lookup import find_missing, is_cache
 from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blobs, stream_blob
 from ..calls import Calls
-from ..errors import CairnError, error_of_name, referenced_content
+from ..errors import CairnError, error_of_name, referenced_content, with_reason
 from ..formats.digest import Digest, is_digest
 from ..formats.tree_entry import TreeEntry, leads_out
 from ..limits import BATCH_ITEM_BYTES_MAX, TRANSFERS_MAX
@@ -70,8 +70,18 @@ async def check_out(
 async def _read_previous(calls: Calls, tree: Digest | str | None, folder: str) -> tuple[list[TreeEntry], Omissions]:
     if tree is None:
         return [], NO_OMISSIONS
-    root, omissions = await resolve_tree(calls, tree)
-    return (await _read_folder(_reader_of(calls, tree, root), folder))[0], omissions
+    try:
+        root, omissions = await resolve_tree(calls, tree)
+        return (await _read_folder(_reader_of(calls, tree, root), folder))[0], omissions
+    except CairnError as error:
+        if error.error_code != "not_found" and error.reason != "content_lost":
+            raise
+        message = (
+            f"the previous tree {tree} is gone, perhaps pruned, so nothing was written: omit previous=, and check out "
+            "into an empty directory or pass force=True, which also replaces local edits. "
+            "To keep a tree for later updates, give it a name of its own with `cairn trees set`"
+        )
+        raise with_reason(type(error)(message, error.status, error.details), error.reason) from error
 
 
 def _reader_of(calls: Calls, tree: Digest | str, root: bytes) -> TreeReader:
