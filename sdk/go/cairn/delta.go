@@ -13,8 +13,6 @@ import (
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
-const assembleMethod = "cairn.v1.DeltaService/Assemble"
-
 // step is a range of the new content. If isCopy is set, the base has it at baseStart. Without a base, it may be in
 // stored chunks.
 type step struct {
@@ -52,7 +50,7 @@ func (s *Store) tryDelta(
 		}
 		header := slices.Clone(target).Bytes(pb.AssembleRequestHeaderDigest, digest.encode()).
 			Bytes(pb.AssembleRequestHeaderBase, base).Int(pb.AssembleRequestHeaderSharedBytes, plan.sharedBytes())
-		result, err = s.streamResult(ctx, assembleMethod, plan.requests(content, header, func() error { return nil }))
+		result, err = s.assemble(ctx, plan.requests(content, header, func() error { return nil }))
 		// The server's next list leaves out a chunk that it has found damaged.
 		if err == nil || CodeOf(err) != "corrupt" {
 			return result, err == nil
@@ -181,4 +179,8 @@ func (s step) canAppend(next step) bool {
 		return isAlike && s.baseStart+s.length == next.baseStart && s.length < deltaCopyBytesMax
 	}
 	return !next.isCopy && s.length < pieceBytes
+}
+
+func (s *Store) assemble(ctx context.Context, sent requests) (result wire.Fields, err error) {
+	return s.streamResult(ctx, "cairn.v1.DeltaService/Assemble", pb.AssembleResponseResult, sent)
 }

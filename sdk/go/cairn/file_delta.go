@@ -13,6 +13,7 @@ import (
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/fastcdc"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/filestamp"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 	"lukechampine.com/blake3"
 )
@@ -64,7 +65,8 @@ func (s *Store) tryFileDelta(
 		}
 	}
 	if size >= lookedUpBytesMin && 2*plan.copied < size {
-		cut := chunking{describeServer().Int(4), describeServer().Int(5)}
+		cut := chunking{describeServer().Int(pb.ListChunksResponseAverageBytes), describeServer().
+			Int(pb.ListChunksResponseFixedBytes)}
 		if other, isRead := s.planFromStore(ctx, fileName, content, cut); isRead && other.copied >= plan.copied {
 			plan = other
 		}
@@ -87,17 +89,17 @@ func (s *Store) tryFileDelta(
 	if !plan.isWorthwhile() {
 		return "", check()
 	}
-	if plan.needsSession() && describeServer().Int(7) != 0 {
+	if plan.needsSession() && describeServer().Int(pb.ListChunksResponseAppendsToSessions) != 0 {
 		send := func(part bridge.Part) error { return s.appendDelta(ctx, content, plan, part, check) }
 		delta := &bridge.Delta{Append: send, Check: check, IsVerified: plan.isOfChunks}
 		return bridge.UploadDelta(ctx, s.files, fileName, content, options, delta)
 	}
 	header := plan.header(target)
 	if !plan.isOfChunks {
-		header = header.Bytes(1, plan.digest.encode())
+		header = header.Bytes(pb.AssembleRequestHeaderDigest, plan.digest.encode())
 	}
-	if result, err := s.streamResult(ctx, assembleMethod, plan.requests(content, header, check)); err == nil {
-		return result.Text(3), nil
+	if result, err := s.assemble(ctx, plan.requests(content, header, check)); err == nil {
+		return result.Text(pb.AssembleResponseResultFileId), nil
 	}
 	return "", check()
 }
@@ -111,10 +113,10 @@ func (p filePlan) needsSession() bool {
 // header adds the base and the digest of the chunks to the other fields of Assemble's header.
 func (p filePlan) header(fields wire.Message) wire.Message {
 	if p.base != nil {
-		fields = fields.Bytes(2, p.base)
+		fields = fields.Bytes(pb.AssembleRequestHeaderBase, p.base)
 	}
 	if p.isOfChunks {
-		fields = fields.Bytes(7, p.digest.encode())
+		fields = fields.Bytes(pb.AssembleRequestHeaderChunksDigest, p.digest.encode())
 	}
 	return fields
 }
@@ -124,10 +126,13 @@ func (s *Store) appendDelta(
 	ctx context.Context, content io.ReaderAt, plan filePlan, part bridge.Part, check func() error,
 ) error {
 	plan.steps = plan.steps[slices.IndexFunc(plan.steps, func(one step) bool { return one.start+one.length > part.Offset }):]
-	session := wire.Message{}.Text(1, part.UploadID).Int(2, part.Offset).Text(3, part.Sender).Text(4, part.After)
-	sent := plan.requests(content, plan.header(wire.Message{}.Bytes(9, session).Int(6, plan.steps[0].start)), check)
+	session := wire.Message{}.Text(pb.AssembleRequestSessionUploadId, part.UploadID).
+		Int(pb.AssembleRequestSessionOffset, part.Offset).Text(pb.AssembleRequestSessionSender, part.Sender).
+		Text(pb.AssembleRequestSessionAfter, part.After)
+	sent := plan.requests(content, plan.header(wire.Message{}.Bytes(pb.AssembleRequestHeaderSession, session).
+		Int(pb.AssembleRequestHeaderResumeOffset, plan.steps[0].start)), check)
 	sent.isOnce = true
-	_, err := s.streamResult(ctx, assembleMethod, sent)
+	_, err := s.assemble(ctx, sent)
 	return err
 }
 
@@ -199,7 +204,7 @@ func sampleOf(ranges []byteRange, average int64) (windows []byteRange) {
 func (s *Store) listStored(ctx context.Context, base wire.Message, isBlob bool) (stored storedChunks, isListed bool) {
 	stored.indexes = map[chunkRow]int{}
 	for len(stored.rows) <= storedChunksMax {
-		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(3, stored.size))
+		rows, page, err := s.listPage(ctx, base, wire.Message{}.Int(pb.ListChunksRequestStart, stored.size))
 		if err != nil || len(rows) == 0 {
 			break
 		}
@@ -210,10 +215,10 @@ func (s *Store) listStored(ctx context.Context, base wire.Message, isBlob bool) 
 			stored.rows, stored.starts = append(stored.rows, row), append(stored.starts, stored.size)
 			stored.size += row.length()
 		}
-		if stored.size >= page.Int(2) {
-			stored.average, stored.fixed = page.Int(4), page.Int(5)
+		if stored.size >= page.Int(pb.ListChunksResponseSizeBytes) {
+			stored.average, stored.fixed = page.Int(pb.ListChunksResponseAverageBytes), page.Int(pb.ListChunksResponseFixedBytes)
 			if isBlob {
-				stored.average, stored.fixed = page.Int(6), 0
+				stored.average, stored.fixed = page.Int(pb.ListChunksResponseBlobAverageBytes), 0
 			}
 			return stored, stored.isValid()
 		}

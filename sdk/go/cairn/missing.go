@@ -53,7 +53,7 @@ func (s *Store) negotiate(ctx context.Context, digests []Digest, isCollectable b
 	for batch := range slices.Chunk(collectable, batchItemsMax) {
 		// If promotion fails, the upload either succeeds or reports the real error.
 		sent := requests{first: encodeDigests(pb.PromoteRequestDigests, batch)}
-		result, err := s.streamResult(ctx, "cairn.v1.DeltaService/Promote", sent)
+		result, err := s.streamResult(ctx, "cairn.v1.DeltaService/Promote", pb.PromoteResponseResult, sent)
 		if err == nil {
 			if batch, err = decodeMissing(result.Messages(pb.PromoteResponseResultMissing), batch); err != nil {
 				return nil, err

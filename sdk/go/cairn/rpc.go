@@ -130,14 +130,16 @@ func (s *Store) streamCall(method string, sent requests, receive func(wire.Field
 	return call
 }
 
-// streamResult calls a method whose last response has a result in its first field.
-func (s *Store) streamResult(ctx context.Context, method string, sent requests) (wire.Fields, error) {
+// streamResult calls a method whose last response has a result in the given field.
+func (s *Store) streamResult(
+	ctx context.Context, method string, result wire.Number, sent requests,
+) (wire.Fields, error) {
 	var last wire.Fields
 	err := s.caller.Do(ctx, s.streamCall(method, sent, func(response wire.Fields) { last = response }))
-	if err == nil && !last.Has(1) {
+	if err == nil && !last.Has(result) {
 		err = corrupt("the response of %s has no result", method)
 	}
-	return last.Message(1), err
+	return last.Message(result), err
 }
 
 func (s *Store) frame(message []byte) []byte {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
 	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
@@ -116,9 +117,11 @@ func (s *Store) uploadChanges(
 	idempotencyKey := make([]byte, 16)
 	// crypto/rand.Read never fails.
 	_, _ = rand.Read(idempotencyKey)
-	file := wire.Message{}.Text(1, fileName).Text(2, options.ContentType).Bool(3, mustBeNew).Int(4, version).
-		Text(5, hex.EncodeToString(idempotencyKey))
-	return s.tryFileDelta(ctx, fileName, content, base, wire.Message{}.Bytes(5, file), options)
+	file := wire.Message{}.Text(pb.AssembleRequestFileName, fileName).
+		Text(pb.AssembleRequestFileContentType, options.ContentType).Bool(pb.AssembleRequestFileFailIfExists, mustBeNew).
+		Int(pb.AssembleRequestFileKnownVersion, version).
+		Text(pb.AssembleRequestFileIdempotencyKey, hex.EncodeToString(idempotencyKey))
+	return s.tryFileDelta(ctx, fileName, content, base, wire.Message{}.Bytes(pb.AssembleRequestHeaderFile, file), options)
 }
 
 // latestVersion returns its manifest as a base, or nil if no file has the name.
@@ -135,5 +138,5 @@ func (s *Store) latestVersion(ctx context.Context, fileName string) (base wire.M
 		return nil, 0, err
 	}
 	manifest, err := ParseHash(latest.Manifest)
-	return wire.Message{}.Bytes(2, manifest[:]), int64(latest.Version), err
+	return wire.Message{}.Bytes(pb.StoredContentManifest, manifest[:]), int64(latest.Version), err
 }

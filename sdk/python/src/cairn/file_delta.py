@@ -20,6 +20,7 @@ from .calls import Calls, path_of
 from .content import WholePart
 from .direct_upload import NewVersion
 from .errors import CairnError, FileNotFound, InvalidParameter, PermissionDenied
+from .formats import pb
 from .formats.digest import Digest, encode_digest, hash_of
 from .formats.protobuf import Message, field
 from .named_files import find_file
@@ -57,14 +58,21 @@ async def upload_changes(calls: Calls, new: NewVersion, content: WholePart, resu
         latest = {} if found is None else await calls.data("GET", path_of("files", found["file_id"], "info"))
     except (FileNotFound, PermissionDenied):
         return None
-    base = field(2, hash_of(latest["manifest"])) if "manifest" in latest else None
-    condition = field(3, must_be_new or None) + field(4, latest.get("version"))
-    target = field(5, field(1, new.name) + field(2, new.content_type) + condition + field(5, uuid.uuid4().hex))
+    base = field(pb.STORED_CONTENT_MANIFEST, hash_of(latest["manifest"])) if "manifest" in latest else None
+    condition = field(pb.ASSEMBLE_REQUEST_FILE_FAIL_IF_EXISTS, must_be_new or None)
+    condition += field(pb.ASSEMBLE_REQUEST_FILE_KNOWN_VERSION, latest.get("version"))
+    target = field(
+        pb.ASSEMBLE_REQUEST_HEADER_FILE,
+        field(pb.ASSEMBLE_REQUEST_FILE_NAME, new.name)
+        + field(pb.ASSEMBLE_REQUEST_FILE_CONTENT_TYPE, new.content_type)
+        + condition
+        + field(pb.ASSEMBLE_REQUEST_FILE_IDEMPOTENCY_KEY, uuid.uuid4().hex),
+    )
     result = await _try_delta(
         calls, content, base, target, partial(_may_resume, calls, new.name, content.size, resumes)
     )
     if isinstance(result, Message):
-        return result.text(3)
+        return result.text(pb.ASSEMBLE_RESPONSE_RESULT_FILE_ID)
     content.rewind()
     return result
 
@@ -90,10 +98,14 @@ async def _try_delta(
             if chunking is not None and await has_sampled_chunks(calls, content, chunking) and not await may_resume():
                 steps, digest = await plan_from_store(calls, watched, chunking)
                 if saved_bytes(steps) > saved_bytes(best.steps):
-                    best = _FilePlan(None, steps, field(7, encode_digest(digest)), True)
+                    best = _FilePlan(
+                        None, steps, field(pb.ASSEMBLE_REQUEST_HEADER_CHUNKS_DIGEST, encode_digest(digest)), True
+                    )
     with suppress(CairnError):
         if saved_bytes(best.steps) * limits.DELTA_RATIO_MAX >= content.size:
-            if _needs_session(best, content.size) and (server or await _describe_server(calls)).integer(7):
+            if _needs_session(best, content.size) and (server or await _describe_server(calls)).integer(
+                pb.LIST_CHUNKS_RESPONSE_APPENDS_TO_SESSIONS
+            ):
                 return SessionDelta(partial(_append, calls, content, best, watched), watched.check, best.is_of_chunks)
             header = target + best.digest_field
             return await assemble(calls, content, None, best.base, header, best.steps, 0, watched.check)
@@ -126,8 +138,17 @@ async def _append(
     on_progress: OnProgress,
 ) -> None:
     start, steps = steps_from(plan.steps, offset)
-    session = field(1, upload_id) + field(2, offset) + field(3, sender) + field(4, after)
-    header = field(9, session) + field(6, start) + (plan.digest_field if plan.is_of_chunks else b"")
+    session = (
+        field(pb.ASSEMBLE_REQUEST_SESSION_UPLOAD_ID, upload_id)
+        + field(pb.ASSEMBLE_REQUEST_SESSION_OFFSET, offset)
+        + field(pb.ASSEMBLE_REQUEST_SESSION_SENDER, sender)
+        + field(pb.ASSEMBLE_REQUEST_SESSION_AFTER, after)
+    )
+    header = (
+        field(pb.ASSEMBLE_REQUEST_HEADER_SESSION, session)
+        + field(pb.ASSEMBLE_REQUEST_HEADER_RESUME_OFFSET, start)
+        + (plan.digest_field if plan.is_of_chunks else b"")
+    )
     await assemble(
         calls,
         content,
@@ -193,6 +214,8 @@ async def _plan_from_base(calls: Calls, content: _WatchedPart, base: bytes) -> _
     except InvalidParameter:
         # The server is too old to list stored chunks, or their sizes do not allow it.
         plan = await plan_delta(calls, content, base)
-        return _FilePlan(base, plan.steps, field(1, encode_digest(content.digest())), False)
+        return _FilePlan(
+            base, plan.steps, field(pb.ASSEMBLE_REQUEST_HEADER_DIGEST, encode_digest(content.digest())), False
+        )
     plan, digest = await plan_from_stored(calls, content, base, stored, chunking)
-    return _FilePlan(base, plan.steps, field(7, encode_digest(digest)), True)
+    return _FilePlan(base, plan.steps, field(pb.ASSEMBLE_REQUEST_HEADER_CHUNKS_DIGEST, encode_digest(digest)), True)
