@@ -125,7 +125,7 @@ it.each(cases.patterns)('matches $patterns', ({ patterns, excluded, included }) 
 });
 
 it.each(cases.ignoreFiles)('obeys .cairnignore: $name', async ({ name, own, top, ignore, stored, error }) => {
-  const source = await directoryOf({ a: '', b: '', 'd/c': '' });
+  const source = await directoryOf({ a: '644 a', b: '644 b', 'd/c': '644 c' });
   if (own !== undefined) await writeFile(join(source, '.cairnignore'), own);
   if (top !== undefined) {
     const whole = await directoryOf({});

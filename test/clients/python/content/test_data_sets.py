@@ -58,6 +58,8 @@ def test_a_sync_replaces_a_version_whose_nodes_are_lost(client, server, tmp_path
     server.remove_blob(client.sync(write(tmp_path, {"lost version": b""}), name="repaired"))
     named = client.sync(write(tmp_path, {"b": b""}), name="repaired", message="again", expected_version=1).named
     assert (named.version, named.message) == (2, "again")
+    # GC refuses to run while a version is unreadable.
+    server.remove_tree("repaired")
 
 
 def test_a_checkout_of_one_folder(client, proxy, tmp_path, caplog):
