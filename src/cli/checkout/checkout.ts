@@ -17,6 +17,7 @@ import { checkedFlags } from '../../client/checkout/checkout-flags.js';
 import type { CheckoutFlags } from '../../client/checkout/checkout-guard.js';
 import type { ResolvedTree } from '../../client/services/named-tree-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
+import { keepHeapSmall } from '../command/small-heap.js';
 import { resolveTree, treeHelp } from '../command/tree-argument.js';
 import { addDeltaOption } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
@@ -105,6 +106,7 @@ async function checkoutAndReport(
       fail(new CairnError('failed_precondition', `${formatPath(path)} was not replaced: ${why}`), { path });
     },
   };
+  keepHeapSmall(context.clock);
   const sum = await checkoutInto(reporting, source, directory, flags, await readExcludes(flags));
   const more = keptCount - keptPathsShownCountMax;
   if (more > 0) log(`${count(more, 'more entry was', 'more entries were')} not replaced`);

@@ -21,6 +21,7 @@ import type { RemovedEntries } from '../../format/tree/removed-entries.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
+import { keepHeapSmall } from '../command/small-heap.js';
 import { treeOf } from '../command/tree-argument.js';
 import { addVersionOptions, logRemoved, type VersionFlags, versionOptionsOf } from '../command/version-options.js';
 import { addDeltaOption, likeOf } from '../delta/delta-options.js';
@@ -103,6 +104,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   const patterns = (await readExcludes(flags))?.patterns ?? [];
   let excludes: Excludes | undefined;
   const like = await likeOf(context, flags.like, (text) => treeOf(context, text));
+  keepHeapSmall(context.clock);
   const reports = new SyncReports(context);
   const reader = new SyncReader();
   const mount = new EmptyMountGuard();

@@ -41,7 +41,7 @@ export interface StatCacheContents {
   /** The folder of `storedTree` that the directory was stored as. By default it was all of that tree. */
   readonly storedFolder?: string | undefined;
   /** In order of path. */
-  readonly entries: readonly StatCacheEntry[];
+  readonly entries: Iterable<StatCacheEntry> & { readonly length: number };
 }
 
 const magic = new TextEncoder().encode('CAIRNMEM');
@@ -241,17 +241,20 @@ function markOf({ executable, readonly }: { readonly executable: boolean; readon
 export function writeStatCache(file: string, contents: StatCacheContents): void {
   const { directory, entries } = contents;
   const tree = contents.tree ?? contents.storedTree;
-  const texts = [directory, ...entries.map(({ item }) => item.path)];
-  for (const { item } of entries) if (item.kind === 'symlink') texts.push(item.target);
-  if (treeMarkOf(contents) === treeMarks.folder) texts.push(contents.storedFolder!);
-  const text = new TextEncoder().encode(`${texts.join('\0')}\0`);
   const fixed = new Uint8Array(columnsEnd(entries.length));
   fixed.set(magic);
   new Uint32Array(fixed.buffer, magic.length, 2).set([version, byteOrderMark]);
   new Float64Array(fixed.buffer, countAt, 2).set([entries.length, treeMarkOf(contents)]);
   if (tree !== undefined) fixed.set(tree, treeAt);
   const columns = columnsOf(fixed, entries.length);
-  for (const [i, entry] of entries.entries()) setEntry(columns, i, entry);
+  const [paths, targets]: [string[], string[]] = [[], []];
+  for (const entry of entries) {
+    setEntry(columns, paths.push(entry.item.path) - 1, entry);
+    if (entry.item.kind === 'symlink') targets.push(entry.item.target);
+  }
+  assert(paths.length === entries.length, 'the entries have their stated number');
+  const folder = treeMarkOf(contents) === treeMarks.folder ? [contents.storedFolder!] : [];
+  const text = new TextEncoder().encode(`${[directory].concat(paths, targets, folder).join('\0')}\0`);
   const bytes = concatBytes([fixed, text]);
   bytes.set(hashBytes(bytes.subarray(bodyAt)), checksumAt);
   replacePrivateFile(file, bytes);

@@ -1,11 +1,12 @@
 // The entries of the tree being built, in path order. An unchanged entry, which is the common case, is stored only as
-// its index in the stat cache.
+// its index in the stat cache. A file that the server has confirmed is stored as the complement of its index in `SettledFiles`.
 
 import { hashesEqual } from '../../base/digest.js';
 import { inFolder } from '../../format/tree/folder-reader.js';
 import { comparePaths, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
 import type { FileStats } from '../local/file-stats.js';
 import { treeTimeOf } from '../local/file-time.js';
+import { SettledFiles } from './settled-files.js';
 import type { StatCache, StatCacheEntry } from './stat-cache.js';
 import type { FileToRead } from './sync-reader.js';
 
@@ -19,7 +20,11 @@ export interface Slot extends FileToRead {
   isReliable: boolean;
   /** Index of the cached entry with this path. */
   readonly before: number | undefined;
+  /** Its place among the entries. Undefined keeps `settle` from taking the slot. */
+  position?: number | undefined;
 }
+
+type FileSlot = Slot & { readonly item: FileItem };
 
 export interface EntrySum {
   /** Regular files in the tree, and the sum of their sizes. */
@@ -31,6 +36,10 @@ export interface EntrySum {
 
 export class SyncEntries implements Iterable<StatCacheEntry> {
   readonly #slots: (Slot | number)[] = [];
+  readonly #settled = new SettledFiles();
+  #hasSettledChanges = false;
+  /** The positions of the files that a checkout has recorded. */
+  readonly #known: number[] = [];
 
   constructor(
     /** The path that an entry's bytes are read from. */
@@ -42,31 +51,62 @@ export class SyncEntries implements Iterable<StatCacheEntry> {
 
   /** Adds the next entry in order of path: the index of an unchanged one, or a slot. */
   add(slot: Slot | number): void {
+    if (typeof slot !== 'number') slot.position = this.#slots.length;
     this.#slots.push(slot);
   }
 
-  /** Merges in entries of another tree. */
+  /** Call for the slot that was added last, if its content is known without a read. */
+  markKnown(slot: Slot, entry: StatCacheEntry): void {
+    this.#known.push(slot.position!);
+    this.settle(Object.assign(slot, entry));
+  }
+
+  get knownCount(): number {
+    return this.#known.length;
+  }
+
+  /** Call when a file's entry is final. Empties its slot. */
+  settle(slot: Slot): void {
+    const { item, stats, isReliable, position } = slot;
+    if (item?.kind !== 'file' || stats === undefined || position === undefined) return;
+    this.#hasSettledChanges ||= !this.#isRemembered(slot);
+    this.#slots[position] = ~this.#settled.add(item, stats, isReliable);
+    [slot.item, slot.stats, slot.position] = [undefined, undefined, undefined];
+  }
+
+  /** Merges in entries of another tree. No slot may be settled afterwards. */
   insert(items: readonly TreeItem[]): void {
     for (const item of items) this.#slots.push(this.#slotOf(item, undefined));
-    const pathOf = (slot: Slot | number) => (typeof slot === 'number' ? this.memory!.entry(slot).item.path : slot.path);
+    const pathOf = (slot: Slot | number) => (typeof slot === 'number' ? this.#entryOf(slot).item.path : slot.path);
     this.#slots.sort((a, b) => comparePaths(pathOf(a), pathOf(b)));
   }
 
   /** Yields the cached files that were not read. Each gets a slot, because it may still turn out to have changed. */
-  *rememberedFiles(): Generator<Slot & { readonly item: FileItem }> {
-    for (const [i, index] of this.#slots.entries()) {
-      if (typeof index !== 'number' || !this.memory!.isFile(index)) continue;
-      const { item, stats, isReliable } = this.memory!.entry(index);
-      const slot = { ...this.#slotOf(item as FileItem, index), stats, isReliable };
-      this.#slots[i] = slot;
-      yield slot;
-    }
+  *rememberedFiles(): Generator<FileSlot> {
+    for (const [position, index] of this.#slots.entries())
+      if (typeof index === 'number' && index >= 0 && this.memory!.isFile(index)) yield this.#reopen(position, index);
+  }
+
+  /** Like `rememberedFiles`, for those of `markKnown`. */
+  *knownFiles(): Generator<FileSlot> {
+    for (const position of this.#known) yield this.#reopen(position, undefined);
+  }
+
+  #reopen(position: number, before: number | undefined): FileSlot {
+    const { item, stats, isReliable } = this.#entryOf(this.#slots[position] as number);
+    const slot = { ...this.#slotOf(item as FileItem, before), stats, isReliable, position };
+    this.#slots[position] = slot;
+    return slot;
+  }
+
+  #entryOf(index: number): StatCacheEntry {
+    return index < 0 ? this.#settled.entry(~index) : this.memory!.entry(index);
   }
 
   /** All entries that are in the tree. */
   *[Symbol.iterator](): Generator<StatCacheEntry> {
     for (const slot of this.#slots) {
-      if (typeof slot === 'number') yield this.memory!.entry(slot);
+      if (typeof slot === 'number') yield this.#entryOf(slot);
       else if (slot.item !== undefined) yield { item: slot.item, stats: slot.stats, isReliable: slot.isReliable };
     }
   }
@@ -90,18 +130,22 @@ export class SyncEntries implements Iterable<StatCacheEntry> {
 
   /** Whether the tree will equal the cached one. */
   areRemembered(): boolean {
-    if (this.memory?.hasTimes !== this.hasTimes) return false;
+    if (this.memory?.hasTimes !== this.hasTimes || this.#hasSettledChanges) return false;
     let count = 0;
     for (const slot of this.#slots) {
       if (typeof slot !== 'number') {
         if (slot.item === undefined) continue;
-        if (slot.before === undefined) return false;
-        const { item, stats } = this.memory.entry(slot.before);
-        if (!isSameItem(slot.item, item) || (this.hasTimes && slot.stats?.mtime !== stats?.mtime)) return false;
+        if (!this.#isRemembered(slot)) return false;
       }
       count++;
     }
     return count === this.memory.count;
+  }
+
+  #isRemembered(slot: Slot): boolean {
+    if (slot.before === undefined) return false;
+    const { item, stats } = this.memory!.entry(slot.before);
+    return isSameItem(slot.item!, item) && (!this.hasTimes || slot.stats?.mtime === stats?.mtime);
   }
 
   sum(): EntrySum {
@@ -109,7 +153,10 @@ export class SyncEntries implements Iterable<StatCacheEntry> {
     for (const slot of this.#slots) {
       const isRemembered = typeof slot === 'number';
       if (!isRemembered && slot.item === undefined) continue;
-      if (isRemembered ? this.memory!.isFile(slot) : slot.item!.kind === 'file') {
+      if (isRemembered && slot < 0) {
+        files++;
+        bytes += this.#settled.sizeOf(~slot);
+      } else if (isRemembered ? this.memory!.isFile(slot) : slot.item!.kind === 'file') {
         files++;
         bytes += isRemembered ? this.memory!.sizeOf(slot) : (slot.item as FileItem).digest.size;
       } else if (isRemembered ? this.memory!.isSymlink(slot) : slot.item!.kind === 'symlink') symlinks++;

@@ -14,7 +14,7 @@ import { protocolLimits } from '../../base/limits/protocol.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
 import { inFolder } from '../../format/tree/folder-reader.js';
-import { checkItem, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
+import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { type PutItem, type PutManyOptions, type PutOutcome, type PutPack, putMany } from '../blobs/put-many.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { copyFile, type TemporaryFile } from '../local/copy-file.js';
@@ -151,8 +151,6 @@ class SyncRun {
   /** Large files of the last run whose stats have changed. */
   readonly #edited: Slot[] = [];
   readonly #checkedOut: CheckedOutFiles | undefined;
-  /** Files that need no read, because a checkout has recorded them. */
-  readonly #known: (Slot & { readonly item: FileItem })[] = [];
   /** Files whose stats are unchanged but not reliable. */
   readonly #doubtful: Slot[] = [];
   #doubtfulBytes = 0;
@@ -190,7 +188,7 @@ class SyncRun {
     });
     try {
       await this.#put(this.#readItems(this.#walk()));
-      if (this.#known.length > 0) await this.#put(this.#knownItems());
+      if (this.#entries.knownCount > 0) await this.#put(this.#knownItems());
       if (this.#edited.length > 0) await this.#put(this.#editedItems());
       await this.#putDoubtful();
       const hasRemembered = await check;
@@ -291,7 +289,7 @@ class SyncRun {
     if (!isFile) return undefined;
     const lastSize = this.#lastSizeOf(slot);
     const checkedOut = this.#checkedOut?.find(path, absolute);
-    if (checkedOut !== undefined) this.#known.push(Object.assign(slot, checkedOut));
+    if (checkedOut !== undefined) this.#entries.markKnown(slot, checkedOut);
     else if (looksUnchanged) {
       this.#doubtful.push(slot);
       this.#doubtfulBytes += lastSize;
@@ -384,7 +382,7 @@ class SyncRun {
   }
 
   *#knownItems(): Generator<SlotItem> {
-    for (const slot of this.#known) {
+    for (const slot of this.#entries.knownFiles()) {
       this.deps.expect(slot.item.digest.size);
       yield this.#putItem(slot, slot.item.digest);
     }
@@ -425,7 +423,10 @@ class SyncRun {
   #settle(slot: Slot | undefined, digest: Digest, outcome: PutOutcome): void {
     if (outcome.status === 'present') this.deps.advance(digest.size);
     if (outcome.status === 'uploaded' && slot !== undefined) this.deps.onPreview?.(slot.path, digest.size);
-    if (outcome.status !== 'failed') return;
+    if (outcome.status !== 'failed') {
+      if (slot !== undefined && !this.#suspects.has(slot)) this.#entries.settle(slot);
+      return;
+    }
     const { error } = outcome;
     // A failed tree node fails the sync. So does a cluster's outage, which is no reason to leave a file out.
     if (slot === undefined || replicationCodes.includes(error.code)) throw error;
@@ -466,7 +467,7 @@ class SyncRun {
       return;
     }
     try {
-      slot.absolute = copy.path;
+      [slot.absolute, slot.position] = [copy.path, undefined];
       await this.#put(this.#readItems([[slot]]));
       slot.stats = undefined;
       slot.isReliable = false;
@@ -524,12 +525,19 @@ class SyncRun {
     const { storedTree, storedFolder } = stored ? { storedTree: stored, storedFolder: into } : (this.#memory ?? {});
     const isOther =
       stored !== undefined && !(isSameTree(stored, this.#memory?.tree) && this.#memory?.hasTimes === hasTimes);
-    const hasChanges = this.#filesRead + this.#known.length > 0 || isOther;
+    const hasChanges = this.#filesRead + this.#entries.knownCount > 0 || isOther;
     if (memory === undefined || !hasChanges) return;
-    const entries = [...this.#entries];
     // A failed run has not reached these entries, so keep them. After a complete run they are known to be deleted.
-    if (stored === undefined && this.#memory !== undefined)
-      for (const index of this.#memory.rest()) entries.push(this.#memory.entry(index));
+    const [own, cached] = [this.#entries, this.#memory];
+    const rest = stored === undefined && cached !== undefined ? [...cached.rest()] : [];
+    const { files, symlinks, emptyDirectories } = own.sum();
+    const entries = {
+      length: files + symlinks + emptyDirectories + rest.length,
+      *[Symbol.iterator]() {
+        yield* own;
+        for (const index of rest) yield cached!.entry(index);
+      },
+    };
     try {
       writeStatCache(memory, { directory, tree, hasTimes, storedTree, storedFolder, entries });
     } catch (error) {

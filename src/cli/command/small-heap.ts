@@ -1,0 +1,25 @@
+// Keeps the heap of a long sync or checkout small. V8 would let the young generation grow to 128 MiB, and `bin/cairn` lets the
+// old one grow fourfold, although these commands retain little.
+
+import type { Clock } from '../../base/clock.js';
+import { mib } from '../../base/units.js';
+
+const youngBytesMin = 16 * mib;
+const checkMilliseconds = 50;
+/** At least the delay of `bin/cairn`, whose setting this replaces. */
+const growthDelayMilliseconds = 1000;
+/** A later V8 may lack the flag, and would print an error. */
+const v8VersionMax = 13;
+
+/** A command that ends at once loads nothing for this. */
+export function keepHeapSmall(clock: Pick<Clock, 'after'>): void {
+  const check = async () => {
+    const { getHeapSpaceStatistics, setFlagsFromString } = await import('node:v8');
+    const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
+    if (young === undefined) return;
+    if (young.space_size < youngBytesMin) return void clock.after(checkMilliseconds, check);
+    setFlagsFromString('--semi-space-growth-factor=1');
+    clock.after(growthDelayMilliseconds, () => setFlagsFromString('--heap-growing-percent=50'));
+  };
+  if (Number.parseInt(process.versions.v8, 10) <= v8VersionMax) clock.after(4 * checkMilliseconds, check);
+}
