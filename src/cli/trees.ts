@@ -83,7 +83,7 @@ export function addTreesCommand(program: Command): void {
     addClientCommand(trees, 'rm-path', {
       summary: 'store the next version of a name without one file or folder',
       details: ['Prints the new version in the format of "trees ls". The earlier versions keep the path.'],
-      examples: ['cairn trees rm-path sales 2025/01 --message "Drop old days"'],
+      examples: ['cairn trees rm-path sales 2025/01 --message Expired'],
     }),
   )
     .argument('<name>', 'tree name')

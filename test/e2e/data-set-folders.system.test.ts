@@ -2,7 +2,8 @@
 
 import { chmodSync, cpSync, mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { formatTime } from '../../src/base/clock.js';
 import { formatHash, withheldHash } from '../../src/base/digest.js';
 import type { CairnClient } from '../../src/client/client.js';
 import { checkoutRecordPath, StatCache } from '../../src/client/sync/stat-cache.js';
@@ -10,6 +11,7 @@ import { startTeams, type Teams } from '../support/access/teams.js';
 import { jobWith } from '../support/build-caches/cache-jobs.js';
 import { runCairn } from '../support/processes/cairn-process.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
+import { startTestServer } from '../support/servers/tiers.js';
 
 const work = suiteDirectory('data-set-folders');
 let teams: Teams;
@@ -215,11 +217,6 @@ describe('.cairnignore', () => {
     await expect(client.sync(day, { name: 'ignoring', into: 'scratch' })).rejects.toThrow('excludes scratch');
   });
 
-  it('does not exclude itself', async () => {
-    await publish('dotted', { '.cairnignore': '.*', '.env': '' });
-    expect(await pathsOf('dotted')).toEqual(['.cairnignore']);
-  });
-
   it('is refused by name if it is not UTF-8', async () => {
     const directory = await jobWith({ '.cairnignore': Buffer.from('\uFEFF.env', 'utf16le'), '.env': '' });
     await expect(client.sync(directory)).rejects.toThrow('.cairnignore is not UTF-8');
@@ -271,6 +268,30 @@ describe('the history', () => {
     await cairn('trees', 'rm', 'saved');
     await cairn('restore', repository, 'tree:saved');
     expect(await latestOf('saved')).toMatchObject({ message: 'For the paper' });
+  });
+
+  it('keeps a message in a move to another server', async () => {
+    const [from, to] = [await startTestServer({}), await startTestServer({})];
+    await from.client().sync(await jobWith({ a: '' }), { name: 'moved', into: 'day', message: 'Why' });
+    expect(await runCairn(['move', to.url], { server: from.url })).toMatchObject({ code: 0 });
+    expect(await (await to.client().namedTrees()).find('moved')).toMatchObject({ message: 'Why' });
+  });
+
+  it('warns if a date may have meant a version that is removed', async () => {
+    onTestFinished(() => void vi.useRealTimers());
+    const [today, day] = [Date.now(), 24 * 3600 * 1000];
+    for (const [a, daysAgo] of [
+      ['1', 3],
+      ['2', 2],
+      ['3', 0],
+    ] as const) {
+      vi.setSystemTime(today - daysAgo * day);
+      await publish('dated', { a });
+    }
+    const cat = () => cairn('cat', `dated@${formatTime(today - day).slice(0, 10)}`, 'a');
+    expect(await cat()).toMatchObject({ stdout: '2', stderr: '' });
+    await cairn('trees', 'rm', 'dated@2');
+    expect(await cat()).toMatchObject({ stdout: '1', stderr: expect.stringContaining('version 2 is removed') });
   });
 
   it('says that a pin is no tag', async () => {

@@ -267,6 +267,20 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await expectAccessible(page);
   });
 
+  it('shows who changed a folder, and why', async () => {
+    const names = await client.namedTrees();
+    const source = await uploadTree(client, { rows: '' });
+    const messages = ['Add <b>a</b>', 'Add b'];
+    for (const [at, path] of ['a', 'b'].entries()) await names.replace('why', path, source, { message: messages[at] });
+    await visit('tree/why/2/a');
+    const notes = () => page.locator('.version .note:not(.quiet)').allTextContents();
+    await expect.poll(notes).toEqual(messages.toReversed());
+    expect(await page.locator('.version .note.quiet').first().textContent()).toContain(login.user);
+    await page.getByLabel('Only versions that changed this path').check();
+    await expect.poll(notes).toEqual(messages.slice(0, 1));
+    await expectAccessible(page);
+  });
+
   it('previews Markdown, PDF, other encodings and images, and runs none of their scripts', async () => {
     const printer = await browser.newPage();
     await printer.setContent('<p style="break-after: page">First sheet</p><p>Second sheet</p>');

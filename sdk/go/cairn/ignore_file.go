@@ -30,7 +30,12 @@ func readOwnIgnoreFile(directory string) ([]string, error) {
 	case !info.Mode().IsRegular():
 		return nil, invalid("%q is not a file", name)
 	}
-	return readIgnoreFile(strconv.Quote(name), info.Size(), func() ([]byte, error) { return os.ReadFile(name) })
+	lines, err := readIgnoreFile(strconv.Quote(name), info.Size(), func() ([]byte, error) { return os.ReadFile(name) })
+	// A pattern such as .* must not keep the file from the team.
+	if compilePatterns(lines).match(ignoreFileName, false) {
+		lines = append(lines, "!/"+ignoreFileName)
+	}
+	return lines, err
 }
 
 // readStoredIgnoreFile returns the patterns of a name's latest version for a sync into a folder. A caller that may only

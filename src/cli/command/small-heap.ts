@@ -13,13 +13,13 @@ const v8VersionMax = 13;
 
 /** A command that ends at once loads nothing for this. */
 export function keepHeapSmall(clock: Pick<Clock, 'after'>): void {
-  const check = async () => {
-    const { getHeapSpaceStatistics, setFlagsFromString } = await import('node:v8');
-    const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
+  const check = (v8: typeof import('node:v8')) => {
+    const young = v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
     if (young === undefined) return;
-    if (young.space_size < youngBytesMin) return void clock.after(checkMilliseconds, check);
-    setFlagsFromString('--semi-space-growth-factor=1');
-    clock.after(growthDelayMilliseconds, () => setFlagsFromString('--heap-growing-percent=50'));
+    if (young.space_size < youngBytesMin) return void clock.after(checkMilliseconds, () => check(v8));
+    v8.setFlagsFromString('--semi-space-growth-factor=1');
+    clock.after(growthDelayMilliseconds, () => v8.setFlagsFromString('--heap-growing-percent=50'));
   };
-  if (Number.parseInt(process.versions.v8, 10) <= v8VersionMax) clock.after(4 * checkMilliseconds, check);
+  if (Number.parseInt(process.versions.v8, 10) > v8VersionMax) return;
+  clock.after(4 * checkMilliseconds, () => void import('node:v8').then(check));
 }

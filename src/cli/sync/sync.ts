@@ -60,7 +60,7 @@ export function addSyncCommand(program: Command): void {
     ],
     examples: [
       'cairn sync ./site --name site',
-      'cairn sync today --name sales --into 2026/01/05 --message "Add a day"',
+      'cairn sync today --name sales --into 2026/01/05 --message Monday',
       'cairn sync . --exclude node_modules --exclude .git --watch',
     ],
   })

@@ -82,7 +82,7 @@ export class SyncBases {
       async () => like,
       async () => (name === undefined ? undefined : (await (await client.namedTrees()).find(name, { signal })).tree),
       async () => last,
-      async () => StatCache.read(checkoutRecordPath(directory), directory)?.tree,
+      async () => StatCache.read(checkoutRecordPath(directory), directory)?.storedTree,
     ];
     for (const candidate of candidates) {
       const root = await orFallBack(candidate(), signal);

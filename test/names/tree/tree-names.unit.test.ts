@@ -1,6 +1,6 @@
 // Named trees over in-memory metadata, with a fake clock.
 
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { noWriteRules } from '../../../src/base/names/namespace.js';
@@ -78,6 +78,18 @@ it.each([400, -400])('finds the other versions by day after a clock was off by %
     expect((await names.find('docs@2026-01-05')).version).toBe(1);
     if (index === 2) expect((await names.find('docs@2026-01-07')).version).toBe(3);
   }
+});
+
+it('scans the versions for a date only once for each state of the name', async () => {
+  const { kv, names } = await begin();
+  for (const content of ['a', 'b', 'c']) await names.set(added('docs', content));
+  const versionOfDay = async () => (await names.find('docs@2026-01-05')).version;
+  expect(await versionOfDay()).toBe(3);
+  const scanning = vi.spyOn(kv, 'range');
+  expect(await versionOfDay()).toBe(3);
+  expect(scanning).not.toHaveBeenCalled();
+  await names.remove('docs@3');
+  expect(await versionOfDay()).toBe(2);
 });
 
 it('assigns a version stored at midnight to the new day', async () => {

@@ -53,6 +53,16 @@ export const tree: Kind = {
       reusesBytes: true,
       send: (via, write) => sync(via, write, { name: write.name, expectedVersion: expectedVersion(write) }),
     },
+    // The model of data sets edits single folders.
+    EditNamedTree: {
+      conditions: ['ifNew', 'ifLatest'],
+      reusesBytes: true,
+      async send(via, write) {
+        const [{ tree }, names] = [await sync(via, write), await via.client.namedTrees()];
+        const omissions = { patterns: [], paths: [], incomplete: false };
+        await names.replace(write.name, '', tree, { omissions, expectedVersion: expectedVersion(write) });
+      },
+    },
     'SetNamedTree, incomplete': setNamedTree({ isIncomplete: true }),
     'SetNamedTree, restored': setNamedTree({ isRestored: true }),
   },

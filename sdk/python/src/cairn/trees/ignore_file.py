@@ -29,7 +29,9 @@ def read_own(directory: Path) -> list[str]:
     if not stat.S_ISREG(status.st_mode):
         raise InvalidParameter(f"{str(path)!r} is not a file")
     _refuse_large(repr(str(path)), status.st_size)
-    return _lines_of(repr(str(path)), path.read_bytes())
+    lines = _lines_of(repr(str(path)), path.read_bytes())
+    # A pattern such as `.*` must not keep the file from the team.
+    return [*lines, f"!/{_FILE_NAME}"] if Patterns(lines).match(_FILE_NAME, False) else lines
 
 
 async def read_stored(calls: Calls, name: str, folder: str) -> Callable[[str, bool], bool] | None:
