@@ -3,7 +3,7 @@
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
-import { formatHash, hashKey } from '../base/digest.js';
+import { formatHash, hashesEqual, hashKey, withheldHash } from '../base/digest.js';
 import { CairnError, errorCode, withMessage } from '../base/errors.js';
 import type { KeepRule } from '../base/names/keep-rule.js';
 import { unstoredMessageWarning } from '../base/names/version-message.js';
@@ -181,7 +181,9 @@ async function removePath(
   if (!edited.isAdded)
     throw new CairnError('not_found', `${formatPath(`${name}@${edited.version}`)} has no ${formatPath(path)}`);
   if (!context.json) logRemoved(context, edited);
-  show(context, edited);
+  const isWithheld = hashesEqual(edited.tree, withheldHash) && !context.json;
+  if (isWithheld) context.output.line(formatPath(`${name}@${edited.version}`));
+  else show(context, edited);
 }
 
 async function open(

@@ -72,7 +72,7 @@ describe('the server', () => {
     ['if_exists', 'POST tus?if_exists=fail', tus()],
     ['if_exists', 'POST tus', tus(`,if_exists ${btoa('fail')}`)],
     ['only', 'POST folders/move?only=b', { json: { from: 'd/', to: 'e/' } }],
-    ['expected_version', 'POST folders/snapshot', { json: { prefix: 'd/', tree_name: 't', expected_version: 0 } }],
+    ['if_version', 'POST folders/snapshot', { json: { prefix: 'd/', tree_name: 't', if_version: 0 } }],
     ['path', 'POST folders/open', { json: { tree: 't', prefix: 'd/', path: 'b' } }],
     ['dry_run', 'POST rebalance/start', { json: { strategy: 'balance_by_capacity', dry_run: true } }],
     ['parts_only', 'DELETE /blobs/HEX?parts_only=true'],

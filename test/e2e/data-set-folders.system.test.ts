@@ -104,6 +104,9 @@ describe('a sync into a folder', () => {
     expect((await cairn('sync', directory, '--name', 'paths', '--into', 'file/a')).stderr).toContain(
       '"file" is a file',
     );
+    await expect(client.sync(await jobWith(), { name: 'paths', into: 'file', maxRemoved: 0 })).rejects.toThrow(
+      'remove 1',
+    );
     expect(await latestOf('paths')).toMatchObject({ version: 1 });
   });
 
@@ -132,8 +135,16 @@ describe('a sync into a folder', () => {
 it('does not take a new name with the same number for unmoved', async () => {
   const directory = await publish('again', { a: '' });
   await cairn('trees', 'rm', 'again');
+  const sync = () => client.sync(directory, { name: 'again', ifUnmoved: true });
+  await expect(sync()).rejects.toThrow('was deleted');
   await publish('again', { b: '' });
-  await expect(client.sync(directory, { name: 'again', ifUnmoved: true })).rejects.toThrow('has moved');
+  await expect(sync()).rejects.toThrow('has moved');
+  const update = () => client.checkout('again', directory, { update: true });
+  await expect(update()).rejects.toThrow('may have the only copy');
+  await client.checkout('again', directory);
+  await update();
+  await sync();
+  expect(await pathsOf('again')).toEqual(['a', 'b']);
 });
 
 it('replaces a damaged version by a snapshot, and previews that', async () => {

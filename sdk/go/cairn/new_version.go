@@ -39,7 +39,8 @@ type NewVersion struct {
 	RemovedPaths []string
 }
 
-// RemovePath stores the next version of a named tree without a file or folder. An absent path adds no version.
+// RemovePath stores the next version of a named tree without a file or folder. An absent path adds no version,
+// if the caller may read the name.
 func (s *Store) RemovePath(ctx context.Context, name, path string, options VersionOptions) (NewVersion, error) {
 	if err := cmp.Or(options.check(), checkPath(path)); err != nil {
 		return NewVersion{}, err

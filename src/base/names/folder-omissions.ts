@@ -14,7 +14,8 @@ export function withFolderOmissions(
   folder: string,
   own: TreeOmissions = nothing,
 ): { readonly omissions: TreeOmissions; readonly hasDroppedOmissions: boolean } {
-  const top = `/${folder.replace(/[\\*?[\]]/g, '\\$&')}/`;
+  // `./` means the same as `/`, and tells the folder's patterns from those that a sync of the whole has for it.
+  const top = `./${folder.replace(/[\\*?[\]]/g, '\\$&')}/`;
   const isOutside = (path: string) => !`${path}/`.startsWith(`${folder}/`);
   const patterns = whole.patterns.filter((pattern) => !pattern.replace(/^!/, '').startsWith(top));
   const [paths, changedPaths] = [whole.paths.filter(isOutside), whole.changedPaths?.filter(isOutside) ?? []];

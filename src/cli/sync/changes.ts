@@ -15,6 +15,7 @@ import { diffPath } from '../../format/tree/diff-trees.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { resolveTree, treeHelp } from '../command/tree-argument.js';
 import { showChanges } from '../diff.js';
+import { formatPath } from '../terminal/format.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from './exclude-options.js';
 import { SyncReports } from './sync-reports.js';
 
@@ -65,6 +66,9 @@ async function ownVersion(context: CommandContext, directory: string): Promise<R
     throw new CairnError('failed_precondition', message);
   }
   const { name, version, tree } = base;
+  context.log(`comparing with ${formatPath(`${name}@${version}`)}`);
+  if (base.isInterrupted || base.unsettled?.size)
+    context.log('warning: the last checkout is unfinished or has conflicts, so some of these changes may not be yours');
   if (tree === undefined) return resolveTree(context, `${name}@${version}`);
   // The tree outlasts its version until the next GC.
   if ((await context.client.stat([tree], { signal: context.signal }))[0] !== undefined) return { name, tree };

@@ -147,8 +147,8 @@ async function writeTree(
       flags.dryRun === true,
     );
     const record = new CheckoutRecord({ client, signal, directory, tree, folder, items, onWarning });
-    const deps = { client, signal, directory, tree, reader, record };
-    const plan = flags.update ? await planUpdate({ ...deps, flags, excludes, onWarning }, base) : undefined;
+    const deps = { client, signal, directory, tree, reader, record, excludes };
+    const plan = flags.update ? await planUpdate({ ...deps, flags, onWarning }, base) : undefined;
     const origin = new CheckoutOrigin(
       deps,
       name === undefined || version === undefined ? undefined : { name, version, folder, tree },

@@ -2,9 +2,10 @@
 
 import { CairnError } from '../../base/errors.js';
 import { type BaseVersion, baseVersionOf, saveCheckoutOrigin } from '../sync/directory-origin.js';
-import { isAtOrBelow } from './checkout-record.js';
+import type { Excludes } from '../sync/sync-excludes.js';
+import { isAtOrBelow, itemsOf } from './checkout-record.js';
 import type { UpdatePlan } from './update-plan.js';
-import { type Changes, type ChangesDeps, changesFrom, changesSince } from './version-changes.js';
+import { type Changes, type ChangesDeps, changesFrom, changesSince, hasDiverged } from './version-changes.js';
 
 export interface CheckoutOutcome {
   readonly isPartial: boolean;
@@ -19,7 +20,7 @@ export class CheckoutOrigin {
   #before: BaseVersion | undefined;
 
   constructor(
-    private readonly deps: ChangesDeps,
+    private readonly deps: ChangesDeps & { readonly excludes: Excludes | undefined },
     /** Undefined for a tree that is given by its digest. */
     private readonly version: BaseVersion | undefined,
     private readonly plan: UpdatePlan | undefined,
@@ -44,17 +45,22 @@ export class CheckoutOrigin {
     const { keptPaths, preservedPaths, isPartial } = outcome;
     const changes =
       plan?.pending ?? (version && keptPaths.size > 0 ? await this.#changes(version, outcome) : undefined);
-    const left = [...(changes ?? [])].filter(
-      ([path]) => isAtOrBelow(path, keptPaths) && !isAtOrBelow(path, preservedPaths),
-    );
+    // The next sync may well lack the checkout's own patterns.
+    const staysOut = (path: string) => isAtOrBelow(path, preservedPaths) && !deps.excludes?.isExcluded(path, false);
+    const left = [...(changes ?? [])].filter(([path]) => isAtOrBelow(path, keptPaths) && !staysOut(path));
     const unsettled = new Map([...left, ...(plan?.unsettled ?? [])]);
     saveCheckoutOrigin(deps.directory, { ...version, unsettled }, isPartial);
   }
 
   /** Without a base, every entry that the checkout could not write may be a change. */
   async #changes({ folder }: BaseVersion, { sum }: CheckoutOutcome): Promise<Changes | undefined> {
-    const before = this.#before?.folder === folder ? this.#before : undefined;
+    const isBase = this.#before?.folder === folder && !(await hasDiverged(this.deps, this.#before));
+    const before = isBase ? this.#before : undefined;
     const changes = before && (await changesSince(this.deps, before));
-    return changes ?? (sum.kept + sum.failed > 0 ? changesFrom([], this.deps.reader) : undefined);
+    if (before === undefined) return sum.kept + sum.failed > 0 ? changesFrom([], this.deps.reader) : undefined;
+    if (changes !== undefined && !before.isInterrupted) return changes;
+    // The record still knows what earlier checkouts have written.
+    const written = itemsOf(this.deps.record.before).filter(({ path }) => path !== '');
+    return new Map([...(await changesFrom(written, this.deps.reader)), ...(changes ?? [])]);
   }
 }

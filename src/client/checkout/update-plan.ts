@@ -13,7 +13,15 @@ import type { Excludes } from '../sync/sync-excludes.js';
 import type { CheckoutFlags } from './checkout-guard.js';
 import { isAtOrBelow } from './checkout-record.js';
 import { ancestorsOf, LocalEntries } from './local-entries.js';
-import { absent, type Changes, type ChangesDeps, changesFrom, changesSince, stateOf } from './version-changes.js';
+import {
+  absent,
+  type Changes,
+  type ChangesDeps,
+  changesFrom,
+  changesSince,
+  hasDiverged,
+  stateOf,
+} from './version-changes.js';
 
 export interface UpdatePlan {
   /** The paths of the tree's entries that the checkout visits. */
@@ -38,10 +46,10 @@ export interface UpdateDeps extends ChangesDeps {
   onWarning(message: string): void;
 }
 
-const refusal = (why: string) =>
+const refusal = (why: string, folder: string) =>
   new CairnError(
     'failed_precondition',
-    `cannot tell the local changes, because ${why}: run a checkout without --update, which keeps edited and new files`,
+    `cannot tell the local changes, because ${why}: run a checkout ${folder === '' ? '' : `with --path ${formatPath(folder)} and `}without --update, which keeps edited and new files, but also those that others have deleted`,
   );
 
 /** The version that an update starts from. Undefined for an absent or empty directory. `directory` is a real path. */
@@ -49,8 +57,8 @@ export function updateBaseOf(directory: string, name: string | undefined, folder
   if (name === undefined) throw new CairnError('invalid_argument', 'an update needs the name of a tree, not a digest');
   const base = baseVersionOf(directory, name);
   if (!existsSync(directory) || readdirSync(directory).length === 0) return undefined;
-  if (base === undefined) throw refusal(`the directory is no checkout or sync of ${name}`);
-  if (base.isInterrupted) throw refusal('the last checkout was interrupted');
+  if (base === undefined) throw refusal(`the directory is no checkout or sync of ${name}`, folder);
+  if (base.isInterrupted) throw refusal('the last checkout was interrupted', base.folder);
   if (folder === base.folder) return base;
   const part = base.folder === '' ? 'all' : `the folder ${formatPath(base.folder)}`;
   throw new CairnError('failed_precondition', `the directory has ${part} of ${name}: update it without --path`);
@@ -58,10 +66,16 @@ export function updateBaseOf(directory: string, name: string | undefined, folder
 
 export async function planUpdate(deps: UpdateDeps, base: BaseVersion | undefined): Promise<UpdatePlan> {
   const { directory, reader, record, flags, excludes, signal } = deps;
+  if (base !== undefined && (await hasDiverged(deps, base))) {
+    const why = `${base.name} has lost the directory's version ${base.version}, as after a restore. Copy the directory, which may have the only copy of that`;
+    throw refusal(why, base.folder);
+  }
   const changes = await (base === undefined ? changesFrom([], reader) : changesSince(deps, base));
-  if (changes === undefined) throw refusal(`the server no longer has ${base!.name}@${base!.version}`);
+  if (changes === undefined) throw refusal(`the server no longer has ${base!.name}@${base!.version}`, base!.folder);
   // What a partial checkout has left out is not a local deletion.
-  const written = base?.tree && isPartialFor(directory, base.name) && record.itemsOfLast(base.tree, base.folder);
+  const isPartial = base !== undefined && isPartialFor(directory, base.name);
+  const written = isPartial && base.tree && record.itemsOfLast(base.tree, base.folder);
+  if (isPartial && !written) throw refusal('nothing records what the last checkout has left out', base.folder);
   const writtenPaths = written ? new Set(written.map(({ path }) => path)) : undefined;
   const theirs = new Map<string, TreeItem>();
   const theirFolders = new Set<string>();
@@ -73,12 +87,12 @@ export async function planUpdate(deps: UpdateDeps, base: BaseVersion | undefined
     for (const above of ancestorsOf(path)) theirFolders.add(above);
   }
   const skipped: Changes = new Map();
+  const local = new LocalEntries(directory);
   for (const [path, states] of changes) {
     if (!excludes?.isExcluded(path, theirs.get(path)?.kind === 'directory')) continue;
     changes.delete(path);
-    if (base?.unsettled?.has(path)) skipped.set(path, states);
+    if (base?.unsettled?.has(path) || local.kindOf(path) !== undefined) skipped.set(path, states);
   }
-  const local = new LocalEntries(directory);
   const entries = await local.read([...changes.keys()].sort(comparePaths), flags.cache !== false, signal);
   const planner = new Planner({ ...deps, changes, theirs, theirFolders, local, entries });
   const plan = planner.plan();

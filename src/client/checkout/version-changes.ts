@@ -40,6 +40,23 @@ export function modeOf({ executable, readonly }: { readonly executable: boolean;
   return `${executable ? ' executable' : ''}${readonly ? ' readonly' : ''}`;
 }
 
+/**
+ * Whether the name has lost the version other than by a prune of old ones: by a restore, or a removal of the latest version or
+ * of the name. The directory may then have the only copy of what the name lacks.
+ */
+export async function hasDiverged(
+  { client, signal }: ChangesDeps,
+  { name, version, tree }: BaseVersion,
+): Promise<boolean> {
+  const find = async (text: string) =>
+    (await client.namedTrees()).find(text, { signal }).catch((error: unknown) => {
+      if (errorCode(error) !== 'not_found') throw error;
+    });
+  const same = await find(`${name}@${version}`);
+  if (same === undefined) return ((await find(name))?.version ?? 0) < version;
+  return tree !== undefined && !hashesEqual(same.tree, tree);
+}
+
 /** Undefined if nothing has the version's entries any more. */
 export async function changesSince(deps: ChangesDeps, base: BaseVersion): Promise<Changes | undefined> {
   let changes = await changesOnServer(deps, base);

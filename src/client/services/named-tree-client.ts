@@ -110,7 +110,7 @@ export class NamedTreeClient {
     return this.#edit(name, path, { sourceTree: hashArgument(source, 'source'), sourcePath }, options);
   }
 
-  /** Like `replace`, but removes the file or folder. An absent path adds no version. */
+  /** Like `replace`, but removes the file or folder. An absent path is no error. */
   async removePath(
     name: string,
     path: string,

@@ -1,7 +1,7 @@
 // The version that a named sync replaces: whether the directory is based on it, and what the new one drops of it.
 
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { diffPath } from '../../format/tree/diff-trees.js';
 import type { NodeSource } from '../../format/tree/node-source.js';
@@ -12,7 +12,10 @@ import type { NamedTree } from '../services/named-tree-client.js';
 import { type BaseVersion, baseVersionOf, isPartialFor } from './directory-origin.js';
 import type { SyncDeps } from './sync-run.js';
 
-type Deps = Pick<SyncDeps, 'client' | 'signal' | 'directory' | 'onWarning' | 'expectedVersion' | 'ifUnmoved' | 'into'>;
+type Deps = Pick<
+  SyncDeps,
+  'client' | 'signal' | 'directory' | 'onWarning' | 'expectedVersion' | 'ifUnmoved' | 'into' | 'maxRemoved'
+>;
 
 /** A message only counts the others. */
 const unsettledShownCountMax = 10;
@@ -30,17 +33,25 @@ export async function findReplaced(deps: Deps, name: string): Promise<ReplacedVe
   const base = baseVersionOf(directory, name);
   if (ifUnmoved && base !== undefined && base.folder !== into) throw refusal(otherFolder(base));
   if (ifUnmoved && base?.unsettled?.size) throw refusal(describeUnsettled(base));
+  if (ifUnmoved && base !== undefined && isPartialFor(directory, name)) throw refusal(describePartial(base));
   let latest: NamedTree | undefined;
   try {
     latest = await (await client.namedTrees()).find(name, { signal });
   } catch (error) {
     const expectedVersion = ifUnmoved ? (base?.version ?? 0) : deps.expectedVersion;
+    if (errorCode(error) === 'permission_denied' && deps.maxRemoved !== undefined)
+      throw withMessage(error as CairnError, `a limit on removals needs the right to read ${name}`);
     if (errorCode(error) === 'permission_denied') return { latest, expectedVersion };
     if (errorCode(error) !== 'not_found') throw error;
   }
   const newest = latest?.version ?? 0;
   if (ifUnmoved) {
-    if (latest !== undefined && (await hasMoved(deps, base, latest))) throw refusal(describeMove(base, latest, into));
+    if (latest === undefined && base !== undefined)
+      throw refusal(`${name} was deleted since this directory's last checkout or sync`);
+    if (latest !== undefined && (await hasMoved(deps, base, latest))) {
+      const advice = base === undefined ? '' : `: "cairn checkout ${name} DIRECTORY --update" fetches those changes`;
+      throw refusal(describeMove(base, latest, into) + advice);
+    }
     return { latest, expectedVersion: newest };
   }
   const { expectedVersion } = deps;
@@ -78,6 +89,7 @@ async function hasMoved(
 function describeMove(base: BaseVersion | undefined, { name, version }: NamedTree, into: string): string {
   const what = into === '' ? name : `the folder ${formatPath(into)} of ${name}`;
   if (base === undefined) return `${what} has content, and this directory is no checkout or sync of it`;
+  if (version <= base.version) return `${what} has moved to another version ${version}, as after a restore`;
   return `${what} has moved from version ${base.version} to ${version} since this directory's last checkout or sync`;
 }
 
@@ -85,6 +97,12 @@ function describeUnsettled({ name, version, unsettled = new Map() }: BaseVersion
   const shown = [...unsettled.keys()].slice(0, unsettledShownCountMax).map((path) => formatPath(path));
   const more = unsettled.size > shown.length ? ` and ${unsettled.size - shown.length} more` : '';
   return `the directory lacks the changes of ${name}@${version} to ${shown.join(', ')}${more}: "cairn checkout ${name} DIRECTORY --update" applies them, and its --mine PATH or --theirs PATH settles a conflict`;
+}
+
+function describePartial({ name, folder }: BaseVersion): string {
+  const links = folder === '' ? '' : '. If the folder has links that lead out of it, work on a checkout of the whole';
+  const path = folder === '' ? '' : ` --path ${formatPath(folder)}`;
+  return `the last checkout has left entries out, which the sync would remove: run "cairn checkout ${name} DIRECTORY${path}" without patterns${links}`;
 }
 
 function otherFolder({ name, folder }: BaseVersion): string {

@@ -28,7 +28,7 @@ export async function removedEntries(
   let removed = 0;
   let reader: TreeReader | undefined;
   for await (const { before, after } of diffPath(source, older, newer, path)) {
-    if (before === undefined || after !== undefined) continue;
+    if (before === undefined || (after !== undefined && after.kind !== 'directory')) continue;
     if (before.kind === 'directory') {
       // An empty directory loses its entry when it gets a file.
       reader ??= await TreeReader.open(source, newer);

@@ -13,6 +13,7 @@ it("confines a folder's patterns to it, and replaces those of its last sync", ()
   const { isExcluded } = new Excludes(patterns);
   expect(paths.filter((path) => isExcluded(path, false))).toEqual(paths.slice(0, 4));
   expect(patterns).toHaveLength(3);
+  expect(withFolderOmissions(excluding('/a/secret'), 'a').patterns).toEqual(['/a/secret']);
 });
 
 it('is incomplete until the folders with skipped paths have been replaced', () => {

@@ -1,6 +1,16 @@
 // Checkouts of one folder, and three-way updates.
 
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { mib } from '../../../src/base/units.js';
@@ -8,6 +18,8 @@ import type { CheckoutOptions } from '../../../src/client/checkout/checkout.js';
 import { EntryWorkers } from '../../../src/client/checkout/entry-workers.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { ReliableTimes } from '../../../src/client/local/reliable-times.js';
+import { baseVersionOf, saveCheckoutOrigin } from '../../../src/client/sync/directory-origin.js';
+import { checkoutRecordPath } from '../../../src/client/sync/stat-cache.js';
 import { all } from '../../support/content/trees.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
 import { suiteDirectory } from '../../support/runner/suite-directory.js';
@@ -234,6 +246,40 @@ describe('an update', () => {
     await prune(1);
     expect(await update()).toEqual([]);
     expect(read()).toEqual(inMine({ a: 'mine', c: '1' }));
+  });
+
+  it.each([{ update: true }, { delete: true }])(
+    'remembers the changes that a pattern has kept from %j',
+    async (flags) => {
+      await start({ 'raw/gone': '1', a: '1' });
+      await publish({ raw: null });
+      await client.checkout(name, mine, { ...flags, exclude: ['raw'] });
+      await expect(client.sync(mine, { name, ifUnmoved: true })).rejects.toThrow('raw/gone');
+      await client.checkout(name, mine, { update: true });
+      expect(read()).toEqual({ a: '1' });
+    },
+  );
+
+  it('lets no partial checkout pass for unmoved, or for local deletions', async () => {
+    await publish({ a: '1', b: '1' });
+    await client.checkout(name, mine, { exclude: ['b'] });
+    await expect(client.sync(mine, { name, ifUnmoved: true })).rejects.toThrow('has left entries out');
+    rmSync(checkoutRecordPath(realpathSync(mine)));
+    await expect(client.checkout(name, mine, { update: true })).rejects.toThrow('cannot tell the local changes');
+    await client.checkout(name, mine);
+    expect(await client.sync(mine, { name, ifUnmoved: true })).toMatchObject({ version: 1 });
+  });
+
+  it('knows what a plain checkout has left of an interrupted one', async () => {
+    await start({ a: '1' });
+    await publish({ between: '2' });
+    const directory = realpathSync(mine);
+    const base = baseVersionOf(directory, name);
+    await client.checkout(name, mine);
+    saveCheckoutOrigin(directory, { ...base, isInterrupted: true }, true);
+    await publish({ between: null, a: '3' });
+    await client.checkout(name, mine);
+    await expect(client.sync(mine, { name, ifUnmoved: true })).rejects.toThrow('between');
   });
 
   it('works after a safety copy, and refuses once nothing has the base', async () => {

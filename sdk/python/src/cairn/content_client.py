@@ -136,7 +136,7 @@ class ContentClient:
         expected_version: int | None = None,
         max_removed: int | None = None,
     ) -> NewVersion:
-        """Stores the next version of a named tree without a file or folder. An absent path adds no version."""
+        """Stores the next version of a named tree without a file or folder."""
         naming = Naming(name, check_path(path, "path"), message, expected_version, max_removed)
         return await remove_path(self._calls, naming)
 

@@ -504,7 +504,7 @@ export type EditNamedTreeRequest = Message<"cairn.v1.EditNamedTreeRequest"> & {
   sourcePath: string;
 
   /**
-   * Removes the path. A parent that loses its last entry stays as an empty directory. An absent path adds no version.
+   * Removes the path. A parent that loses its last entry stays as an empty directory. An absent path is no error.
    *
    * @generated from field: bool remove = 5;
    */
