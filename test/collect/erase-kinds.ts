@@ -140,21 +140,20 @@ const contentCases: Readonly<Record<string, Plant>> = {
   },
   async tree(admin, content) {
     const [directory, mirror] = [dirname(await admin.file(content)), join(admin.work, 'mirror')];
-    const sync = async (text: string, ...flags: string[]) => {
+    const sync = async (text: string) => {
       await writeFile(join(directory, 'notes'), text);
-      await admin.ok(['sync', directory, '--name', 'data', ...flags]);
+      await admin.ok(['sync', directory, '--name', 'data']);
     };
     await sync('first');
     await sync('second');
     await admin.ok(['trees', 'set', 'tagged', 'data@1']);
     await admin.ok(['checkout', 'data', mirror]);
     return async () => {
-      await sync('third', '--exclude', 'key.pem');
-      await admin.follow('cairn checkout NAME DIRECTORY --delete --delete-excluded', {
-        NAME: 'data',
-        DIRECTORY: mirror,
-      });
-      expect(await readdir(mirror)).not.toContain('key.pem');
+      await admin.follow('cairn trees rm-path NAME PATH', { NAME: 'data', PATH: 'key.pem' });
+      for (const DIRECTORY of [directory, mirror]) {
+        await admin.follow('cairn checkout NAME DIRECTORY --update', { NAME: 'data', DIRECTORY });
+        expect(await readdir(DIRECTORY)).toEqual(['notes']);
+      }
       const references = await admin.follow('cairn why --all DIGEST', { DIGEST: await admin.digestOf(content) });
       for (const [, NAME, VERSION] of references.matchAll(/the tree "(\w+)@(\d+)"/g))
         await admin.follow('cairn trees rm NAME@VERSION', { NAME: NAME!, VERSION: VERSION! });
