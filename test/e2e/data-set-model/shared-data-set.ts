@@ -185,7 +185,10 @@ class SharedDataSet {
       ).toEqual([]);
       const missed = differing(after, theirs).filter((each) => others.includes(each));
       if (isSuccess) expect(missed, 'changes of others that are lost').toEqual([]);
-      const meets = (a: string) => others.some((b) => `${a}/`.startsWith(`${b}/`) || b.startsWith(`${a}/`));
+      const directories = [...copy.partOf(ledger.emptyDirectories(this.#name, version)).keys()];
+      const meets = (a: string) =>
+        others.some((b) => `${a}/`.startsWith(`${b}/`) || b.startsWith(`${a}/`)) ||
+        directories.some((b) => `${b}/`.startsWith(`${a}/`));
       if (hasConflict) expect(mine.some(meets), 'a conflict has a cause').toBe(true);
       if (!this.#prunes) expect(said, 'the refusal of an update').not.toContain('cannot tell');
     }

@@ -16,6 +16,7 @@ type Reading = (tree: BlobHash, checkBlobs: () => Promise<void>) => () => Promis
 
 export class VersionLedger {
   readonly #versions = new Map<string, Contents>();
+  readonly #emptyDirectories = new Map<string, Contents>();
   readonly #contents = new Set<string>();
   readonly #setting = new Set<Promise<unknown>>();
   readonly restore: () => void;
@@ -60,16 +61,24 @@ export class VersionLedger {
     return this.#versions.get(`${name}@${version}`);
   }
 
+  /** `version` omits them, but a file in the place of one is a conflict. */
+  emptyDirectories(name: string, version: number): Contents | undefined {
+    return this.#emptyDirectories.get(`${name}@${version}`);
+  }
+
   #observe<T>(change: (reading: Reading) => Promise<T>, namedOf: (result: T) => NamedTree): Promise<T> {
-    const contents = new Map<string, string>();
+    const [contents, directories] = [new Map<string, string>(), new Map<string, string>()];
     const setting = change((tree, checkBlobs) => async () => {
       await checkBlobs();
       contents.clear();
+      directories.clear();
       const reader = await TreeReader.open(treeSource(this.client), tree);
-      for await (const item of reader.items()) if (item.kind !== 'directory') contents.set(item.path, contentOf(item));
+      for await (const item of reader.items())
+        (item.kind === 'directory' ? directories : contents).set(item.path, contentOf(item));
     }).then((result) => {
       const { name, version } = namedOf(result);
       this.#versions.set(`${name}@${version}`, contents);
+      this.#emptyDirectories.set(`${name}@${version}`, directories);
       for (const content of contents.values()) this.#contents.add(content);
       return result;
     });
