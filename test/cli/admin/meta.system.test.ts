@@ -40,7 +40,9 @@ describeWith('from LevelDB to etcd', 'etcd', etcdProgram, (program) => {
         await there(['put', 'stray', 'gone']);
         expect((await there(['import', exported])).stdout).toMatch(/^\d+ put, [1-9]\d* deleted\n$/);
         const [, ...lines] = (await there(['export'])).stdout.split('\n');
-        expect(lines).toEqual(bytes.toString().split('\n').slice(1));
+        // A server on etcd may write the row of its clock at any time, which also changes the count in the last line.
+        const copied = (all: string[]) => all.filter((line) => !/^\{"(key":"cluster\/clocks\/|end":)/.test(line));
+        expect(copied(lines)).toEqual(copied(bytes.toString().split('\n').slice(1)));
         expect(JSON.parse((await there(['status', '--json'])).stdout)).toMatchObject({ engine: 'etcd', peers: [] });
       } finally {
         await other.stop();
