@@ -128,7 +128,12 @@ async function storeContents(log: Log, areComplete: readonly boolean[]): Promise
 
 function fileRows(fileId: string, root: BlobHash, isComplete: boolean): Operation[] {
   const manifest = { root, bytes: fileBytes, chunkCount };
-  const latest = { version: 1, manifest, attributes: { contentType: undefined, writer: undefined }, storedAt: 0 };
+  const latest = {
+    version: 1,
+    manifest,
+    attributes: { contentType: undefined, writer: undefined, s3Headers: undefined },
+    storedAt: 0,
+  };
   const version: Operation = { kind: 'put', key: fileKeys.version(fileId, 1), value: encodeVersionRow(latest) };
   if (!isComplete) return [version];
   const sums = { versions: 1, chunks: chunkCount, bytes: fileBytes };

@@ -13,6 +13,7 @@ import { prefixRange } from '../meta/keys.js';
 import { rowsIn } from '../meta/within-ranges.js';
 import { decodeFileRow, decodeVersionRow, fileKeys, type VersionRow } from '../names/file/file-rows.js';
 import { readFile } from '../names/file/read-file.js';
+import type { S3Headers } from '../names/file/s3-headers.js';
 import type { NoAttributes } from '../names/file/version-attributes.js';
 import { decodeTreeName, decodeVersion, treeNameKeys } from '../names/tree/tree-name-rows.js';
 import { parseTreeReference, type TreeReference } from '../names/tree/tree-reference.js';
@@ -31,6 +32,7 @@ export interface BackedUpFile {
   readonly name: string;
   readonly size: number;
   readonly contentType: string | undefined;
+  readonly s3Headers: S3Headers | undefined;
   pieces(): AsyncGenerator<Uint8Array>;
 }
 
@@ -103,9 +105,15 @@ function backedUpFile(
   const range = { start: 0, end: manifest.bytes };
   const budget = new ByteBudget(storeLimits.readBytesMax);
   // The caller of the restore is the writer of the new version.
-  const { contentType, writer: _writer, ...lost } = attributes;
+  const { contentType, s3Headers, writer: _writer, ...lost } = attributes;
   lost satisfies NoAttributes;
-  return { name, size: manifest.bytes, contentType, pieces: () => readFile({ store, manifest, range, budget, clock }) };
+  return {
+    name,
+    size: manifest.bytes,
+    contentType,
+    s3Headers,
+    pieces: () => readFile({ store, manifest, range, budget, clock }),
+  };
 }
 
 async function findVersion(rows: BackupSnapshot['rows'], text: string) {

@@ -20,6 +20,8 @@ export interface ServerOptions {
   readonly port?: number | undefined;
   /** Also serves S3, on this port of 127.0.0.1, or with 0 on a free one. */
   readonly s3Port?: number | undefined;
+  /** Lets S3 clients write, like `cairn serve --s3-writes`. */
+  readonly s3Writes?: boolean | undefined;
   /** Runs a build cache of this size, like `cairn serve --cache`. */
   readonly cacheBytes?: number | undefined;
   /** The origins whose pages may call the server; `*` allows all. */
@@ -42,6 +44,7 @@ const optionsSchema = Type.Partial(
     data: Type.String({ minLength: 1 }),
     port: Type.Integer({ minimum: 0, maximum: 65_535 }),
     s3Port: Type.Integer({ minimum: 0, maximum: 65_535 }),
+    s3Writes: Type.Boolean(),
     cacheBytes: Type.Integer({ minimum: gcLimits.plausibleCacheBytesMin }),
     corsOrigins: Type.Array(Type.String()),
     logLevel: Type.String({ pattern: '^(silent|error|warn|info|debug)$' }),
@@ -90,12 +93,13 @@ function configOf(options: ServerOptions): ServerConfig {
     const name = `options${error.path.replaceAll('/', '.')}`;
     throw new CairnError('invalid_argument', `${name}: ${error.message.toLowerCase()}`);
   }
-  const { port = 0, s3Port, cacheBytes, corsOrigins = [], logLevel = 'warn' } = options;
+  const { port = 0, s3Port, s3Writes = false, cacheBytes, corsOrigins = [], logLevel = 'warn' } = options;
   return serverConfig({
     listen: [
       { protocol: 'all', host: '127.0.0.1', port },
       ...(s3Port === undefined ? [] : [{ protocol: 's3', host: '127.0.0.1', port: s3Port } as const]),
     ],
+    s3Writes,
     corsOrigins: corsOrigins.map(parseOrigin),
     logLevel,
     // Test runners allow a hook only a few seconds, and a failed test may leave a request open.

@@ -65,7 +65,7 @@ export async function startServer(
   baseClock: Clock = systemClock,
 ): Promise<RunningServer> {
   refuseExposedPeers(config);
-  refuseS3OnTier(config);
+  checkS3Listener(config);
   const clock = closableClock(baseClock);
   const logger = createLogger(config.logLevel);
   const listeners: ProtocolListener[] = [];
@@ -183,8 +183,14 @@ function refuseExposedPeers({ meta, raft, insecure, peerInsecure }: ServerConfig
   }
 }
 
-function refuseS3OnTier({ listen, upstream }: ServerConfig): void {
-  if (upstream === undefined || listen.every(({ protocol }) => protocol !== 's3')) return;
+function checkS3Listener({ listen, upstream, s3Writes }: ServerConfig): void {
+  const servesS3 = listen.some(({ protocol }) => protocol === 's3');
+  if (s3Writes && !servesS3)
+    throw new CairnError(
+      'invalid_argument',
+      'writes through S3 need a listener for S3: add --listen s3=HOST:PORT, or the option s3Port',
+    );
+  if (upstream === undefined || !servesS3) return;
   const message = 'a tier has no files and no named trees, so it cannot serve --listen s3=: set that on its upstream';
   throw new CairnError('invalid_argument', message);
 }

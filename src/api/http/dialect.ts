@@ -11,6 +11,8 @@ export interface SignedRequest {
   readonly path: string;
   readonly query: URLSearchParams;
   header(name: string): string | undefined;
+  /** Undefined on the GET fast path. */
+  readonly request?: { readonly headers: object };
 }
 
 export interface Dialect {

@@ -123,6 +123,7 @@ export function routedHandler(deps: HandlerDeps, all: readonly Route[]): HttpHan
         exchange.method,
         exchange.path,
         exchange.header('accept'),
+        request,
       );
       if (describeError !== undefined) exchange.describeError = describeError;
       const connection = clientOf(deps, request);

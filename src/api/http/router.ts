@@ -40,6 +40,16 @@ export interface RouteMethod extends WatchOptions {
   /** Set if the handler deletes or overwrites, and reads no restriction from the query. The router then refuses them. */
   readonly change?: ChangeKind | undefined;
   readonly inWorkers?: WorkerRule | undefined;
+  /** For a protocol that has several calls on one method and path. The first that matches a request replaces this method. */
+  readonly calls?: readonly RouteCall[] | undefined;
+}
+
+type CallHead = Pick<NodeRequest, 'url' | 'headers'>;
+
+export interface RouteCall extends RouteMethod {
+  /** For logs and metrics. */
+  readonly name: string;
+  matches(request: CallHead): boolean;
 }
 
 export interface Route {
@@ -120,7 +130,7 @@ export class Router {
     return this.routes.map(({ route: { path, accept } }) => ({ path, accept }));
   }
 
-  find(method: string, path: string, accept = ''): Found {
+  find(method: string, path: string, accept = '', request?: CallHead): Found {
     const match = this.#match(path, accept);
     if (match === undefined) {
       return other(() => {
@@ -130,9 +140,10 @@ export class Router {
     const { route, parts } = match;
     const found = route.methods[method === 'HEAD' ? 'GET' : method];
     if (Object.hasOwn(route.methods, method === 'HEAD' ? 'GET' : method) && found !== undefined) {
-      const { need, isEndless, handle, change, refusedInMaintenance: refused, isConditional = false } = found;
+      const call = request && found.calls?.find((each) => each.matches(request));
+      const { need, isEndless, handle, change, refusedInMaintenance: refused, isConditional = false } = call ?? found;
       return {
-        name: `${method} ${route.path}`,
+        name: call?.name ?? `${method} ${route.path}`,
         need,
         isEndless,
         describeError: route.describeError,
@@ -163,7 +174,8 @@ export class Router {
   isForWorkers(request: NodeRequest, isTracing: boolean): boolean {
     const { method = '', url = '', headers } = request;
     const route = this.#match(url.split('?', 1)[0]!, headers.accept ?? '')?.route;
-    const rule = route?.methods[method === 'HEAD' ? 'GET' : method]?.inWorkers ?? route?.inWorkers ?? false;
+    const found = route?.methods[method === 'HEAD' ? 'GET' : method];
+    const rule = (found?.calls?.find((each) => each.matches(request)) ?? found)?.inWorkers ?? route?.inWorkers ?? false;
     return rule === 'unlessTracing' ? !isTracing : rule;
   }
 

@@ -74,6 +74,16 @@ export function webSocketOriginCheck({ corsOrigins, requestsClientCertificates }
   };
 }
 
+/** For an S3 listener. If the server verifies signatures, a presigned URL is a credential like a signed link. */
+export function withPresignedEmbedding(check: OriginCheck, hasAccounts: () => boolean): OriginCheck {
+  return (request) => {
+    const { headers, method, url = '' } = request;
+    if (headers['sec-fetch-site'] === undefined || method !== 'GET' || !hasAccounts()) return check(request);
+    const isPresigned = url.includes('?') && new URLSearchParams(url.slice(url.indexOf('?'))).has('X-Amz-Signature');
+    return check(isPresigned ? { method, url, headers: { ...headers, 'sec-fetch-site': undefined } } : request);
+  };
+}
+
 /** Refuses origins other than the configured ones and the server's own, which `host` names. */
 function originCheck(corsOrigins: readonly string[], needsAuthorization = () => false) {
   const allowsEveryOrigin = corsOrigins.includes('*');

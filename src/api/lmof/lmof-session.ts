@@ -77,6 +77,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
         copiesMin: undefined,
         idempotencyKey: undefined,
         skipsIfEqualAfter: undefined,
+        s3Headers: undefined,
       } satisfies Required<UploadOptions>);
       const replicasOf = await findReplicas(cluster);
       const chunks = stored.chunks.map((chunk) => ({ ...chunkData(chunk), replicas: replicasOf(chunk.digest.hash) }));

@@ -3,17 +3,17 @@
 
 import type { Eventual } from '../../base/async/eventual.js';
 import { formatHttpDate } from '../../base/clock.js';
-import { type BlobHash, hashHex } from '../../base/digest.js';
+import { type BlobHash, hashHex, hashOfHex } from '../../base/digest.js';
 import { type DelimitedPage, type DelimitedRequest, folderOf } from '../../base/names/delimited-listing.js';
 import { type NameTimes, nameSecond, nameTime } from '../../base/names/name-time.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
+import type { S3Headers } from '../../names/file/s3-headers.js';
 import { namespacesOf } from '../auth/grants.js';
 import { authorizeName, type Principal } from '../auth/principal.js';
 import { passedSecond } from '../http/conditions.js';
 import type { Content } from '../http/content-response.js';
 import type { ContentRequest, OpenContent } from '../http/open-content.js';
 import { passivePage } from '../http/passive-page.js';
-import type { ResponseHeaders } from '../http/response.js';
 import { S3Error } from './s3-error.js';
 
 export interface S3Object extends NameTimes {
@@ -21,9 +21,17 @@ export interface S3Object extends NameTimes {
   readonly size: number;
   /** Changes with the content. */
   readonly hash: BlobHash;
+  /** Only a file has versions. */
+  readonly version?: { readonly fileId: string; readonly number: number };
+}
+
+export interface ObjectContent extends Content {
+  /** When the key got this content, in Unix milliseconds. */
+  readonly namedAt: number;
 }
 
 export interface OpenObject extends OpenContent {
+  readonly content: ObjectContent;
   /** The blob that a long response must hold. A file holds itself. */
   readonly blob?: BlobHash;
 }
@@ -38,11 +46,18 @@ export interface Bucket {
   open(request: ContentRequest, key: string): Eventual<OpenObject>;
   /** `after` is any text, or a marker that this bucket has returned. Shows only what the caller may read. */
   list(request: ContentRequest, page: DelimitedRequest): Promise<ObjectPage>;
+  /** Up to `count` versions of a listed object that precede the version `before`, newest first. */
+  olderVersions?(object: S3Object, before: number, count: number): Promise<S3Object[]>;
 }
 
 /** Tools take an ETag for the content's MD5 unless it has a dash, as that of an upload in parts does. */
 export function objectTag({ hash }: Pick<S3Object, 'hash'>): string {
   return `"${hashHex(hash)}-1"`;
+}
+
+/** Undefined unless `objectTag` may have returned the tag. S3 accepts one without its quotes. */
+export function hashInTag(tag: string): BlobHash | undefined {
+  return hashOfHex(/^"?([\da-f]{64})-1"?$/.exec(tag)?.[1] ?? '');
 }
 
 /** In whole seconds, because `Last-Modified` has no more. A time that is rounded up appears only once it has passed. */
@@ -59,21 +74,21 @@ export function objectContent(
   object: Omit<S3Object, 'key'>,
   now: number,
   contentType: string,
-  more?: ResponseHeaders,
-): Content {
-  const [tag, modifiedAt] = [objectTag(object), nameSecond(object)];
+  s3Headers?: S3Headers,
+): ObjectContent {
+  const [tag, modifiedAt, namedAt] = [objectTag(object), nameSecond(object), nameTime(object)];
   const headers = {
     etag: tag,
     'last-modified': formatHttpDate(objectTime(object, now)),
-    // rclone compares this time, and so notices two versions within one second.
-    'x-amz-meta-mtime': (nameTime(object) / 1000).toFixed(3),
     'accept-ranges': 'bytes',
     'cache-control': 'private, no-cache',
     'x-content-type-options': 'nosniff',
     ...passivePage,
-    ...more,
+    ...(object.version && { 'x-amz-version-id': object.version.number }),
+    // rclone compares this time, and so notices two versions within one second.
+    ...(s3Headers ?? { 'x-amz-meta-mtime': (namedAt / 1000).toFixed(3) }),
   };
-  return { size: object.size, tag, modifiedAt, contentType, headers };
+  return { size: object.size, tag, modifiedAt, namedAt, contentType, headers };
 }
 
 export function noSuchKey(key: string, hint = ''): S3Error {

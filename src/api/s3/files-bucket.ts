@@ -4,10 +4,10 @@ import { andThen, type Eventual } from '../../base/async/eventual.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { type FileInfo, timesOfFile } from '../../names/file/file-info.js';
-import { checkFileName } from '../../names/file/file-name.js';
+import { checkFileName, mediaTypeOf } from '../../names/file/file-name.js';
+import type { NamedFiles } from '../../names/file/named-files.js';
 import type { OpenFile } from '../../names/file/open-file.js';
 import { allows } from '../auth/grants.js';
-import type { Content } from '../http/content-response.js';
 import { findFile, type NamedFileDeps } from '../http/named-file-route.js';
 import { type ContentRequest, isWholeGet } from '../http/open-content.js';
 import { storedView } from '../http/stored-view.js';
@@ -16,13 +16,19 @@ import {
   type Bucket,
   isTimeFinal,
   noSuchKey,
+  type ObjectContent,
   objectContent,
   readableNamespaces,
   type S3Object,
 } from './bucket.js';
 import { S3Error } from './s3-error.js';
 
-export function filesBucket(deps: Pick<NamedFileDeps, 'files'>): Bucket {
+export interface FilesBucketDeps {
+  /** A worker cannot list versions, and forwards the listings. */
+  readonly files: NamedFileDeps['files'] & Partial<Pick<NamedFiles, 'versionsBefore'>>;
+}
+
+export function filesBucket(deps: FilesBucketDeps): Bucket {
   return {
     open: (request, key) =>
       andThen(openVersion(deps, request, key), (source) => {
@@ -40,6 +46,14 @@ export function filesBucket(deps: Pick<NamedFileDeps, 'files'>): Bucket {
       if (after === undefined) return { entries: [], more: false };
       const { entries, more } = await deps.files.folder({ prefix, delimiter, after, pageSize, within });
       return { entries: entries.map((entry) => ('file' in entry ? { file: objectOf(entry.file) } : entry)), more };
+    },
+    async olderVersions({ key, version }, before, count) {
+      if (before <= 1) return [];
+      const page = await deps.files.versionsBefore!(version!.fileId, before, count).catch((error: unknown) => {
+        if (errorCode(error) !== 'not_found') throw error;
+      });
+      // The file may have been deleted or moved since the listing.
+      return page?.items.filter(({ name }) => name === key).map(objectOf) ?? [];
     },
   };
 }
@@ -63,19 +77,25 @@ function openVersion(
 }
 
 function objectOf(info: FileInfo): S3Object {
-  return { key: info.name, size: info.size, hash: info.manifest, ...timesOfFile(info) };
+  const version = { fileId: info.fileId, number: info.version };
+  return { key: info.name, size: info.size, hash: info.manifest, version, ...timesOfFile(info) };
 }
 
 /** A worker's cached version is the same object for all its requests. */
-const contents = new WeakMap<FileInfo, Content>();
+const contents = new WeakMap<FileInfo, ObjectContent>();
 
-function contentOf(info: FileInfo, now: number): Content {
+function contentOf(info: FileInfo, now: number): ObjectContent {
   let content = contents.get(info);
   if (content === undefined) {
-    const { contentType } = storedView(info, 'inline');
     const object = objectOf(info);
-    content = objectContent(object, now, contentType, { 'x-amz-version-id': info.version });
+    content = objectContent(object, now, typeOf(info), info.s3Headers);
     if (isTimeFinal(object, now)) contents.set(info, content);
   }
   return content;
+}
+
+/** An S3 writer gets its type back as it is, unless a browser could read it as another. */
+function typeOf(info: FileInfo): string {
+  const type = info.s3Headers && info.contentType && mediaTypeOf(info.contentType);
+  return type && !type.startsWith('multipart/') ? info.contentType! : storedView(info, 'inline').contentType;
 }

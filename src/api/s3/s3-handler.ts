@@ -1,40 +1,42 @@
-// The read-only S3 gateway: its routes, on the general HTTP handler. S3 tells its calls apart by their query, so a request with
-// a parameter that its call does not know is refused, instead of being served as another call.
+// The S3 gateway: its routes, on the general HTTP handler.
 
 import { CairnError } from '../../base/errors.js';
 import { s3Region } from '../auth/s3-keys.js';
 import type { Exchange } from '../http/exchange.js';
 import type { HeldResponseDeps } from '../http/held-response.js';
 import { type HandlerDeps, type HttpHandler, routedHandler } from '../http/http-handler.js';
-import type { NamedFileDeps } from '../http/named-file-route.js';
 import type { HttpResponse } from '../http/response.js';
 import type { Route, RouteMethod } from '../http/router.js';
 import { decodePart } from '../http/v1/api-route.js';
 import type { Bucket } from './bucket.js';
-import { filesBucket } from './files-bucket.js';
-import { getObject, objectParameters, openObject } from './get-object.js';
-import { listingParameters, listObjects } from './list-objects.js';
+import { type FilesBucketDeps, filesBucket } from './files-bucket.js';
+import { getObject, getObjectTags, objectParameters, openObject } from './get-object.js';
+import { listingParameters, listObjects, listVersions, versionListingParameters } from './list-objects.js';
 import type { TreesBucketDeps } from './list-trees.js';
+import { refuseOtherCalls } from './query.js';
 import { describeS3Error, S3Error } from './s3-error.js';
+import { type S3WriteDeps, type WriteCalls, writeCalls } from './s3-writes.js';
 import { SignatureCheck, type SignatureDeps } from './signature.js';
 import { treesBucket } from './trees-bucket.js';
 import { element, xmlResponse } from './xml.js';
 
-export type S3Deps = HandlerDeps & SignatureDeps & TreesBucketDeps & HeldResponseDeps & Pick<NamedFileDeps, 'files'>;
-
-/** The parameters of signatures of both versions. S3 ignores those that begin with `x-`. */
-const neutralParameter = /^(x-|(AWSAccessKeyId|Signature|Expires)$)/i;
+export type S3Deps = HandlerDeps &
+  SignatureDeps &
+  TreesBucketDeps &
+  FilesBucketDeps &
+  HeldResponseDeps &
+  S3WriteDeps & { readonly config: { readonly s3Writes: boolean } };
 
 export function s3Handler(deps: S3Deps): HttpHandler {
   const signatures = new SignatureCheck(deps);
   const authorizationOf = signatures.authorizationOf.bind(signatures);
   const dialect = { protocol: 's3', authorizationOf, describeError: describeS3Error } as const;
-  const handler = routedHandler({ ...deps, dialect }, s3Routes(deps));
+  const handler = routedHandler({ ...deps, dialect }, s3Routes(deps, signatures));
   // No response is compressed. A Range header that is still among the headers is not one that the fast path knows.
   return { ...handler, gets: { ...handler.gets, admits: ({ range }) => range === undefined } };
 }
 
-function s3Routes(deps: S3Deps): Route[] {
+function s3Routes(deps: S3Deps, signatures: SignatureCheck): Route[] {
   const buckets = new Map([
     ['files', filesBucket(deps)],
     ['trees', treesBucket(deps)],
@@ -45,60 +47,74 @@ function s3Routes(deps: S3Deps): Route[] {
     const message = `there is no bucket ${JSON.stringify(name)}: use "files" or "trees", with path-style addressing`;
     throw new S3Error('NoSuchBucket', message);
   };
-  const route = (path: string, get: Omit<RouteMethod, 'need'>): Route => ({
+  const writes = deps.config.s3Writes ? writeCalls(deps, signatures, bucketOf) : undefined;
+  const refusal: RouteMethod = {
+    need: 'public',
+    isConditional: true,
+    handle(_exchange, name = '') {
+      if (writes === undefined) throw new S3Error('MethodNotAllowed', onlyReads);
+      bucketOf(name);
+      throw new S3Error('MethodNotAllowed', treesOnlyRead);
+    },
+  };
+  const route = (path: string, get: Omit<RouteMethod, 'need'>, calls?: WriteCalls): Route => ({
     path,
-    methods: { GET: { need: 'read:name', ...get }, PUT: write, POST: write, DELETE: write },
+    methods: {
+      GET: { need: 'read:name', ...get },
+      PUT: { calls: calls?.PUT, ...refusal },
+      POST: { calls: calls?.POST, ...refusal },
+      DELETE: { calls: calls?.DELETE, ...refusal },
+    },
   });
   const ofBucket = { handle: (exchange: Exchange, name: string) => serveBucket(exchange, name, bucketOf(name)) };
+  const ofObject: Omit<RouteMethod, 'need'> = {
+    inWorkers: true,
+    handle(exchange, name, key) {
+      const isTagging = exchange.query.has('tagging');
+      refuseOtherCalls(exchange, isTagging ? ['tagging', 'versionId'] : objectParameters);
+      const target = [bucketOf(name), decodePart(key)] as const;
+      return isTagging ? getObjectTags(exchange, ...target) : getObject(deps, exchange, ...target);
+    },
+    openRange(request, name, key) {
+      refuseOtherCalls(request, objectParameters);
+      return key === '' ? undefined : openObject(request, bucketOf(name), decodePart(key));
+    },
+  };
   return [
     route('/', { handle: (exchange) => listBuckets(exchange, [...buckets.keys()]) }),
-    route('/{bucket}', ofBucket),
-    route('/{bucket}/', ofBucket),
-    route('/{bucket}/{key...}', {
-      inWorkers: true,
-      handle(exchange, name, key) {
-        refuseOtherCalls(exchange, objectParameters);
-        return getObject(deps, exchange, bucketOf(name), decodePart(key));
-      },
-      openRange(request, name, key) {
-        refuseOtherCalls(request, objectParameters);
-        return key === '' ? undefined : openObject(request, bucketOf(name), decodePart(key));
-      },
-    }),
+    route('/{bucket}', ofBucket, writes?.ofBucket),
+    route('/{bucket}/', ofBucket, writes?.ofBucket),
+    route('/{bucket}/{key...}', ofObject, writes?.ofObject),
   ];
 }
 
-const write: RouteMethod = {
-  need: 'public',
-  isConditional: true,
-  handle() {
-    const advice = 'store a directory with `cairn sync DIRECTORY --name NAME`, or a file with `cairn file put`';
-    throw new S3Error(
-      'MethodNotAllowed',
-      `this is Cairn's S3 listener, which only reads. Through the main listener, ${advice}`,
-    );
-  },
-};
+const onlyReads =
+  "this is Cairn's S3 listener, which only reads unless the server has --s3-writes. Through the main listener, store a directory with `cairn sync DIRECTORY --name NAME`, or a file with `cairn file put`";
+const treesOnlyRead =
+  'the bucket "trees" is read-only: write to the bucket "files", and turn that folder into a tree with `cairn file snapshot`';
 
-function refuseOtherCalls({ query }: Pick<Exchange, 'query'>, known: readonly string[]): void {
-  if (query.size === 0) return;
-  const other = [...query.keys()].find((name) => !known.includes(name) && !neutralParameter.test(name));
-  if (other === undefined) return;
-  throw new CairnError('unimplemented', `Cairn does not implement the S3 call with ${JSON.stringify(`?${other}`)}`);
-}
-
-function listBuckets(exchange: Exchange, names: readonly string[]): HttpResponse {
-  refuseOtherCalls(exchange, []);
+function listBuckets(exchange: Exchange, all: readonly string[]): HttpResponse {
+  refuseOtherCalls(exchange, ['max-buckets', 'continuation-token', 'prefix']);
+  const { query } = exchange;
+  const countMax = query.get('max-buckets') ?? `${all.length}`;
+  if (!/^[1-9]\d{0,4}$/.test(countMax))
+    throw new CairnError('invalid_argument', 'max-buckets must be a positive number');
+  const left = all.filter(
+    (name) => name > (query.get('continuation-token') ?? '') && name.startsWith(query.get('prefix') ?? ''),
+  );
+  const names = left.slice(0, Number(countMax));
   const created = element('CreationDate', '1970-01-01T00:00:00.000Z');
   const buckets = names.map((name) => `<Bucket>${element('Name', name)}${created}</Bucket>`);
   const owner = `<Owner>${element('ID', 'cairn')}${element('DisplayName', 'cairn')}</Owner>`;
-  return xmlResponse('ListAllMyBucketsResult', `${owner}<Buckets>${buckets.join('')}</Buckets>`);
+  const next = element('ContinuationToken', names.length < left.length ? names.at(-1) : undefined);
+  return xmlResponse('ListAllMyBucketsResult', `${owner}<Buckets>${buckets.join('')}</Buckets>${next}`);
 }
 
 /** HeadBucket, GetBucketLocation, or a listing. */
 function serveBucket(exchange: Exchange, name: string, bucket: Bucket): HttpResponse | Promise<HttpResponse> {
-  const isLocation = exchange.query.has('location');
-  refuseOtherCalls(exchange, isLocation ? ['location'] : listingParameters);
+  const [isLocation, isVersions] = [exchange.query.has('location'), exchange.query.has('versions')];
+  refuseOtherCalls(exchange, isLocation ? ['location'] : isVersions ? versionListingParameters : listingParameters);
   if (exchange.method === 'HEAD') return { status: 200, headers: { 'x-amz-bucket-region': s3Region } };
-  return isLocation ? xmlResponse('LocationConstraint', s3Region) : listObjects(exchange, name, bucket);
+  if (isLocation) return xmlResponse('LocationConstraint', s3Region);
+  return (isVersions ? listVersions : listObjects)(exchange, name, bucket);
 }

@@ -40,6 +40,14 @@ interface Statement {
   readonly expires?: string;
 }
 
+/** Verifies the next signature of a body in chunks, which also covers the one before. Throws `SignatureDoesNotMatch`. */
+export type VerifyChunk = (kind: 'chunk' | 'trailers', sha256: string, signature: string) => void;
+
+/** What a verified signature says about its request's body. */
+export interface SignedPayload extends Pick<Statement, 'payloadHash'> {
+  readonly verifyChunk: VerifyChunk;
+}
+
 interface Signer {
   readonly authorization: string;
   readonly signingKey: Buffer;
@@ -48,6 +56,7 @@ interface Signer {
 export class SignatureCheck {
   /** By credential. Only a valid signature adds an entry. */
   readonly #signers = boundedMap<string, Signer>(accessLimits.credentialCacheCountMax);
+  readonly #payloads = new WeakMap<SignedRequest, SignedPayload>();
 
   constructor(private readonly deps: SignatureDeps) {}
 
@@ -67,8 +76,15 @@ export class SignatureCheck {
     const given = Buffer.from(signature, 'hex');
     const hasSigned = ({ signingKey }: Signer) =>
       given.length === 32 && texts.some((text) => timingSafeEqual(hmac(signingKey, text), given));
+    const accept = ({ authorization, signingKey }: Signer) => {
+      if (request.method === 'GET' || request.method === 'HEAD') return authorization;
+      refuseUnsignedHeaders(request, statement);
+      const verifyChunk = chunkVerifier(signingKey, scope, statement);
+      this.#payloads.set(request, { payloadHash: statement.payloadHash, verifyChunk });
+      return authorization;
+    };
     const known = this.#signers.get(credential);
-    if (known !== undefined && hasSigned(known)) return known.authorization;
+    if (known !== undefined && hasSigned(known)) return accept(known);
     return this.#signersOf(keyId, scope).then((signers) => {
       const signer = signers.find(hasSigned);
       if (signer === undefined) {
@@ -77,8 +93,13 @@ export class SignatureCheck {
         throw new S3Error('SignatureDoesNotMatch', `the signature is wrong: ${causes}`);
       }
       this.#signers.set(credential, signer);
-      return signer.authorization;
+      return accept(signer);
     });
+  }
+
+  /** Undefined unless `authorizationOf` has accepted the signature of this write. */
+  payloadOf(request: SignedRequest): SignedPayload | undefined {
+    return this.#payloads.get(request);
   }
 
   async #signersOf(keyId: string, scope: string): Promise<Signer[]> {
@@ -89,6 +110,27 @@ export class SignatureCheck {
       signingKey: scope.split('/').reduce(hmac, Buffer.from(`AWS4${s3KeysOf(token).secretAccessKey}`)),
     }));
   }
+}
+
+/** Otherwise the holder of a presigned URL could turn its upload into the copy of any object. */
+function refuseUnsignedHeaders({ request }: SignedRequest, { signedHeaders }: Statement): void {
+  // The signature has the first of these in another place, and Amazon's CDN adds the second.
+  const covered = ['x-amz-content-sha256', 'x-amz-cf-id', ...signedHeaders.split(';')];
+  const unsigned = Object.keys(request?.headers ?? {}).find(
+    (name) => name.startsWith('x-amz-') && !covered.includes(name),
+  );
+  if (unsigned !== undefined) throw new S3Error('AccessDenied', `the signature must cover the header ${unsigned}`);
+}
+
+function chunkVerifier(signingKey: Buffer, scope: string, { time, signature }: Statement): VerifyChunk {
+  let previous = signature;
+  return (kind, sha256, given) => {
+    const [suffix, hashes] = kind === 'chunk' ? ['PAYLOAD', `${emptyPayloadHash}\n${sha256}`] : ['TRAILER', sha256];
+    const expected = hmac(signingKey, `${algorithm}-${suffix}\n${time}\n${scope}\n${previous}\n${hashes}`);
+    if (!/^[\da-f]{64}$/.test(given) || !timingSafeEqual(expected, Buffer.from(given, 'hex')))
+      throw new S3Error('SignatureDoesNotMatch', `the signature of the body's ${kind} is wrong`);
+    previous = given;
+  };
 }
 
 function hmac(key: Buffer, text: string): Buffer {
@@ -132,7 +174,10 @@ function checkTime({ time, expires }: Statement, now: number): void {
   if (now > end) throw new S3Error('AccessDenied', `the URL has expired at ${formatTime(end)}`);
 }
 
-/** The path has one canonical form, but some clients sign it as they send it. Both forms name the same key. */
+/**
+ * The path has one canonical form, but some clients sign it as they send it. Both forms name the same key. A signature joins the
+ * values of a repeated header with a comma, and Node with a comma and a space, which a single value may contain too.
+ */
 function canonicalRequests(request: SignedRequest, { signedHeaders, payloadHash }: Statement): string[] {
   const { method, path, query } = request;
   const names = signedHeaders.split(';');
@@ -150,8 +195,12 @@ function canonicalRequests(request: SignedRequest, { signedHeaders, payloadHash 
     .sort()
     .join('&')
     .replaceAll('\0', '=');
-  const rest = `${parameters}\n${names.map(headerLine).join('')}\n${signedHeaders}\n${payloadHash}`;
-  return [...new Set([encodeKey(decodePart(path)), path])].map((form) => `${method}\n${form}\n${rest}`);
+  const lines = names.map(headerLine).join('');
+  // The comma of an HTTP date follows the name of a day.
+  const lineForms = lines.includes(', ') ? [lines, lines.replace(/(?<!:[A-Z][a-z]{2}), /g, ',')] : [lines];
+  return [...new Set([encodeKey(decodePart(path)), path])].flatMap((form) =>
+    lineForms.map((headers) => `${method}\n${form}\n${parameters}\n${headers}\n${signedHeaders}\n${payloadHash}`),
+  );
 }
 
 function uriEncode(text: string): string {

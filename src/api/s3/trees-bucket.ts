@@ -7,13 +7,12 @@ import { heldReadBytesMin } from '../../base/held-content.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { FoundTree } from '../../names/tree/tree-name-rows.js';
 import { authorizeName } from '../auth/principal.js';
-import type { Content } from '../http/content-response.js';
 import { contentTypeOf } from '../http/content-type.js';
 import type { ContentRequest } from '../http/open-content.js';
 import { openBlobRange } from '../http/read-blob.js';
 import { findEntry } from '../http/trees/serve-tree.js';
 import { parseTreePath } from '../http/trees/tree-path.js';
-import { type Bucket, isTimeFinal, noSuchKey, type OpenObject, objectContent } from './bucket.js';
+import { type Bucket, isTimeFinal, noSuchKey, type ObjectContent, type OpenObject, objectContent } from './bucket.js';
 import { listTrees, type TreesBucketDeps } from './list-trees.js';
 import { encodeKey } from './signature.js';
 import { findVersion, splitKey } from './tree-keys.js';
@@ -23,7 +22,7 @@ const describedFilesCountMax = 4096;
 
 interface DescribedFile {
   readonly hash: BlobHash;
-  readonly content: Content;
+  readonly content: ObjectContent;
 }
 
 /** By root, time and path, which determine the headers. So no entry becomes stale. */

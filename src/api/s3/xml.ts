@@ -9,6 +9,8 @@ export const xmlHeaders: ResponseHeaders = {
   'x-content-type-options': 'nosniff',
 };
 
+export const xmlDeclaration = '<?xml version="1.0" encoding="UTF-8"?>\n';
+
 /** Empty for an undefined value. */
 export function element(name: string, value: string | number | boolean | undefined): string {
   return value === undefined ? '' : `<${name}>${typeof value === 'string' ? escapeXml(value) : value}</${name}>`;
@@ -20,7 +22,7 @@ export function xmlDocument(
   content: string,
   attributes = ' xmlns="http://s3.amazonaws.com/doc/2006-03-01/"',
 ): Uint8Array {
-  return Buffer.from(`<?xml version="1.0" encoding="UTF-8"?>\n<${root}${attributes}>${content}</${root}>`);
+  return Buffer.from(`${xmlDeclaration}<${root}${attributes}>${content}</${root}>`);
 }
 
 export function xmlResponse(root: string, content: string): HttpResponse {

@@ -10,7 +10,11 @@ export type Crc32 = (bytes: Uint8Array, before?: number) => number;
 /** Up to this length calling the native module costs more than it saves. */
 const smallBytes = 320;
 
-export const nativeCrc32: Crc32 | undefined = loadAddon<typeof import('@node-rs/crc32')>('@node-rs/crc32')?.crc32;
+const addon = loadAddon<typeof import('@node-rs/crc32')>('@node-rs/crc32');
+
+export const nativeCrc32: Crc32 | undefined = addon?.crc32;
+/** With Castagnoli's polynomial, which only S3's writers use. */
+export const nativeCrc32c: Crc32 | undefined = addon?.crc32c;
 
 /** The checksum as 8 hex digits, for text formats. */
 export function crc32Text(bytes: Uint8Array): string {

@@ -283,9 +283,10 @@ async function restoreTree(context: NamesContext, from: CopySource, tree: Backed
 }
 
 async function restoreFile(context: NamesContext, files: FileClient, file: BackedUpFile): Promise<void> {
-  const { name, size, contentType, pieces } = file;
+  const { name, size, contentType, s3Headers, pieces } = file;
   const stored = await files.uploadStream(name, size, pieces(), {
     contentType,
+    s3Headers,
     isRestored: true,
     signal: context.signal,
   });

@@ -70,6 +70,7 @@ interface ServeFlags
   whenFull?: 'refuse' | 'evict';
   coldAfter?: number;
   gateway?: ServerConfig['gateways'];
+  s3Writes?: boolean;
 }
 
 interface RaftFlags {
@@ -116,6 +117,7 @@ export function addServerFlags(command: Command): void {
     'enable build-tool protocols: all, or a comma-separated list of bazel, http, turbo, nx, lfs',
     parseGateways,
   );
+  command.option('--s3-writes', 'let S3 clients write and delete in the bucket "files"; needs --listen s3=HOST:PORT');
   command.option('--no-ui', 'disable the web UI');
   option('--drain-seconds <count>', 'time allowed at shutdown for requests in flight (default: 10)', drainSeconds);
   const levels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'];
@@ -447,6 +449,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(flags.oidc !== undefined && { issuers: readOidcFile(flags.oidc) }),
     ...(tlsCert && tlsKey && { tls: { cert: tlsCert, key: tlsKey, clientCa: tlsClientCa, clientAccount } }),
     ...(gateway && { gateways: gateway }),
+    ...(flags.s3Writes && { s3Writes: true }),
     ...(corsOrigin && { corsOrigins: corsOrigin }),
     ...(allowHost && { allowedHosts: allowHost }),
     ...(flags.trustedProxy && { trustedProxies: flags.trustedProxy }),

@@ -72,6 +72,8 @@ export interface SnapshotOptions extends Cancelable {
 
 export interface SessionOptions extends UploadFileOptions {
   readonly chunkSize?: number;
+  /** The user metadata (`x-amz-meta-…`) and content headers that S3 returns with the version. */
+  readonly s3Headers?: Readonly<Record<string, string>> | undefined;
   /** The `asCopy` of a session for the same file. Unless that has changed since, the new one begins with its bytes. */
   readonly copyOf?: SessionCopy | undefined;
 }
@@ -160,7 +162,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     name: string,
     size: number,
     content: ContentInput,
-    options: UploadFileOptions & CompleteOptions = {},
+    options: UploadFileOptions & CompleteOptions & Pick<SessionOptions, 's3Headers'> = {},
   ): Promise<UploadedFile> {
     const pieces = piecesArgument(content, 'content');
     this.checkUpload(options);
@@ -221,7 +223,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   async createUploadSession(
     name: string,
     size: number,
-    { contentType, ifExists, copiesMin, chunkSize, copyOf, signal, ...others }: SessionOptions = {},
+    { contentType, s3Headers, ifExists, copiesMin, chunkSize, copyOf, signal, ...others }: SessionOptions = {},
   ): Promise<Session> {
     refuseRestrictions('overwrite', others, { ifExists });
     const sender = uniqueName(this.#deps.random);
@@ -230,6 +232,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       file_size: size,
       chunk_size: chunkSize,
       content_type: contentType || undefined,
+      s3_headers: s3Headers,
       if_exists: ifExists,
       sender,
       copy_of: copyOf,

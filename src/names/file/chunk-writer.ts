@@ -50,6 +50,8 @@ export class ChunkWriter {
   readonly #budget: ByteBudget;
   readonly #wholeHash: Hash | undefined;
   #isFirstChunk = true;
+  #takenBytes = 0;
+  #cutBytes = 0;
   #last: Chunk | undefined;
   /** The expected bytes that no earlier buffer has taken. */
   #expectedBytes: number;
@@ -68,14 +70,21 @@ export class ChunkWriter {
     this.#expectedBytes = expectedBytes;
   }
 
-  /** The caller may reuse `bytes` once this resolves. */
-  async take(bytes: Uint8Array): Promise<void> {
+  /** The size of the complete chunks. */
+  get cutBytes(): number {
+    return this.#cutBytes;
+  }
+
+  /** The caller may reuse `bytes` once this resolves. If `cutBytes` becomes `stopAt`, the writer drops the bytes after that. */
+  async take(bytes: Uint8Array, stopAt?: number): Promise<void> {
     for (const { bytes: piece, ends } of this.#cutter.push(bytes)) {
+      this.#takenBytes += piece.length;
       if (!this.#buffer(piece)) await this.#bufferOrSpill(piece);
       if (!ends) continue;
       await this.#endChunk();
       const { batch } = this.#filling;
       if (batch.bytes.length >= batchBytes || batch.chunks.length >= batchChunksCount) await this.#startWrite();
+      if (this.#cutBytes === stopAt) return this.#restartCutter();
     }
   }
 
@@ -84,8 +93,10 @@ export class ChunkWriter {
     if (piece instanceof Uint8Array) return this.take(piece);
     if ((await this.finish()).chunks.length > 0) await this.#startWrite();
     await this.#writing;
-    this.#cutter = new StreamCutter(createCutter(this.#chunking));
+    this.#restartCutter();
     await this.#sink.reuse(piece);
+    this.#takenBytes += sizeOfPiece(piece);
+    this.#cutBytes = this.#takenBytes;
   }
 
   /** Resolves when no call of the sink is in flight. */
@@ -106,6 +117,7 @@ export class ChunkWriter {
   /** Ends the last chunk. Returns the last batch, valid until `close`, which the caller stores with the manifest. */
   async finish(): Promise<ChunkBatch> {
     const rest = this.#cutter.rest();
+    this.#takenBytes += rest.length;
     if (!this.#buffer(rest)) await this.#bufferOrSpill(rest);
     await this.#endChunk();
     await this.#writing;
@@ -116,6 +128,10 @@ export class ChunkWriter {
   async close(): Promise<void> {
     this.#filling.release();
     await this.#writing?.catch(() => {});
+  }
+
+  #restartCutter(): void {
+    this.#cutter = new StreamCutter(createCutter(this.#chunking));
   }
 
   #buffer(piece: Uint8Array): boolean {
@@ -143,6 +159,7 @@ export class ChunkWriter {
   async #endChunk(): Promise<void> {
     const [spilled, isFirst] = [this.#spilled, this.#isFirstChunk];
     this.#isFirstChunk = false;
+    this.#cutBytes = this.#takenBytes;
     this.#spilled = undefined;
     if (spilled !== undefined) return this.#sink.endSpill(new Uint8Array(spilled.sha256.digest()));
     const bytes = this.#filling.openChunk;

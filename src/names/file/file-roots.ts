@@ -9,11 +9,12 @@ import { keyText } from '../../meta/keys.js';
 import type { RootDeps } from '../../store/gc/data-kind.js';
 import type { Marks, Referrer, RootKind } from '../../store/gc/root.js';
 import { decodeFileRow, decodeVersionRow, fileKeys } from './file-rows.js';
-import { decodeUploadRow, uploadKeys } from './upload-rows.js';
+import { decodePartRow, decodeUploadRow, uploadKeys } from './upload-rows.js';
 
 const versionsPrefix = Buffer.from(fileKeys.allVersions()).toString();
 const sessionsPrefix = Buffer.from(uploadKeys.sessions()).toString();
 const chunksPrefix = Buffer.from(uploadKeys.allChunks()).toString();
+const partsPrefix = Buffer.from(uploadKeys.allParts()).toString();
 
 export function fileRoots({ store, kv }: RootDeps): RootKind {
   const idOf = (key: Uint8Array) => keyText(key).slice(versionsPrefix.length).split('/')[0]!;
@@ -38,19 +39,28 @@ export function fileRoots({ store, kv }: RootDeps): RootKind {
 }
 
 export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
-  const idOf = (key: Uint8Array) => keyText(key).slice(chunksPrefix.length);
+  const idOf = (key: Uint8Array) => keyText(key).split('/')[2]!;
   const nameOf = async (uploadId: string) => {
     const upload = await kv.get(uploadKeys.session(uploadId));
     return upload === undefined ? uploadId : decodeUploadRow(upload.value).name;
   };
+  const ofSession = (referrerOf: (value: Uint8Array) => Referrer): Pick<RootKind, 'holder' | 'root'> => ({
+    holder: ({ key }) => ({ kind: 'upload', id: idOf(key), name: () => nameOf(idOf(key)) }),
+    root: ({ key, value }) => ({
+      mark: referrerOf(value).mark,
+      label: async () => ({ kind: 'upload', name: await nameOf(idOf(key)), item: idOf(key) }),
+    }),
+  });
   const uploads: RootKind = {
     prefix: chunksPrefix,
     groupOf: () => chunksPrefix,
-    holder: ({ key }) => ({ kind: 'upload', id: idOf(key), name: () => nameOf(idOf(key)) }),
-    root: ({ key, value }) => ({
-      mark: savedUploadReferrer(store, value).mark,
-      label: async () => ({ kind: 'upload', name: await nameOf(idOf(key)), item: idOf(key) }),
-    }),
+    ...ofSession((value) => savedUploadReferrer(store, value)),
+  };
+  const parts: RootKind = {
+    prefix: partsPrefix,
+    // By the first two hex digits of the session's ID.
+    groupOf: (key) => key.slice(0, partsPrefix.length + 4),
+    ...ofSession((value) => manifestsReferrer(store, [decodePartRow(value).manifest.root])),
   };
   const tails: RootKind = {
     prefix: sessionsPrefix,
@@ -66,7 +76,7 @@ export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
       };
     },
   };
-  return [uploads, tails];
+  return [uploads, parts, tails];
 }
 
 /** The references of the file versions with these manifest roots. */

@@ -11,6 +11,7 @@ import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
 import { type ListedRows, namespaceRanges, withinRanges } from '../../meta/within-ranges.js';
 import type { FileCounts, FileInfo } from './file-info.js';
+import type { S3Headers } from './s3-headers.js';
 import type { NoAttributes, VersionAttributes } from './version-attributes.js';
 
 export interface VersionRow extends DatedVersion, NameTimes {
@@ -96,6 +97,7 @@ interface VersionJson {
   readonly bytes: number;
   readonly chunks: number;
   readonly type?: string | undefined;
+  readonly s3?: S3Headers | undefined;
   readonly stored: number;
   readonly named?: number | undefined;
   readonly by?: unknown;
@@ -119,7 +121,7 @@ interface FileJson {
 
 function versionJson({ version, manifest, attributes, storedAt, namedAt, hash, isRestored }: VersionRow): VersionJson {
   const { root, bytes, chunkCount } = manifest;
-  const { contentType, writer, ...unstored } = attributes;
+  const { contentType, writer, s3Headers, ...unstored } = attributes;
   unstored satisfies NoAttributes;
   return {
     version,
@@ -127,6 +129,7 @@ function versionJson({ version, manifest, attributes, storedAt, namedAt, hash, i
     bytes,
     chunks: chunkCount,
     type: contentType,
+    s3: s3Headers,
     stored: storedAt,
     named: namedAt,
     by: encodeWriter(writer),
@@ -141,6 +144,7 @@ function versionOf({
   bytes,
   chunks,
   type,
+  s3,
   stored,
   named,
   by,
@@ -152,7 +156,7 @@ function versionOf({
   return {
     version,
     manifest: { root, bytes, chunkCount: chunks },
-    attributes: { contentType: type, writer: decodeWriter(by) },
+    attributes: { contentType: type, writer: decodeWriter(by), s3Headers: s3 },
     storedAt: stored,
     namedAt: named,
     hash,

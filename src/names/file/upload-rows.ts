@@ -1,9 +1,12 @@
 // The metadata rows of upload sessions (docs/reference/formats.md, "Upload sessions"): one for the session, one for the
-// open nodes of its manifest, an entry in the index of names, and, for a while after completion, one that names the resulting file version.
+// open nodes of its manifest or one for each numbered part, an entry in the index of names, and, for a while after completion, one that names the resulting file version.
 
+import { formatHash, parseHash } from '../../base/digest.js';
 import type { Chunking } from '../../format/chunk/chunking.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
+import type { S3Headers } from './s3-headers.js';
 
 /** The staged bytes after the last complete chunk. */
 export interface TailRow {
@@ -31,8 +34,11 @@ export interface UploadRow {
   /** `u_` and 32 hex digits. */
   readonly uploadId: string;
   readonly name: string;
-  /** The size of the whole file in bytes. */
+  /** The size of the whole file in bytes, or that of the numbered parts so far. */
   readonly size: number;
+  /** Set if the session takes numbered parts. Its `offset` then stays 0. */
+  readonly partsCount?: number | undefined;
+  readonly s3Headers?: S3Headers | undefined;
   /** Undefined if unlimited. */
   readonly partBytesMax: number | undefined;
   readonly contentType: string | undefined;
@@ -65,6 +71,24 @@ export interface UploadRow {
   readonly tail: TailRow | undefined;
 }
 
+/** A numbered part. */
+export interface PartRow {
+  readonly number: number;
+  readonly size: number;
+  /** For a copied range of a file, this lists the chunks that overlap the range. */
+  readonly manifest: Manifest;
+  /** The manifest's bytes before the part. */
+  readonly skip?: number | undefined;
+  /** The checksums that the server has verified, in base64, by algorithm. */
+  readonly checksums?: Readonly<Record<string, string>> | undefined;
+}
+
+type PartJson = Omit<PartRow, 'manifest'> & {
+  readonly manifest: string;
+  readonly bytes: number;
+  readonly chunks: number;
+};
+
 /** Opaque client data, stored and returned unchanged. */
 export type UploadMetadata = Readonly<Record<string, string | null>>;
 
@@ -87,6 +111,8 @@ export interface DoneRow {
   readonly comparedBytes?: number | undefined;
   /** Whether that repeat has sent other bytes. */
   readonly differs?: true | undefined;
+  /** See `PartsChoice.id`. */
+  readonly parts?: string | undefined;
 }
 
 /** A session as clients see it. The next part starts at `offset`. */
@@ -102,6 +128,8 @@ export type UploadInfo = Required<
     | 'yieldsQuota'
     | 'exceedsDisk'
     | 'claimedBy'
+    | 'partsCount'
+    | 's3Headers'
   >
 > & {
   /** A part was a delta, which may have named stored chunks. */
@@ -121,6 +149,9 @@ export const uploadKeys = {
   allChunks: () => textKey('upload/chunks/'),
   /** The upload's unfinished manifest, from `ManifestBuilder.save`. */
   chunks: (uploadId: string) => textKey(`upload/chunks/${uploadId}`),
+  allParts: () => textKey('upload/part/'),
+  parts: (uploadId: string) => textKey(`upload/part/${uploadId}/`),
+  part: (uploadId: string, number: number) => textKey(`upload/part/${uploadId}/${`${number}`.padStart(5, '0')}`),
   allDone: () => textKey('upload/done/'),
   done: (uploadId: string) => textKey(`upload/done/${uploadId}`),
 };
@@ -136,4 +167,13 @@ export function decodeUploadRow(value: Uint8Array): UploadRow {
 
 export function decodeDoneRow(value: Uint8Array): DoneRow {
   return decodeJsonRow(value) as DoneRow;
+}
+
+export function encodePartRow({ manifest: { root, bytes, chunkCount }, ...row }: PartRow): Uint8Array {
+  return encodeJsonRow({ manifest: formatHash(root), bytes, chunks: chunkCount, ...row } satisfies PartJson);
+}
+
+export function decodePartRow(value: Uint8Array): PartRow {
+  const { manifest, bytes, chunks, ...row } = decodeJsonRow(value) as PartJson;
+  return { manifest: { root: parseHash(manifest), bytes, chunkCount: chunks }, ...row };
 }

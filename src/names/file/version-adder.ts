@@ -6,6 +6,7 @@
 // alone, from linearizable reads, as are those of a batch that keeps conflicting. Later batches wait for those only when
 // they are about to starve.
 
+import { isDeepStrictEqual } from 'node:util';
 import { Batcher, type Queued } from '../../base/async/batcher.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import { agreedTime, type Clock, nextTurn } from '../../base/clock.js';
@@ -57,7 +58,7 @@ export interface NewVersion extends KeyedUpload {
    * unchanged, no chunk can have been deleted, and the check for missing chunks is skipped.
    */
   readonly deletedCount?: number | undefined;
-  /** Adds no version if the latest is newer than this one and has the same manifest, unless this one names another type. */
+  /** Adds no version if the latest is newer than this one and has the same manifest, unless this one names another type or other headers. */
   readonly skipsIfEqualAfter?: number | undefined;
 }
 
@@ -261,10 +262,11 @@ function isPlain(added: NewVersion, found: FoundFile | undefined): boolean {
 }
 
 function isSkipped(
-  { skipsIfEqualAfter = Infinity, manifest, attributes: { contentType } }: NewVersion,
+  { skipsIfEqualAfter = Infinity, manifest, attributes: { contentType, s3Headers } }: NewVersion,
   { row: { latest } }: FoundFile,
 ): boolean {
-  if (contentType !== undefined && contentType !== latest.attributes.contentType) return false;
+  if ((contentType ?? s3Headers) !== undefined && contentType !== latest.attributes.contentType) return false;
+  if (s3Headers !== undefined && !isDeepStrictEqual(s3Headers, latest.attributes.s3Headers)) return false;
   return latest.version > skipsIfEqualAfter && hashesEqual(latest.manifest.root, manifest.root);
 }
 

@@ -126,6 +126,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
   };
   const clients = clientHandlers(rpcDeps, {
     ...namedFiles,
+    inMainThread: namedFiles,
     authorizer,
     metrics,
     treeNames,

@@ -18,6 +18,7 @@ import {
   type DispatcherDeps,
   webSocketPolicy,
 } from '../../api/listener/dispatcher.js';
+import { withPresignedEmbedding } from '../../api/listener/origin-check.js';
 import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { BlobDeps } from '../../api/rpc/blobs/blob-deps.js';
@@ -46,7 +47,8 @@ interface ClientDeps
   readonly authorizer: Authorizer;
   readonly metrics: Metrics;
   readonly files: LinkRoutesDeps['files'] & NamedFileDeps['files'] & FileTransferDeps['files'];
-  readonly sessions: FileTransferDeps['sessions'];
+  readonly sessions: FileTransferDeps['sessions'] & S3Deps['sessions'];
+  readonly inMainThread?: S3Deps['inMainThread'];
   readonly treeNames: S3Deps['treeNames'];
   readonly tokensWithClaims: S3Deps['tokensWithClaims'];
   readonly links: LinkRoutesDeps['links'];
@@ -140,8 +142,9 @@ export function addressListeners(
   deps: ListenersDeps,
 ): AddressListeners {
   const { config, serving, budget } = thread;
-  const originCheck = originChecksFor(config, deps.hasAccounts)(host);
   const isS3 = protocol === 's3';
+  const ofHost = originChecksFor(config, deps.hasAccounts)(host);
+  const originCheck = isS3 ? withPresignedEmbedding(ofHost, deps.hasAccounts) : ofHost;
   const s3Clients = () => {
     const http = deps.clients()?.s3;
     return http && { rpc: undefined, http };

@@ -181,6 +181,8 @@ export interface ServerConfig {
   readonly advertise: { readonly ip: string; readonly port: number } | undefined;
   /** The address that clients are given for blob transfers. Defaults to `advertise`, then to the one that they connected to. */
   readonly clientAdvertise: ServerConfig['advertise'];
+  /** Whether the S3 listeners accept writes to the bucket `files`. */
+  readonly s3Writes: boolean;
   /** The origins that CORS allows; `*` allows all. */
   readonly corsOrigins: readonly string[];
   /** Additional host names that a server on loopback accepts, as it needs to behind a proxy. */
@@ -265,6 +267,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     transportTokens: 'optional',
     advertise: undefined,
     clientAdvertise: undefined,
+    s3Writes: false,
     corsOrigins: [],
     allowedHosts: [],
     trustedProxies: [],

@@ -11,11 +11,13 @@ import { TransientMap } from '../../base/memory/transient-map.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import type { WriteResult } from '../../base/store/blob-store.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
+import type { Chunking } from '../../format/chunk/chunking.js';
 import type { ChunkBatch, ChunkSink } from '../../names/file/chunk-sink.js';
 import type { Tail } from '../../names/file/chunk-writer.js';
 import { placeChunks } from '../../names/file/list-chunks.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { UploadOptions, VersionSink } from '../../names/file/pending-version.js';
+import type { NewPart, NumberedPartSink, PartDetails } from '../../names/file/session/numbered-parts.js';
 import { type PartSink, type ReceivePartDeps, receivePart } from '../../names/file/session/receive-part.js';
 import type { UploadRepeats } from '../../names/file/session/upload-repeats.js';
 import type { AppendOptions, CreateUploadOptions, UploadSessions } from '../../names/file/session/upload-sessions.js';
@@ -37,11 +39,11 @@ type SessionCalls = Omit<TusSessions, 'create' | 'append'>;
 
 export interface SharedUploads {
   readonly files: Pick<NamedFiles, 'beginVersion'>;
-  readonly sessions: SessionCalls & Pick<UploadSessions, 'create' | 'beginPart' | 'repeats'>;
+  readonly sessions: SessionCalls & Pick<UploadSessions, 'create' | 'beginPart' | 'beginNumberedPart' | 'repeats'>;
   readonly edits?: BlobEdits | undefined;
 }
 
-/** The methods of `VersionSink`, `PartSink` and `BlobSink`, with the id that the worker has given the sink. */
+/** The methods of `VersionSink`, `PartSink`, `NumberedPartSink` and `BlobSink`, with the id that the worker has given the sink. */
 export interface UploadService extends SessionCalls, Pick<BlobEdits, 'manifestOf'> {
   create(name: string, size: number, options: Sent<CreateUploadOptions>, signal?: AbortSignal): Promise<UploadInfo>;
   readonly findRepeat: UploadRepeats['find'];
@@ -56,6 +58,13 @@ export interface UploadService extends SessionCalls, Pick<BlobEdits, 'manifestOf
     options: Sent<AppendOptions>,
     when?: Preconditions,
   ): Promise<UploadRow>;
+  beginNumberedPart(id: number, part: NewPart): Promise<Chunking>;
+  commitNumberedPart(
+    id: number,
+    bytes: ArrayBuffer,
+    chunks: readonly SentChunk[],
+    details: PartDetails,
+  ): Promise<string>;
   /** Returns whether there is a sink. */
   beginBlob(id: number, edit: BlobEdit): Promise<boolean>;
   commitBlob(
@@ -142,6 +151,14 @@ export function uploadService({ files, sessions, edits }: SharedUploads): Upload
       if (hasExited) await close(id);
       return sink.row;
     },
+    async beginNumberedPart(id, part) {
+      const sink = await sessions.beginNumberedPart(part);
+      sinks.set(id, { sink });
+      if (hasExited) await close(id);
+      return sink.chunking;
+    },
+    commitNumberedPart: (id, bytes, last, details) =>
+      call(id, (sink: NumberedPartSink) => withBatch(bytes, last, (batch) => sink.commit(batch, details))),
     manifestOf: async (hash) => edits?.manifestOf(hash),
     async beginBlob(id, edit) {
       const sink = await edits?.beginBlob(edit);
@@ -195,7 +212,11 @@ async function withBytes<T>(memory: ArrayBuffer, use: (bytes: Uint8Array) => Pro
   return result;
 }
 
-export interface UploadProxy extends Pick<NamedFiles, 'upload' | 'beginVersion'>, TusSessions, BlobEdits {
+export interface UploadProxy
+  extends Pick<NamedFiles, 'upload' | 'beginVersion'>,
+    Pick<UploadSessions, 'beginNumberedPart'>,
+    TusSessions,
+    BlobEdits {
   readonly repeats: Pick<UploadRepeats, 'find' | 'addPart'>;
 }
 
@@ -259,6 +280,16 @@ export function uploadProxy(
     };
   };
 
+  const beginNumberedPart = async (part: NewPart): Promise<NumberedPartSink> => {
+    const id = nextId();
+    return {
+      chunking: await remote.beginNumberedPart(id, part),
+      commit: (last, details) => remote.commitNumberedPart(id, memoryOf(last), last.chunks.map(sentChunk), details),
+      close: () => remote.close(id),
+      ...sinkOf(id),
+    };
+  };
+
   const beginBlob = async (edit: BlobEdit): Promise<BlobSink | undefined> => {
     const id = nextId();
     if (!(await remote.beginBlob(id, edit))) return undefined;
@@ -275,6 +306,7 @@ export function uploadProxy(
     append: async (uploadId, offset, source, options = {}) =>
       receivePart(deps, await beginPart(uploadId, offset, options), source, options),
     beginVersion,
+    beginNumberedPart,
     beginBlob,
     manifestOf: remote.manifestOf,
     create: (name, size, options = {}) => remote.create(name, size, sent(options), options.signal),

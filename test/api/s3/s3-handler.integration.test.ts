@@ -1,6 +1,8 @@
 // Reads of objects, signatures and refusals, through the GET fast path and the general handler, with and without workers.
 
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { get } from 'node:http';
 import { join } from 'node:path';
 import aws4 from 'aws4';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -8,6 +10,7 @@ import { s3KeysOf } from '../../../src/api/auth/s3-keys.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { truncateOmissions } from '../../../src/base/names/tree-omissions.js';
 import { connect } from '../../../src/client/connect.js';
+import { parseXml, textOf } from '../../../src/lib/object-store/s3/xml.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { serverConfig, statelessNodeId } from '../../../src/server/config/config.js';
 import { startServer } from '../../../src/server/embedded-server.js';
@@ -76,6 +79,41 @@ describe.each([0, 2])('with %i workers', (workers) => {
     it('has no range if it is empty', async () => {
       expect(await as().outcome(`${folder}empty`, { headers: { range: 'bytes=0-5' } })).toBe('416 InvalidRange');
       expect(await as().outcome(`${folder}empty`)).toBe('200');
+    });
+
+    it('is one part', async () => {
+      const part = (name: string, partNumber: string, request: S3Request = {}) =>
+        as().send(folder + name, { query: { partNumber }, ...request });
+      const headers = { 'content-range': 'bytes 0-9/10', 'x-amz-mp-parts-count': '1' };
+      expect(await part('a.txt', '1')).toMatchObject({ status: 206, text: content, headers });
+      expect(await part('a.txt', '1', { method: 'HEAD' })).toMatchObject({ status: 206, headers });
+      expect(await part('empty', '1')).toMatchObject({ status: 200, text: '' });
+      expect(await part('a.txt', '2')).toMatchObject({ status: 416, code: 'InvalidPartNumber' });
+      expect(await part('a.txt', '0')).toMatchObject({ status: 400 });
+      expect(await part('a.txt', '1', { headers: { range: 'bytes=0-1' } })).toMatchObject({ code: 'InvalidRequest' });
+    });
+
+    it('states its size in the refusal of a range', async () => {
+      for (const [name, size] of [
+        ['empty', 0],
+        ['a.txt', 10],
+      ]) {
+        const { text } = await as().send(`${folder}${name}`, { headers: { range: 'bytes=10-15' } });
+        expect(text).toContain(
+          `<RangeRequested>bytes=10-15</RangeRequested><ActualObjectSize>${size}</ActualObjectSize>`,
+        );
+      }
+    });
+
+    it('has no tags', async () => {
+      expect((await as().send(key, { query: { tagging: '' } })).text).toContain('<TagSet></TagSet>');
+      expect(await as().outcome(`${key}x`, { query: { tagging: '' } })).toBe('404 NoSuchKey');
+    });
+
+    it('may be embedded by any page, but only with a presigned URL', async () => {
+      const headers = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' };
+      expect((await ask('h1', as().presign(key), { headers })).status).toBe(200);
+      expect(await as().outcome(key, { headers })).toBe('403 AccessDenied');
     });
 
     it('obeys conditions', async () => {
@@ -232,6 +270,46 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(await as().outcome(target)).toBe('404 NoSuchBucket');
   });
 
+  it('lists the buckets in pages', async () => {
+    const first = (await as().send('', { query: { 'max-buckets': '1' } })).text;
+    expect(first).toMatch(/<Buckets><Bucket><Name>files<((?!trees).)*<ContinuationToken>files</);
+    const second = (await as().send('', { query: { 'max-buckets': '1', 'continuation-token': 'files' } })).text;
+    expect([second.includes('trees'), /files|ContinuationToken/.test(second)]).toEqual([true, false]);
+  });
+
+  it('lists the versions of files in pages of any size', async () => {
+    for (const name of ['a', 'a', 'a', 'b/1', 'b/2', 'c', 'd', 'd']) await putFile(`versions/${name}`, name);
+    const list = async (bucket: string, query: S3Request['query']) => {
+      const found: string[] = [];
+      for (let markers = {}; ; ) {
+        const page = parseXml((await as().send(bucket, { query: { versions: '', ...query, ...markers } })).text);
+        const fields = ['Key', 'Prefix', 'VersionId', 'IsLatest'];
+        for (const entry of page.children.filter(({ name }) => /^(Version|CommonPrefixes)$/.test(name)))
+          found.push(fields.flatMap((field) => textOf(entry, field) ?? []).join(' '));
+        if (textOf(page, 'IsTruncated') === 'false') return found.sort();
+        markers = {
+          'key-marker': textOf(page, 'NextKeyMarker'),
+          'version-id-marker': textOf(page, 'NextVersionIdMarker'),
+        };
+      }
+    };
+    const all = ['a 1 false', 'a 2 false', 'a 3 true', 'b/', 'c 1 true', 'd 1 false', 'd 2 true'];
+    for (const size of ['1', '2', '3', '4', '7', '1000']) {
+      const found = await list('files', { prefix: 'versions/', delimiter: '/', 'max-keys': size });
+      expect(found, size).toEqual(all.map((entry) => `versions/${entry}`));
+    }
+    const ofTree = ['a.txt', 'empty', 'folder/b'].map((path) => `ml/set@1/${path} null true`);
+    expect(await list('trees', { prefix: 'ml/set@1/', 'max-keys': '2' })).toEqual(ofTree);
+  });
+
+  it('accepts a signature over a repeated header', async () => {
+    const request = { host: new URL(teams.s3Url).host, path: '/files/ml/a.txt', headers: { 'x-amz-twice': 'a,b' } };
+    const { headers } = aws4.sign({ service: 's3', ...request }, s3KeysOf(teams.root.token!));
+    const sent = get(teams.s3Url + request.path, { agent: false, headers: { ...headers, 'x-amz-twice': ['a', 'b'] } });
+    const [response] = await once(sent, 'response');
+    expect(response.resume().statusCode).toBe(200);
+  });
+
   it('refuses every write, with the commands that write, and every other call', async () => {
     const writes: [string, S3Request][] = [
       ['files/ml/a.txt', { method: 'PUT', body: 'new', headers: { 'if-none-match': '*' } }],
@@ -246,16 +324,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(text).toMatch(/cairn sync.*cairn file put/);
     }
     for (const target of ['', 'files', 'files/ml/a.txt']) {
-      for (const call of [
-        'acl',
-        'tagging',
-        'versions',
-        'versioning',
-        'uploads',
-        'uploadId',
-        'attributes',
-        'partNumber',
-      ])
+      for (const call of ['acl', 'versioning', 'uploads', 'uploadId', 'attributes'])
         expect(await as().outcome(target, { query: { [call]: '' } }), call).toBe('501 NotImplemented');
     }
     expect((await as().send('files/ml/a.txt', { query: { 'x-id': 'GetObject' } })).text).toBe(content);

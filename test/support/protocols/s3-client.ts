@@ -9,13 +9,16 @@ export interface S3Request {
   readonly method?: string;
   readonly query?: Readonly<Record<string, string | undefined>>;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
+  readonly body?: string | Buffer;
+  /** Makes the body from the signed headers, in place of `body`. */
+  readonly frame?: (headers: Readonly<Record<string, string>>) => Buffer;
 }
 
 export interface S3Response {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly text: string;
+  readonly bytes: Buffer;
   /** S3's code of an error. A response to HEAD has none. */
   readonly code: string | undefined;
 }
@@ -50,12 +53,13 @@ export class S3Client {
         const pieces: Buffer[] = [];
         response.on('data', (piece: Buffer) => pieces.push(piece)).on('error', reject);
         response.on('end', () => {
-          const [status, text] = [response.statusCode!, Buffer.concat(pieces).toString()];
+          const [status, bytes] = [response.statusCode!, Buffer.concat(pieces)];
+          const text = bytes.toString();
           const code = status < 400 ? undefined : /<Code>(.*?)<\/Code>/.exec(text)?.[1];
-          resolve({ status, headers: response.headers as S3Response['headers'], text, code });
+          resolve({ status, headers: response.headers as S3Response['headers'], text, bytes, code });
         });
       });
-      sent.on('error', reject).end(body);
+      sent.on('error', reject).end(request.frame?.(headers) ?? body);
     });
   }
 

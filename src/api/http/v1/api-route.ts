@@ -13,7 +13,7 @@ import { type HttpResponse, jsonBody, jsonResponse } from '../response.js';
 import type { Route, WorkerRule } from '../router.js';
 import { checkShape, invalidParameter } from './check-shape.js';
 import { readJson, readUnexpectedFields } from './json-body.js';
-import { keepAlive } from './keep-alive.js';
+import { keepJsonAlive } from './keep-alive.js';
 
 export interface ApiCall<Query, Body> {
   readonly exchange: Exchange;
@@ -112,7 +112,7 @@ async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: stri
   }
   const work = route.handle({ exchange, path, query, body, preconditions: preconditionsOf(exchange) });
   if (typeof query.keep_alive_after === 'number' && exchange.method !== 'HEAD') {
-    const early = await keepAlive(exchange, query.keep_alive_after, Promise.resolve(work).then(envelopeOf));
+    const early = await keepJsonAlive(exchange, query.keep_alive_after, Promise.resolve(work).then(envelopeOf));
     if (early !== undefined) return early;
   }
   const data = await work;

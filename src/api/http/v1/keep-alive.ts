@@ -1,4 +1,4 @@
-// Keeps a slow JSON call from running into the idle timeouts of clients and proxies. If the client asks for it, the
+// Keeps a slow call from running into the idle timeouts of clients and proxies. If the client asks for it, the
 // response begins before the work has ended, and carries white space until then. The status is then 200 in any case, and
 // only the body shows a failure.
 
@@ -7,7 +7,7 @@ import { errorCode, errorReason } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { publicMessage, toLumeoError } from '../../common/error-map.js';
 import type { Exchange } from '../exchange.js';
-import { type HttpResponse, jsonBody } from '../response.js';
+import { type HttpResponse, jsonBody, type ResponseHeaders } from '../response.js';
 
 /** The latest start of keep-alives that a client may request. */
 const keepAliveAfterSecondsMax = 3600;
@@ -24,20 +24,24 @@ export const keepAliveQuery = {
   ),
 };
 
-/** `body` resolves to the success envelope. Returns undefined if it settles in time for an ordinary response. */
-export async function keepAlive(
-  exchange: Exchange,
-  seconds: number,
-  body: Promise<object>,
-): Promise<HttpResponse | undefined> {
-  let result: object | undefined;
+export interface SlowBody {
+  readonly afterMilliseconds: number;
+  readonly everyMilliseconds: number;
+  readonly headers: ResponseHeaders;
+  /** What is sent before the white space. */
+  readonly start: string;
+  /** Must not reject. */
+  readonly rest: Promise<Uint8Array>;
+}
+
+/** Returns undefined if the rest is known in time for an ordinary response. */
+export async function keepAlive(exchange: Exchange, body: SlowBody): Promise<HttpResponse | undefined> {
+  let result: Uint8Array | undefined;
   let wake = () => {};
-  const ended = body
-    .catch((error: unknown) => failureBody(exchange, error))
-    .then((value) => {
-      result = value;
-      wake();
-    });
+  const ended = body.rest.then((value) => {
+    result = value;
+    wake();
+  });
   const wait = (milliseconds: number) =>
     new Promise<void>((resolve) => {
       const cancel = exchange.clock.after(milliseconds, resolve);
@@ -46,17 +50,32 @@ export async function keepAlive(
         resolve();
       };
     });
-  if (seconds > 0) await wait(1000 * seconds);
+  if (body.afterMilliseconds > 0) await wait(body.afterMilliseconds);
   if (result !== undefined) return undefined;
   let isSent = false;
   const next = async () => {
     if (isSent) return undefined;
-    if (result === undefined && exchange.bytesOut > 0) await wait(callLimits.progressReportMilliseconds);
+    if (exchange.bytesOut === 0) return Buffer.from(body.start);
+    if (result === undefined) await wait(body.everyMilliseconds);
     isSent = result !== undefined;
-    return isSent ? jsonBody(result) : Buffer.from(' ');
+    return result ?? Buffer.from(' ');
   };
-  const headers = { 'content-type': 'application/json', 'cache-control': 'no-store', 'x-accel-buffering': 'no' };
-  return { status: 200, headers, body: { next, close: () => ended } };
+  return { status: 200, headers: { 'x-accel-buffering': 'no', ...body.headers }, body: { next, close: () => ended } };
+}
+
+/** `body` resolves to the success envelope. */
+export function keepJsonAlive(
+  exchange: Exchange,
+  seconds: number,
+  body: Promise<object>,
+): Promise<HttpResponse | undefined> {
+  return keepAlive(exchange, {
+    afterMilliseconds: 1000 * seconds,
+    everyMilliseconds: callLimits.progressReportMilliseconds,
+    headers: { 'content-type': 'application/json', 'cache-control': 'no-store' },
+    start: ' ',
+    rest: body.catch((error: unknown) => failureBody(exchange, error)).then(jsonBody),
+  });
 }
 
 /** Without its status, an error number stands for several codes, so `data` has the code. */

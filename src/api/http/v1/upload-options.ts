@@ -17,15 +17,16 @@ export const uploadHeaders = {
 };
 
 /** The options that each route has in a place of its own: the query, the body or the link. */
-type RouteOptions = Required<Pick<VersionOptions, 'ifExists' | 'contentType'>>;
+type RouteOptions = Required<Pick<VersionOptions, 'ifExists' | 'contentType'>> & Pick<VersionOptions, 's3Headers'>;
 
 export function uploadOptions(
   { exchange, preconditions }: Pick<ApiCall<unknown, unknown>, 'exchange' | 'preconditions'>,
-  { ifExists, contentType }: RouteOptions,
+  { ifExists, contentType, s3Headers }: RouteOptions,
 ): Required<VersionOptions> {
   return {
     ifExists,
     contentType: contentType || undefined,
+    s3Headers,
     writer: writerOf(exchange.principal),
     when: whenFile(preconditions),
     copiesMin: wantedReplicas(exchange),

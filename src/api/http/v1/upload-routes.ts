@@ -149,6 +149,11 @@ function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
         file_size: Type.Integer({ minimum: 0 }),
         chunk_size: Type.Optional(Type.Integer({ minimum: 1 })),
         content_type: Type.Optional(Type.String()),
+        s3_headers: Type.Optional(
+          Type.Record(Type.String(), Type.String(), {
+            description: 'The user metadata and content headers that S3 returns',
+          }),
+        ),
         if_exists: Type.Optional(ifExists),
         sender: Type.Optional(sender),
         copy_of: Type.Optional(copyOf),
@@ -164,7 +169,11 @@ function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
           sender: body.sender,
           copyOf: mayCopy ? source : undefined,
           rights: sessionRights(exchange.principal),
-          ...sessionOptions(exchange, { ifExists: body.if_exists, contentType: body.content_type }),
+          ...sessionOptions(exchange, {
+            ifExists: body.if_exists,
+            contentType: body.content_type,
+            s3Headers: body.s3_headers,
+          }),
         };
         return sessionData(await uploads.create(body.file_name, body.file_size, options));
       },

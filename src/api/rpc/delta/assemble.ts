@@ -105,6 +105,7 @@ export async function assemble(
     idempotencyKey: file.idempotencyKey || undefined,
     when: undefined,
     expectedSha256: undefined,
+    s3Headers: undefined,
   } satisfies Required<UploadOptions>;
   const storing = chunksDigest
     ? uploadChanges(deps, file.name, filePieces(deps, messages, base, check, signal), digest, options)

@@ -69,5 +69,6 @@ export function versionOptions(request: OptionFields, principal: Principal): Req
     expectedSha256: sha256Of(request),
     copiesMin: request.copiesMin || undefined,
     writer: writerOf(principal),
+    s3Headers: undefined,
   };
 }

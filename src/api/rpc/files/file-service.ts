@@ -144,11 +144,11 @@ async function copyFile(deps: FileCallDeps, request: CopyFileRequest, context: H
   const principal = principalOf(context);
   const newName = destinationName(request.name, request.newName);
   admitName(principal, 'write', newName, 'new_name');
-  const { manifest, contentType = '' } = await findVersion(deps, request, principal);
+  const { manifest, contentType = '', s3Headers } = await findVersion(deps, request, principal);
   const isRestored = newName === request.name;
   const options = { signal: context.signal, isRestored, ...versionOptions({ contentType, ...request }, principal) };
   const release = deps.files.hold(manifest);
-  const file = await deps.files.addStored(newName, manifest, options).finally(release);
+  const file = await deps.files.addStored(newName, manifest, { ...options, s3Headers }).finally(release);
   return { file: versionMessage(file), ...expiringField(isRestored ? await deps.files.expiring(file) : undefined) };
 }
 

@@ -17,7 +17,7 @@ import { hasReceivedChunks } from './received-chunks.js';
 import { findUploads, putIndexEntry, type UploadIndex } from './upload-index.js';
 import type { UploadLeases } from './upload-leases.js';
 import { isIdle, supersededCost, uploadCost } from './upload-quota.js';
-import { deletesOf, releaseUpload } from './upload-sweep.js';
+import { deletesOf, referrerOfUpload, releaseUpload } from './upload-sweep.js';
 import {
   changedByAnother,
   type HeldUpload,
@@ -131,7 +131,7 @@ export class UploadCreator {
   async #findSource(terms: Terms, { copyOf: wanted }: UploadPlacement): Promise<HeldUpload | undefined> {
     if (wanted === undefined) return undefined;
     const held = await readUpload(this.deps.kv, wanted.uploadId).catch(ignoreNotFound);
-    if (held === undefined) return undefined;
+    if (held === undefined || held.row.partsCount !== undefined) return undefined;
     const { name, size, copiesMin, offset, sender } = held.row;
     const isAlike = name === terms.name && size === terms.size && copiesMin === terms.copiesMin;
     return isAlike && offset === wanted.offset && sender === wanted.sender ? held : undefined;
@@ -220,7 +220,7 @@ export class UploadCreator {
     const { kv, leases, rules } = this.deps;
     const { uploadId, name, partBytesMax = Infinity } = empty;
     const replacedIds = replaced.map(({ row }) => row.uploadId);
-    const replacedChunks = await Promise.all(replacedIds.map((id) => kv.get(uploadKeys.chunks(id))));
+    const replacedChunks = await Promise.all(replaced.map(({ row }) => referrerOfUpload(this.deps, row)));
     const read = source === undefined ? replaced : [source, ...replaced];
     const lease = source && leases.borrow(source.row.uploadId);
     const tail = source?.row.tail;
@@ -307,6 +307,8 @@ const repeatedTerms = [
   'copiesMin',
   'expectedSha256',
   'metadata',
+  's3Headers',
+  'partsCount',
 ] as const;
 
 /** Whether an earlier attempt of this request has created the session. */

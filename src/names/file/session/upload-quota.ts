@@ -58,7 +58,10 @@ export function supersededCost({ copiedFrom, copy, tail }: UploadRow): number {
 export async function uploadCost({ kv, clock }: UploadCostDeps, row: UploadRow): Promise<number> {
   if (await isSupersededByCopy(kv, row)) return supersededCost(row);
   // A copied session has given up its reservation, and only a charged part gets it back.
-  return rowCost((row.yieldsQuota && isIdle(row, clock)) || copyOf(row) !== undefined ? row.offset : row.size);
+  return rowCost(
+    (row.yieldsQuota && isIdle(row, clock)) || copyOf(row) !== undefined ? row.offset : row.size,
+    row.partsCount || 1,
+  );
 }
 
 /** The part of the session's size that it has given up. */

@@ -1,6 +1,7 @@
 // Resumable uploads. A session uploads one file of known size, in order, over any number of requests and server
 // restarts. Its offset counts the durable bytes, and decreases only if staged bytes are lost, or can never fit. After the last
 // byte the client completes the session, which commits a version of the file. Idle sessions expire.
+// A session can instead take numbered parts, of which its completion chooses some.
 // A request that names its sender cannot complete or abort the session of another. Errors name no stored chunk, because
 // another sender may have sent it.
 
@@ -21,16 +22,19 @@ import type { FilePiece } from '../chunk-writer.js';
 import { FileCatalog } from '../file-catalog.js';
 import type { PageOf, PageRequest, StoredFile } from '../file-info.js';
 import { checkContentType, checkFileName } from '../file-name.js';
+import { manifestsReferrer } from '../file-roots.js';
 import { firstChunks } from '../list-chunks.js';
 import { withMinReplicas } from '../min-replicas-store.js';
 import { refuseMissingChunks } from '../missing-chunks.js';
 import type { NamedFilesDeps } from '../named-files.js';
 import { resolvePage } from '../page.js';
 import type { ExtraTxn } from '../put-versions.js';
+import { checkS3Headers } from '../s3-headers.js';
 import {
   decodeDoneRow,
   decodeUploadRow,
   encodeUploadRow,
+  type PartRow,
   type UploadInfo,
   type UploadMetadata,
   type UploadRow,
@@ -38,6 +42,8 @@ import {
 } from '../upload-rows.js';
 import type { VersionAttributes } from '../version-attributes.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
+import { joinParts, readPart } from './join-parts.js';
+import { type NewPart, type NumberedPartSink, NumberedParts, readParts, readUploadInParts } from './numbered-parts.js';
 import { type PartOptions, type PartSink, receivePart, withResumedWriter } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks, withClaimant } from './received-chunks.js';
 import { ignoreNotFound, isOverQuota, UploadCreator, type UploadPlacement } from './upload-creator.js';
@@ -102,6 +108,8 @@ export interface SessionRights {
 export interface CreateUploadOptions extends Omit<VersionOptions, 'when'>, UploadPlacement {
   readonly when?: undefined;
   readonly partBytesMax?: number | undefined;
+  /** The session takes numbered parts, and its size must be 0. */
+  readonly inParts?: boolean | undefined;
   readonly sender?: string | undefined;
   readonly metadata?: UploadMetadata | undefined;
   /** With these, the refusal by a quota names the sessions that the caller can abort to make room. */
@@ -114,6 +122,15 @@ export interface CompleteUploadOptions extends Omit<VersionOptions, keyof Versio
   readonly isRestored?: boolean | undefined;
   /** Throws `conflict` unless the last sender had this name. */
   readonly sender?: string | undefined;
+  /** Required for a session that takes numbered parts. Any other then counts as missing. */
+  readonly parts?: PartsChoice | undefined;
+}
+
+export interface PartsChoice extends Pick<NewPart, 'name'> {
+  /** Identifies the choice. Only a retry with the same one gets the result of an earlier completion. */
+  readonly id: string;
+  /** Returns the parts of the file, in order. If it throws, nothing is changed. `read` yields the bytes of a part. */
+  select(stored: readonly PartRow[], read: (part: PartRow) => AsyncIterable<Uint8Array>): Promise<readonly PartRow[]>;
 }
 
 export interface AppendOptions extends PartOptions {
@@ -134,6 +151,7 @@ export class UploadSessions {
   readonly #index: UploadIndex;
   readonly #leases: UploadLeases;
   readonly #creator: UploadCreator;
+  readonly #parts: NumberedParts;
   /** A grace period after startup, since clients could not resume while the server was down. */
   readonly #expiresFrom: number;
   /** Deleting one session may make room for the others. */
@@ -152,10 +170,9 @@ export class UploadSessions {
       leases: this.#leases,
       abort: (uploadId) => this.abort(uploadId),
       append: ({ uploadId, offset, sender }, bytes) => this.append(uploadId, offset, bytes, { sender }),
-      checkOpen: () => {
-        if (this.#closed) throw closedError();
-      },
+      checkOpen: () => this.#checkOpen(),
     });
+    this.#parts = new NumberedParts(deps);
     this.#expiresFrom = agreedTime(deps.clock).now + uploadStartupGraceMilliseconds;
   }
 
@@ -181,7 +198,9 @@ export class UploadSessions {
   async create(name: string, size: number, options: CreateUploadOptions = {}): Promise<UploadInfo> {
     const {
       partBytesMax,
+      inParts,
       contentType,
+      s3Headers,
       ifExists = 'version',
       sender,
       metadata,
@@ -195,6 +214,7 @@ export class UploadSessions {
     placement satisfies NoOptions<'when'>;
     checkFileName(name);
     checkContentType(contentType);
+    checkS3Headers(s3Headers);
     if (!Number.isSafeInteger(size) || size < 0) throw noSize('file_size', size);
     if (partBytesMax !== undefined && !(Number.isSafeInteger(partBytesMax) && partBytesMax > 0)) {
       throw noSize('chunk_size', partBytesMax);
@@ -207,8 +227,10 @@ export class UploadSessions {
     const terms = {
       name,
       size,
+      partsCount: inParts ? 0 : undefined,
       partBytesMax,
       contentType,
+      s3Headers,
       ifExists,
       sender,
       metadata,
@@ -328,6 +350,7 @@ export class UploadSessions {
     const { release, ...lease } = await this.#takeLease(uploadId, options.signal);
     try {
       const held = await readUpload(this.deps.kv, uploadId);
+      refuseUploadInParts(held.row);
       when?.(this.#info(held.row));
       if (held.row.offset !== offset) throw otherOffset(held.row);
       if (after !== undefined && held.row.sender !== after) throw changedByAnother(uploadId);
@@ -355,6 +378,11 @@ export class UploadSessions {
       release();
       throw error;
     }
+  }
+
+  /** See `NumberedParts.begin`. */
+  beginNumberedPart(part: NewPart): Promise<NumberedPartSink> {
+    return this.#parts.begin(part);
   }
 
   /** Clients would otherwise keep resuming a session that has wrong bytes. */
@@ -403,7 +431,9 @@ export class UploadSessions {
       const done = await this.findDone(uploadId, options);
       if (done !== undefined) return done;
       try {
-        return await this.#complete(await readUpload(this.deps.kv, uploadId), options);
+        const [{ kv }, { parts }] = [this.deps, options];
+        const held = await (parts ? readUploadInParts(kv, uploadId, parts.name) : readUpload(kv, uploadId));
+        return await this.#complete(held, options);
       } catch (error) {
         // The client may be retrying after a lost connection to another server, which has since completed the upload.
         const doneThere = await this.findDone(uploadId, options).catch(() => undefined);
@@ -415,11 +445,12 @@ export class UploadSessions {
   /** Returns the earlier result of `complete`, if there is one. Throws if it is not what the options ask for. */
   async findDone(
     uploadId: string,
-    { sender, expectedSha256, copiesMin }: CompleteUploadOptions = {},
+    { sender, expectedSha256, copiesMin, parts }: CompleteUploadOptions = {},
   ): Promise<CompletedUpload | undefined> {
     const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
     const done = decodeDoneRow(item.value);
+    if (done.parts !== parts?.id) throw noSuchUpload(uploadId);
     const { fileId, version, metadata, sha256, sender: last = sender } = done;
     checkSender({ uploadId, sender: last ?? undefined }, sender);
     const { info, manifest } = await this.#catalog.find(fileId, version);
@@ -436,14 +467,21 @@ export class UploadSessions {
   async #complete(held: HeldUpload, options: CompleteUploadOptions): Promise<CompletedUpload> {
     const { kv, store, staging, budget } = this.deps;
     const { row } = held;
-    const { sender, when, ifExists, copiesMin, expectedSha256, idempotencyKey, isRestored, ...others } = options;
+    const { sender, when, ifExists, copiesMin, expectedSha256, idempotencyKey, isRestored, parts, ...others } = options;
     others satisfies NoOptions;
     checkSender(row, sender);
-    const { size, offset, tail, name, contentType, metadata } = row;
-    if (offset < size) throw incompleteUpload(row);
+    const { uploadId, size, offset, tail, name, contentType, s3Headers, metadata } = row;
+    if (parts === undefined) refuseUploadInParts(row);
+    if (parts === undefined && offset < size) throw incompleteUpload(row);
+    const stored = parts ? await readParts(kv, uploadId) : [];
+    const chosen = (await parts?.select(stored, (part) => readPart(this.deps, part))) ?? [];
+    if (parts) await this.#catalog.checkNew({ name, when, ifExists: row.ifExists });
     const writer = await this.#openWriter(held);
     try {
-      const manifest = await withResumedWriter(writer, budget, async (rest) => writer.finish(await rest.finish()));
+      const manifest = await withResumedWriter(writer, budget, async (rest) => {
+        await joinParts(this.deps, rest, chosen, () => this.#checkOpen());
+        return writer.finish(await rest.finish());
+      });
       const { deletedCount } = this.deps.retention;
       try {
         await refuseMissingChunks(this.#storeFor({ copiesMin }), manifest);
@@ -454,11 +492,11 @@ export class UploadSessions {
         throw error;
       }
       if (expectedSha256 !== row.expectedSha256) await checkSha256(this.deps, manifest, expectedSha256);
-      const extra = this.#endOf(held, expectedSha256 ?? row.expectedSha256);
+      const extra = this.#endOf(held, expectedSha256 ?? row.expectedSha256, parts?.id);
       const added = {
         name,
         manifest,
-        attributes: { contentType, writer: decodeWriter(row.by) },
+        attributes: { contentType, writer: decodeWriter(row.by), s3Headers },
         when,
         extra,
         isRestored,
@@ -467,7 +505,7 @@ export class UploadSessions {
         idempotencyKey: row.idempotencyKey ?? idempotencyKey,
       };
       const info = await withWholeSize(this.deps, row, () => this.#catalog.addCharged(added));
-      if (this.deps.rules.keepRuleOf(row.name)) this.deps.rules.onFreed?.(row.name);
+      if (this.deps.rules.keepRuleOf(row.name) || info.size < size) this.deps.rules.onFreed?.(row.name);
       // If the key has found an earlier version, nothing has ended the session yet.
       if (added.idempotencyKey !== undefined)
         await kv.txn({ compares: extra.compares, success: extra.operations(info) });
@@ -475,6 +513,14 @@ export class UploadSessions {
       return { ...info, chunks: await firstChunks(store, manifest), metadata };
     } finally {
       await writer.close();
+      // The file does not have the chunks at the seams.
+      if (parts)
+        this.deps.retention.release(
+          manifestsReferrer(
+            store,
+            stored.map(({ manifest }) => manifest.root),
+          ),
+        );
     }
   }
 
@@ -551,8 +597,12 @@ export class UploadSessions {
     return work().finally(release);
   }
 
-  async #takeLease(uploadId: string, signal?: AbortSignal): Promise<UploadLease> {
+  #checkOpen(): void {
     if (this.#closed) throw closedError();
+  }
+
+  async #takeLease(uploadId: string, signal?: AbortSignal): Promise<UploadLease> {
+    this.#checkOpen();
     const lease = await this.#leases.take(uploadId, signal);
     if (!this.#closed) return lease;
     // `close` was called while this request waited for the previous holder.
@@ -578,7 +628,7 @@ export class UploadSessions {
   }
 
   /** The writes that end the session atomically with the commit of its version. */
-  #endOf(held: HeldUpload, sha256: string | undefined): ExtraTxn {
+  #endOf(held: HeldUpload, sha256: string | undefined, parts: string | undefined): ExtraTxn {
     const { uploadId, metadata, by, sender = null } = held.row;
     const { kv, clock } = this.deps;
     const expiresAt = agreedTime(clock).now + fileLimits.uploadLifetimeMilliseconds;
@@ -598,6 +648,7 @@ export class UploadSessions {
             sha256,
             by,
             terms: hashTerms(held.row),
+            parts,
           }),
         },
       ],
@@ -633,6 +684,13 @@ export class UploadSessions {
 function checkSender({ uploadId, sender }: Pick<UploadRow, 'uploadId' | 'sender'>, expected: string | undefined): void {
   if (expected === undefined || sender === expected) return;
   throw new CairnError('conflict', 'the upload belongs to another sender', {
+    subject: { kind: 'upload', id: uploadId },
+  });
+}
+
+function refuseUploadInParts({ uploadId, partsCount }: UploadRow): void {
+  if (partsCount === undefined) return;
+  throw new CairnError('failed_precondition', 'this is a multipart upload, which only an S3 client can continue', {
     subject: { kind: 'upload', id: uploadId },
   });
 }

@@ -4,11 +4,13 @@ import { agreedTime, type Clock } from '../../../base/clock.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { StagingArea } from '../../../base/store/staging.js';
 import { prefixRange } from '../../../meta/keys.js';
-import type { KeyValue, KvStore, Operation } from '../../../meta/kv.js';
+import type { KvStore, Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
 import type { Retention } from '../../../store/gc/retaining-store.js';
-import { savedUploadReferrer } from '../file-roots.js';
+import type { Referrer } from '../../../store/gc/root.js';
+import { manifestsReferrer, savedUploadReferrer } from '../file-roots.js';
 import { decodeDoneRow, decodeUploadRow, type UploadRow, uploadKeys } from '../upload-rows.js';
+import { readParts } from './numbered-parts.js';
 import { copyOf, expiryOf } from './upload-quota.js';
 import { type HeldUpload, isUploadId, putUpload, uploadUnchanged } from './upload-writer.js';
 
@@ -32,14 +34,30 @@ export function deletesOf(row: UploadRow): readonly Operation[] {
   return [
     { kind: 'delete', range: { start: uploadKeys.entry(row) } },
     { kind: 'delete', range: { start: uploadKeys.session(uploadId) } },
-    { kind: 'delete', range: { start: uploadKeys.chunks(uploadId) } },
+    {
+      kind: 'delete',
+      range:
+        row.partsCount === undefined ? { start: uploadKeys.chunks(uploadId) } : prefixRange(uploadKeys.parts(uploadId)),
+    },
   ];
+}
+
+/** What the session references now, for `releaseUpload`. */
+export async function referrerOfUpload(
+  { kv, store }: Pick<DropDeps, 'kv' | 'store'>,
+  { uploadId, partsCount }: UploadRow,
+): Promise<Referrer | undefined> {
+  if (partsCount !== undefined) {
+    const roots = (await readParts(kv, uploadId)).map(({ manifest }) => manifest.root);
+    return manifestsReferrer(store, roots);
+  }
+  const saved = await kv.get(uploadKeys.chunks(uploadId));
+  return saved && savedUploadReferrer(store, saved.value);
 }
 
 /** Deletes a session. Returns false instead if it was changed since it was read. */
 export async function dropUpload(deps: DropDeps, held: HeldUpload): Promise<boolean> {
-  const { uploadId } = held.row;
-  const saved = await deps.kv.get(uploadKeys.chunks(uploadId));
+  const saved = await referrerOfUpload(deps, held.row);
   const { succeeded } = await deps.kv.txn({ compares: [uploadUnchanged(held)], success: deletesOf(held.row) });
   if (succeeded) await releaseUpload(deps, held.row, saved);
   return succeeded;
@@ -49,7 +67,7 @@ export async function dropUpload(deps: DropDeps, held: HeldUpload): Promise<bool
 export async function rewindUpload(deps: DropDeps, held: HeldUpload): Promise<boolean> {
   const { row } = held;
   const [key, copy] = [uploadKeys.chunks(row.uploadId), copyOf(row)];
-  const saved = await deps.kv.get(key);
+  const saved = await referrerOfUpload(deps, row);
   const rewound = putUpload({ ...row, offset: 0, tail: undefined, copy: copy && { ...copy, offset: 0 } });
   const { succeeded } = await deps.kv.txn({
     compares: [uploadUnchanged(held)],
@@ -59,13 +77,13 @@ export async function rewindUpload(deps: DropDeps, held: HeldUpload): Promise<bo
   return succeeded;
 }
 
-/** Frees the bytes of a deleted or rewound session. `saved` was the row of its chunks. */
+/** Frees the bytes of a deleted or rewound session. */
 export async function releaseUpload(
-  { store, retention, staging }: DropDeps,
+  { retention, staging }: DropDeps,
   { tail }: UploadRow,
-  saved: KeyValue | undefined,
+  saved: Referrer | undefined,
 ): Promise<void> {
-  if (saved !== undefined) retention.release(savedUploadReferrer(store, saved.value));
+  if (saved !== undefined) retention.release(saved);
   if (tail !== undefined) await staging.remove(tail.name);
 }
 

@@ -144,8 +144,9 @@ async function existingFile(route: (upload: Upload) => Promise<unknown>) {
   };
 }
 
+/** The tests of S3's writes cover `s3Headers`. */
 const options: Record<
-  keyof VersionOptions,
+  Exclude<keyof VersionOptions, 's3Headers'>,
   (file: Awaited<ReturnType<typeof existingFile>>, route: string) => Promise<void>
 > = {
   ifExists: ({ refuses }, route) => refuses(route === 'tus' ? 'invalid_argument' : 'already_exists', {}, 'fail'),

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { deferred } from '../../../../src/base/async/deferred.js';
 import { fileLimits } from '../../../../src/base/limits/file.js';
@@ -11,16 +11,23 @@ import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { formatChunkId } from '../../../../src/format/chunk/chunk.js';
 import type { Chunking } from '../../../../src/format/chunk/chunking.js';
+import { ManifestReader } from '../../../../src/format/chunk/manifest-reader.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
+import { prefixRange } from '../../../../src/meta/keys.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
+import type { FilePiece } from '../../../../src/names/file/chunk-writer.js';
+import { manifestOfFile } from '../../../../src/names/file/file-info.js';
 import { NamedFiles } from '../../../../src/names/file/named-files.js';
+import { receiveNumberedPart } from '../../../../src/names/file/session/numbered-parts.js';
 import { uploadSaveBytes, uploadSaveMilliseconds } from '../../../../src/names/file/session/receive-part.js';
 import {
   UploadSessions,
   type UploadSessionsDeps,
   uploadStartupGraceMilliseconds,
 } from '../../../../src/names/file/session/upload-sessions.js';
+import { uploadKeys } from '../../../../src/names/file/upload-rows.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
+import { all } from '../../../support/content/trees.js';
 import { bytesOf, streamOf } from '../../../support/servers/file-service.js';
 import { itRandom } from '../../../support/simulation/it-random.js';
 import { randomSplit, seededRandom } from '../../../support/simulation/random.js';
@@ -505,4 +512,97 @@ describe('upload sessions', () => {
       await expect(sessions.create('name', 0, { ifExists: 'fail' })).rejects.toMatchObject({ code: 'already_exists' });
       expect((await sessions.list()).total).toBe(1);
     }));
+});
+
+describe('numbered parts', () => {
+  const name = 'name';
+  const allParts = { name, id: 'all', select: async <Parts>(stored: Parts) => stored };
+  async function addPart(
+    { sessions, deps }: Process,
+    uploadId: string,
+    number: number,
+    piece: FilePiece,
+    size = piece.length,
+    skip = 0,
+  ) {
+    const sink = await sessions.beginNumberedPart({ uploadId, name, number, size });
+    const pieces = (async function* () {
+      yield piece;
+    })();
+    await receiveNumberedPart(deps.budget, sink, { size, pieces, details: () => ({ skip }) });
+  }
+
+  itRandom('give the manifest of a whole upload, whether they are sent or copied', 60, (random) => {
+    const chunking = random.pick<Chunking>([small, small, { kind: 'fixed', chunkBytes: 500 }]);
+    // Without a budget, the writer spills a chunk.
+    const large = random.chance(0.1) && {
+      chunking: { kind: 'fixed', chunkBytes: 100_000 } as const,
+      budget: new ByteBudget(0),
+    };
+    return withProcess(async (process) => {
+      const { sessions, files, deps } = process;
+      const scale = large ? 100 : 1;
+      // Zeros have no boundaries, so their chunks end at the maximum size.
+      const runs = Array.from({ length: 4 }, () => random.between(0, 9000 * scale));
+      const content = Buffer.concat(runs.map((size) => (random.chance(0.3) ? Buffer.alloc(size) : random.bytes(size))));
+      const whole = await files.upload('whole', content);
+      const reader = new ManifestReader(deps.store, manifestOfFile(whole));
+      const boundaries = (await all(reader.chunksFrom(0))).map(({ offset }) => offset);
+      const near = () => Math.min(content.length, Math.max(0, random.pick([0, ...boundaries]) + random.between(-2, 2)));
+      const cuts = Array.from({ length: random.between(0, 8) }, () =>
+        random.chance(0.5) ? near() : random.between(0, content.length),
+      );
+      const ends = [...cuts.sort((a, b) => a - b), content.length];
+      const { uploadId } = await sessions.create(name, 0, { inParts: true });
+      const adding = ends.map(async (end, index) => {
+        const start = ends[index - 1] ?? 0;
+        if (start === end || random.chance(0.6))
+          return addPart(process, uploadId, index + 1, content.subarray(start, end));
+        const chunks = await all(reader.chunksIn({ start, end }));
+        await addPart(process, uploadId, index + 1, chunks, end - start, start - chunks[0]!.offset);
+      });
+      await Promise.all(adding);
+      expect(await sessions.info(uploadId)).toMatchObject({ size: content.length });
+      expect((await sessions.complete(uploadId, { parts: allParts })).manifest).toEqual(whole.manifest);
+    }, large || { chunking });
+  });
+
+  it('survive a restart, and are read only at their seams', () =>
+    withDirectory(async (directory) => {
+      const [store, content] = [new MemoryStore(), seededRandom(1).bytes(400_000)];
+      const before = await Process.start(directory, store);
+      const { uploadId } = await before.sessions.create(name, 0, { inParts: true });
+      for (const index of [3, 0, 2, 1])
+        await addPart(before, uploadId, index + 1, content.subarray(index * 100_000, (index + 1) * 100_000));
+      await before.stop();
+      // A new size must not apply to an upload that has begun.
+      const after = await Process.start(directory, store, { chunking: { kind: 'fixed', chunkBytes: 7 } });
+      const open = vi.spyOn(store, 'open');
+      const { fileId, chunkCount } = await after.sessions.complete(uploadId, { parts: allParts });
+      expect(open.mock.calls.length).toBeLessThan(chunkCount / 5);
+      expect(await bytesOf((await after.files.open(fileId)).bytes())).toEqual(Buffer.from(content));
+      await after.stop();
+    }));
+
+  it('expire with their session, which each of them extends', () => {
+    const clock = new ManualClock();
+    return withProcess(
+      async (process) => {
+        const { sessions, deps } = process;
+        const partsCount = () => deps.kv.count(prefixRange(uploadKeys.allParts()));
+        const { uploadId } = await sessions.create(name, 0, { inParts: true });
+        for (const number of [1, 2]) {
+          await addPart(process, uploadId, number, Buffer.from('a'));
+          clock.advance(fileLimits.uploadLifetimeMilliseconds - 1);
+          await sessions.sweep();
+        }
+        expect(await partsCount()).toBe(2);
+        clock.advance(1);
+        await sessions.sweep();
+        expect(await partsCount()).toBe(0);
+        await expect(addPart(process, uploadId, 3, Buffer.from('a'))).rejects.toMatchObject({ code: 'not_found' });
+      },
+      { clock },
+    );
+  });
 });

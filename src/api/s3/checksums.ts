@@ -1,0 +1,99 @@
+// The checksums that a writer can state for its bytes. Amazon's names are `x-amz-checksum-NAME` in a header and `ChecksumNAME` in XML.
+// A value is in base64, and a CRC is big-endian.
+
+import { createHash } from 'node:crypto';
+import type { IHasher } from 'hash-wasm';
+import { CairnError } from '../../base/errors.js';
+import { crc32, nativeCrc32c } from '../../base/node/crc32.js';
+import { S3Error } from './s3-error.js';
+
+export interface Checksum {
+  update(bytes: Uint8Array): unknown;
+  /** The last call. */
+  digest(): Buffer;
+}
+
+/** By algorithm. */
+export type Checksums = Record<string, string>;
+
+export const checksumPrefix = 'x-amz-checksum-';
+/** WebAssembly instances that a thread keeps for each algorithm. */
+const idleHashersCountMax = 16;
+
+const algorithms: Record<string, () => Checksum | Promise<Checksum>> = {
+  crc32: () => crcOf(crc32),
+  crc32c: nativeCrc32c ? crcOf.bind(undefined, nativeCrc32c) : pooled((wasm) => wasm.createCRC32(0x82f63b78)),
+  crc64nvme: pooled((wasm) => wasm.createCRC64('9a6c9329ac4bc9b5')),
+  md5: () => createHash('md5'),
+  sha1: () => createHash('sha1'),
+  sha256: () => createHash('sha256'),
+  sha512: () => createHash('sha512'),
+};
+
+/** Returns the algorithm's name in lowercase. Throws `unimplemented`, since an unknown checksum must not pass unchecked. */
+export function knownAlgorithm(name: string): string {
+  if (Object.hasOwn(algorithms, name.toLowerCase())) return name.toLowerCase();
+  const known = Object.keys(algorithms).join(', ');
+  throw new CairnError(
+    'unimplemented',
+    `Cairn cannot verify the checksum ${JSON.stringify(name)}: use one of ${known}`,
+  );
+}
+
+export function createChecksum(algorithm: string): Checksum | Promise<Checksum> {
+  return algorithms[algorithm]!();
+}
+
+export async function checksumOf(
+  algorithm: string,
+  pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): Promise<string> {
+  const checksum = await createChecksum(algorithm);
+  for await (const piece of pieces) checksum.update(piece);
+  return checksum.digest().toString('base64');
+}
+
+/** The checksums among a request's `x-amz-` headers. */
+export function checksumsIn(headers: ReadonlyMap<string, string>): Checksums {
+  const checksums: Checksums = {};
+  for (const [name, value] of headers) {
+    if (name.startsWith(checksumPrefix) && !/-(algorithm|mode|type)$/.test(name))
+      checksums[knownAlgorithm(name.slice(checksumPrefix.length))] = value;
+  }
+  return checksums;
+}
+
+export function wrongChecksum(algorithm: string, stated: string, actual: string): S3Error {
+  const message = `the request states the ${algorithm} ${JSON.stringify(stated)}, but the content has ${actual}`;
+  return new S3Error('BadDigest', message);
+}
+
+function crcOf(crc: (bytes: Uint8Array, before: number) => number): Checksum {
+  let value = 0;
+  return {
+    update(bytes) {
+      if (bytes.length > 0) value = crc(bytes, value);
+    },
+    digest() {
+      const bytes = Buffer.alloc(4);
+      bytes.writeUInt32BE(value);
+      return bytes;
+    },
+  };
+}
+
+/** A new instance costs more than the checksum of a small object. */
+function pooled(create: (wasm: typeof import('./wasm-crc.js')) => Promise<IHasher>): () => Promise<Checksum> {
+  const idle: IHasher[] = [];
+  return async () => {
+    const hasher = idle.pop()?.init() ?? (await create(await import('./wasm-crc.js')));
+    return {
+      update: (bytes) => hasher.update(bytes),
+      digest() {
+        const bytes = Buffer.from(hasher.digest('binary'));
+        if (idle.length < idleHashersCountMax) idle.push(hasher);
+        return bytes;
+      },
+    };
+  };
+}

@@ -1,0 +1,45 @@
+// PutObject: a new version of a file, as from `PUT /files`.
+
+import { encodeLeaf } from '../../format/chunk/manifest-node.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+import type { FileInfo } from '../../names/file/file-info.js';
+import type { NamedFiles } from '../../names/file/named-files.js';
+import { allows, namespacesOf } from '../auth/grants.js';
+import type { HttpResponse, ResponseHeaders } from '../http/response.js';
+import { objectTag } from './bucket.js';
+import { checksumHeaders, openPayload, sourceOf } from './payload.js';
+import { attributesOf, authorizeKey, optionsOf, type WriteRequest, withMissingKey } from './write-request.js';
+
+type Files = Pick<NamedFiles, 'upload' | 'findByName'>;
+
+export async function putObject(files: Files, request: WriteRequest): Promise<HttpResponse> {
+  const { exchange, key } = request;
+  const payload = openPayload(request);
+  const options = optionsOf(request, attributesOf(request));
+  // Tools write such an empty object for each folder above their files, again and again.
+  const isMarker =
+    key.endsWith('/') &&
+    payload.size === 0 &&
+    options.when === undefined &&
+    Object.keys(options.s3Headers!).length === 0;
+  const isImplied = isMarker && leadsToOwnNamespace(request);
+  if (!isImplied) authorizeKey(exchange, 'write', key);
+  const source = await sourceOf(payload);
+  if (isImplied) return { status: 200, headers: { etag: objectTag(digestBlob(encodeLeaf([]))) } };
+  const existing = isMarker ? await files.findByName(key) : undefined;
+  const file =
+    existing?.size === 0
+      ? existing
+      : await withMissingKey(files, request, files.upload(key, source, { expectedSize: payload.size, ...options }));
+  return { status: 200, headers: { ...versionHeaders(file), ...checksumHeaders(payload) } };
+}
+
+/** Such a folder needs no marker, since the files of the namespace make it appear. */
+function leadsToOwnNamespace({ exchange: { principal }, key }: WriteRequest): boolean {
+  if (allows(principal, 'write', key)) return false;
+  return namespacesOf(principal, 'write', key)?.some((namespace) => namespace.startsWith(key)) === true;
+}
+
+function versionHeaders({ manifest, version }: FileInfo): ResponseHeaders {
+  return { etag: objectTag({ hash: manifest }), 'x-amz-version-id': version };
+}

@@ -1,0 +1,117 @@
+// The calls that change the bucket `files`, with the right that each needs. Workers serve those that carry content, and the
+// deletion of one key.
+
+import { assert, CairnError } from '../../base/errors.js';
+import type { NamedFiles } from '../../names/file/named-files.js';
+import type { Exchange } from '../http/exchange.js';
+import type { HttpResponse } from '../http/response.js';
+import type { RouteCall, RouteMethod } from '../http/router.js';
+import { decodePart } from '../http/v1/api-route.js';
+import { type CopyDeps, copyObject, uploadPartCopy } from './copy-object.js';
+import { deleteObject, deleteObjects } from './delete-objects.js';
+import { abortUpload, completeUpload, createUpload, type MultipartDeps, uploadPart } from './multipart-upload.js';
+import { putObject } from './put-object.js';
+import { hasParameter, refuseOtherCalls } from './query.js';
+import type { SignatureCheck } from './signature.js';
+import { readWriteRequest, type WriteRequest } from './write-request.js';
+
+export interface S3WriteDeps extends Pick<CopyDeps, 'store'> {
+  readonly files: Pick<NamedFiles, 'upload' | 'findByName' | 'deleteByName'>;
+  readonly sessions: CopyDeps['sessions'];
+  /** Undefined in a worker. */
+  readonly inMainThread?: (Pick<CopyDeps, 'files'> & Pick<MultipartDeps, 'sessions'>) | undefined;
+}
+
+type WriteMethod = 'PUT' | 'POST' | 'DELETE';
+export type WriteCalls = Record<WriteMethod, readonly RouteCall[]>;
+
+interface Call extends Omit<RouteMethod, 'handle'> {
+  /** The parameters of its query. A request must have all but `versionId`. */
+  readonly parameters?: readonly string[];
+  readonly isCopy?: true;
+  serve(request: WriteRequest): HttpResponse | Promise<HttpResponse>;
+}
+
+/** The first call that matches a request serves it. */
+export function writeCalls(
+  deps: S3WriteDeps,
+  signatures: SignatureCheck,
+  bucketOf: CopyDeps['bucketOf'],
+): { readonly ofBucket: WriteCalls; readonly ofObject: WriteCalls } {
+  const { files, sessions, store, inMainThread } = deps;
+  const main = () => {
+    assert(inMainThread !== undefined, 'a worker forwards this call');
+    return { store, bucketOf, ...inMainThread };
+  };
+  const call = (name: string, { parameters = [], isCopy, serve, ...rules }: Call): RouteCall => {
+    const tests = parameters.filter((parameter) => parameter !== 'versionId').map(hasParameter);
+    return {
+      name,
+      matches: (request) =>
+        /^\/files([/?]|$)/.test(request.url ?? '') &&
+        tests.every((test) => test(request)) &&
+        (!isCopy || request.headers['x-amz-copy-source'] !== undefined),
+      handle(exchange: Exchange, _bucket, key = '') {
+        refuseOtherCalls(exchange, parameters);
+        return serve(readWriteRequest(exchange, decodePart(key), signatures.payloadOf(exchange)));
+      },
+      ...rules,
+    };
+  };
+  const write = { need: 'write:name', refusedInMaintenance: true } as const;
+  const [isConditional, inWorkers, ofPart] = [true, 'unlessTracing', ['uploadId', 'partNumber']] as const;
+  const other = call('other', { need: 'write:name', serve: notImplemented });
+  return {
+    ofBucket: {
+      PUT: [
+        call('CreateBucket', { need: 'write:name', serve: () => ({ status: 200, headers: { location: '/files' } }) }),
+      ],
+      POST: [
+        call('DeleteObjects', { need: 'delete:name', parameters: ['delete'], serve: (it) => deleteObjects(files, it) }),
+        other,
+      ],
+      DELETE: [other],
+    },
+    ofObject: {
+      PUT: [
+        call('UploadPartCopy', {
+          parameters: ofPart,
+          isCopy: true,
+          serve: (it) => uploadPartCopy(main(), it),
+          ...write,
+        }),
+        call('UploadPart', { parameters: ofPart, inWorkers, serve: (it) => uploadPart(sessions, it), ...write }),
+        call('CopyObject', { isCopy: true, isConditional, serve: (it) => copyObject(main(), it), ...write }),
+        call('PutObject', { isConditional, inWorkers, serve: (it) => putObject(files, it), ...write }),
+      ],
+      POST: [
+        call('CreateMultipartUpload', { parameters: ['uploads'], serve: (it) => createUpload(main(), it), ...write }),
+        call('CompleteMultipartUpload', {
+          parameters: ['uploadId'],
+          isConditional,
+          serve: (it) => completeUpload(main(), it),
+          ...write,
+        }),
+        other,
+      ],
+      DELETE: [
+        call('AbortMultipartUpload', {
+          need: 'write:name',
+          parameters: ['uploadId'],
+          serve: (it) => abortUpload(main(), it),
+        }),
+        call('DeleteObject', {
+          need: 'delete:name',
+          parameters: ['versionId'],
+          isConditional,
+          inWorkers,
+          serve: (it) => deleteObject(files, it),
+        }),
+      ],
+    },
+  };
+}
+
+function notImplemented({ exchange }: WriteRequest): never {
+  throw new CairnError('unimplemented', `Cairn does not implement the S3 call ${exchange.method} on this path`);
+}

@@ -1,0 +1,61 @@
+// Joins numbered parts into the chunks that an upload of the whole file would have. A cutter forgets all at a boundary. So once a
+// boundary of the file meets one of a part, the part's chunks are those of the file, up to its last one. Only the bytes from
+// there to the next such meeting are read and cut again.
+
+import { protocolLimits } from '../../../base/limits/protocol.js';
+import type { ByteRange } from '../../../base/range.js';
+import type { Chunk } from '../../../format/chunk/chunk.js';
+import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
+import type { ChunkWriter } from '../chunk-writer.js';
+import { type ReadFileDeps, readFile } from '../read-file.js';
+import type { PartRow } from '../upload-rows.js';
+
+type PartReadDeps = Pick<ReadFileDeps, 'store' | 'budget' | 'clock'>;
+
+/** Reads a part, or a range of its manifest. Each piece is valid until the next is requested. */
+export function readPart(
+  { store, budget, clock }: PartReadDeps,
+  part: PartRow,
+  range: ByteRange = rangeOf(part),
+): AsyncGenerator<Uint8Array> {
+  return readFile({ store, budget, clock, manifest: part.manifest, range, recycles: true });
+}
+
+/** Passes the parts to a new writer. `checkOpen` may end the work, by throwing. */
+export async function joinParts(
+  deps: PartReadDeps,
+  writer: ChunkWriter,
+  parts: readonly PartRow[],
+  checkOpen: () => void,
+): Promise<void> {
+  const reused: Chunk[] = [];
+  const passReused = () => (reused.length > 0 ? writer.add(reused.splice(0)) : undefined);
+  let offset = 0;
+  for (const part of parts) {
+    const range = rangeOf(part);
+    for await (const chunk of new ManifestReader(deps.store, part.manifest).chunksIn(range)) {
+      checkOpen();
+      const end = chunk.offset + chunk.digest.size;
+      const used = { start: Math.max(chunk.offset, range.start), end: Math.min(end, range.end) };
+      // The end of a part is no boundary, unless it is that of the file.
+      const isWhole = used.start === chunk.offset && (end < range.end || (end === range.end && part === parts.at(-1)));
+      const reusedFrom = isWhole ? offset : undefined;
+      offset += used.end - used.start;
+      if (!isWhole || (reused.length === 0 && writer.cutBytes !== reusedFrom)) {
+        await passReused();
+        // The cutter may see a boundary only in the bytes that follow it.
+        for await (const piece of readPart(deps, part, used)) {
+          await writer.take(piece, reusedFrom);
+          if (writer.cutBytes === reusedFrom) break;
+        }
+        if (writer.cutBytes !== reusedFrom) continue;
+      }
+      if (reused.push(chunk) === protocolLimits.manifestRowsCountMax) await passReused();
+    }
+  }
+  await passReused();
+}
+
+function rangeOf({ skip = 0, size }: PartRow): ByteRange {
+  return { start: skip, end: skip + size };
+}

@@ -1,0 +1,179 @@
+// Multipart uploads through S3, with and without workers.
+
+import { hash, randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { mib } from '../../../src/base/units.js';
+import { UploadSessions } from '../../../src/names/file/session/upload-sessions.js';
+import { startTeams, type Teams } from '../../support/access/teams.js';
+import { all } from '../../support/content/trees.js';
+import { runCairn } from '../../support/processes/cairn-process.js';
+import { fieldOf, outcomeOf, S3Writer } from '../../support/protocols/s3-writer.js';
+import { suiteDirectory } from '../../support/runner/suite-directory.js';
+
+const directory = suiteDirectory('s3-multipart');
+const outcome = async (response: ReturnType<S3Writer['get']>) => outcomeOf(await response);
+const content = randomBytes(11 * mib);
+const [first, second] = [content.subarray(0, 5 * mib), content.subarray(5 * mib)];
+const crcOf = (bytes: Uint8Array) => Buffer.from(crc32(bytes).toString(16).padStart(8, '0'), 'hex');
+
+describe.each([0, 2])('with %i workers', (workers) => {
+  let teams: Teams;
+  let s3: S3Writer;
+  const cairn = async (...args: string[]) => {
+    const { code, stdout, stderr } = await runCairn(args, {
+      server: teams.url,
+      env: { CAIRN_TOKEN: teams.root.token! },
+    });
+    expect(code, stderr).toBe(0);
+    return stdout;
+  };
+  const collect = async () => all((await teams.root.client.retention()).collect());
+
+  beforeAll(async () => {
+    teams = await startTeams(join(directory, `data-${workers}`), { workers, s3Writes: true });
+    s3 = new S3Writer({ send: (...request) => teams.root.s3(...request) });
+  });
+  afterAll(() => teams.close());
+
+  it('joins the chosen parts, which arrive in any order and outlast GC, into the file of a whole upload', async () => {
+    const uploadId = await s3.begin('joined', { 'x-amz-meta-a': '1', 'content-type': 'text/x-a' });
+    const last = await s3.add('joined', uploadId, 9000, { body: second });
+    const replaced = await s3.add('joined', uploadId, 2, { body: 'replaced' });
+    const [part] = await Promise.all([
+      s3.add('joined', uploadId, 2, { body: first }),
+      s3.add('joined', uploadId, 5, { body: 'unused' }),
+    ]);
+    await collect();
+    expect(await outcome(s3.get('joined'))).toBe('404 NoSuchKey');
+    expect(await outcome(s3.complete('joined', uploadId, [replaced, last]))).toBe('400 InvalidPart');
+    expect(await outcome(s3.complete('joined', uploadId, [last, part]))).toBe('400 InvalidPartOrder');
+    expect(await outcome(s3.complete('joined', uploadId, []))).toBe('400 MalformedXML');
+    const completed = await s3.complete('joined', uploadId, [part, last]);
+    await collect();
+    const etag = fieldOf(completed, 'ETag');
+    expect(await s3.get('joined')).toMatchObject({
+      bytes: content,
+      headers: { etag, 'x-amz-meta-a': '1', 'content-type': 'text/x-a' },
+    });
+    expect((await s3.put('whole', content)).headers.etag).toBe(etag);
+    // Only a true retry gets the result again.
+    expect(await s3.complete('joined', uploadId, [part, last])).toMatchObject({
+      text: completed.text,
+      headers: { 'x-amz-version-id': '1' },
+    });
+    expect(await outcome(s3.complete('joined', uploadId, [part]))).toBe('404 NoSuchUpload');
+    expect(await outcome(s3.part('joined', uploadId, 1, { body: 'late' }))).toBe('404 NoSuchUpload');
+    await s3.delete('joined');
+    expect(await outcome(s3.complete('joined', uploadId, [part, last]))).toBe('404 NoSuchUpload');
+  });
+
+  it('takes a small part only as the last, which may be empty', async () => {
+    const uploadId = await s3.begin('small');
+    const parts = [await s3.add('small', uploadId, 1, { body: 'a' }), await s3.add('small', uploadId, 2, { body: '' })];
+    expect(await outcome(s3.complete('small', uploadId, parts))).toBe('400 EntityTooSmall');
+    expect(await outcome(s3.complete('small', uploadId, parts.slice(1)))).toBe('200');
+    expect(await s3.get('small')).toMatchObject({ status: 200, text: '' });
+  });
+
+  it('copies ranges of a file into its own manifest', async () => {
+    const { etag } = (await s3.put('source', content)).headers;
+    const uploadId = await s3.begin('copied');
+    const copy = (range: string) => ({
+      headers: { 'x-amz-copy-source': 'files/source', 'x-amz-copy-source-range': `bytes=${range}` },
+    });
+    expect(await outcome(s3.part('copied', uploadId, 1, copy(`0-${content.length}`)))).toBe('400 InvalidArgument');
+    const ranges = [`0-${first.length - 1}`, `${first.length}-${content.length - 1}`];
+    const parts = await Promise.all(ranges.map((range, index) => s3.add('copied', uploadId, index + 1, copy(range))));
+    await Promise.all([s3.delete('source'), s3.delete('whole')]);
+    await collect();
+    expect(fieldOf(await s3.complete('copied', uploadId, parts), 'ETag')).toBe(etag);
+    expect((await s3.get('copied')).bytes).toEqual(content);
+  });
+
+  it('verifies the checksums of parts and of the object, and its size and condition', async () => {
+    const [ofFirst, ofSecond, wrong] = [first, second, Buffer.of(1)].map((bytes) =>
+      crcOf(bytes).toString('base64'),
+    ) as [string, string, string];
+    const composite = crcOf(Buffer.concat([crcOf(first), crcOf(second)])).toString('base64');
+    for (const right of [`${composite}-2`, composite, crcOf(content).toString('base64')]) {
+      const key = `checked/${right}`;
+      const uploadId = await s3.begin(key, { 'x-amz-checksum-algorithm': 'CRC32' });
+      expect(
+        await outcome(s3.part(key, uploadId, 1, { body: first, headers: { 'x-amz-checksum-crc32': wrong } })),
+      ).toBe('400 BadDigest');
+      const one = await s3.add(key, uploadId, 1, { body: first, headers: { 'x-amz-checksum-crc32': ofFirst } });
+      const two = await s3.add(key, uploadId, 2, { body: second });
+      const complete = (stated: readonly string[], headers = {}) => {
+        const parts = [one, two].map((part, index) => ({
+          more: `<ChecksumCRC32>${stated[index]}</ChecksumCRC32>`,
+          ...part,
+        }));
+        return outcome(s3.complete(key, uploadId, parts, headers));
+      };
+      expect([await complete([wrong, ofSecond]), await complete([ofFirst, wrong])]).toEqual([
+        '400 InvalidPart',
+        '400 InvalidPart',
+      ]);
+      const refusals = [
+        [{ 'x-amz-checksum-crc32': wrong }, '400 BadDigest'],
+        [{ 'x-amz-checksum-crc32': `${composite}-3` }, '400 BadDigest'],
+        [{ 'x-amz-checksum-sha256': hash('sha256', first, 'base64') }, '400 BadDigest'],
+        [{ 'x-amz-mp-object-size': '1' }, '400 InvalidRequest'],
+        [{ 'if-match': '"a"' }, '404 NoSuchKey'],
+      ] as const;
+      for (const [headers, want] of refusals) expect(await complete([ofFirst, ofSecond], headers)).toBe(want);
+      expect(await complete([ofFirst, ofSecond], { 'x-amz-checksum-crc32': right, 'if-none-match': '*' })).toBe('200');
+    }
+  });
+
+  it('counts its parts in the quota until a writer aborts it', async () => {
+    await cairn('namespace', 'set', 'quota', '--quota', '8MiB', '--yes');
+    const member = await teams.scoped({ quota: ['write'] });
+    const writer = new S3Writer({ send: (...request) => member.s3(...request) });
+    const uploadId = await writer.begin('quota/a');
+    // The second is a retry.
+    for (const _ of [1, 2]) await writer.add('quota/a', uploadId, 1, { body: first });
+    expect(await outcome(writer.part('quota/a', uploadId, 2, { body: first }))).toBe('403 QuotaExceeded');
+    expect(await outcome(writer.put('quota/b', first))).toBe('403 QuotaExceeded');
+    expect(await cairn('file', 'uploads')).toContain('quota/a');
+    expect(await outcome(writer.abort('quota/a', uploadId))).toBe('204');
+    expect(await outcome(writer.abort('quota/a', uploadId))).toBe('404 NoSuchUpload');
+    expect(await outcome(writer.put('quota/b', first))).toBe('200');
+  });
+
+  it('belongs to its key, and to S3', async () => {
+    const uploadId = await s3.begin('own');
+    const route = `/api/v1/uploads/${uploadId}`;
+    expect(await teams.root.status(`POST ${route}/complete`)).toBe(412);
+    const part = await s3.add('own', uploadId, 1, { body: 'a' });
+    const others = [
+      s3.part('other', uploadId, 1, { body: 'b' }),
+      s3.complete('other', uploadId, [part]),
+      s3.abort('other', uploadId),
+    ];
+    expect(new Set(await Promise.all(others.map(outcome)))).toEqual(new Set(['404 NoSuchUpload']));
+    const session = await (await teams.root.client.files()).createUploadSession('own', 1);
+    expect(await outcome(s3.part('own', session.uploadId, 1, { body: 'b' }))).toBe('404 NoSuchUpload');
+    expect(await outcome(s3.complete('own', uploadId, [part]))).toBe('200');
+  });
+
+  if (workers > 0)
+    it('keeps the connection of a slow completion alive, and then sends its result or its error', async () => {
+      const { complete } = UploadSessions.prototype;
+      const slow = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(async function (
+        this: UploadSessions,
+        ...call
+      ) {
+        await new Promise((resolve) => setTimeout(resolve, 4500));
+        return complete.apply(this, call);
+      });
+      onTestFinished(() => slow.mockRestore());
+      const uploadId = await s3.begin('slow');
+      const part = await s3.add('slow', uploadId, 1, { body: 'a' });
+      const [done, failed] = await Promise.all([uploadId, 'none'].map((id) => s3.complete('slow', id, [part])));
+      expect(done!.text).toMatch(/^<\?xml [^>]*>\n +<CompleteMultipartUploadResult/);
+      expect(outcomeOf(failed!)).toBe('200 NoSuchUpload');
+    });
+});
