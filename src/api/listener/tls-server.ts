@@ -8,10 +8,10 @@ import { setCertificateAccount } from '../auth/connection.js';
 
 /** PEM-encoded. */
 export interface Certificates {
-  readonly cert: Buffer;
-  readonly key: Buffer;
+  readonly cert: string;
+  readonly key: string;
   /** If set, the server asks clients for a certificate from one of these CAs. */
-  readonly clientCa: Buffer | undefined;
+  readonly clientCa: string | undefined;
 }
 
 export interface TlsServer {

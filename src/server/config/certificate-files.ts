@@ -1,15 +1,13 @@
-// Loads the server's TLS certificates, and reloads them on request or when polling finds that a file has changed, since
-// renewal tools rarely notify the server. If the new files are invalid, the old certificates stay in use.
+// Keeps the certificates of a listener current. It reloads them on request, or when polling finds that a file has changed,
+// since renewal tools rarely notify the server. After a failed load the old certificates stay in use, and each poll tries again.
 
 import { X509Certificate } from 'node:crypto';
-import { readFile, stat } from 'node:fs/promises';
-import { createSecureContext } from 'node:tls';
+import { stat } from 'node:fs/promises';
 import type { Certificates } from '../../api/listener/tls-server.js';
 import { type Clock, parseTime } from '../../base/clock.js';
-import { CairnError, isError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
-import { decodeText } from '../../base/text/decode-text.js';
 import type { TlsFiles } from './config.js';
+import { loadAuthorities, loadKeyPair } from './load-certificates.js';
 import type { createLogger } from './logger.js';
 
 /** How often certificate files are checked for changes. */
@@ -19,7 +17,7 @@ export interface CertificateFilesDeps {
   readonly files: TlsFiles;
   readonly clock: Clock;
   readonly logger: ReturnType<typeof createLogger>;
-  /** Called after each successful reload. */
+  /** Called with each reloaded set. It may refuse one by throwing. */
   readonly onChange: (certificates: Certificates) => void;
 }
 
@@ -32,13 +30,16 @@ export interface Validity {
 
 export class CertificateFiles {
   #validity!: Validity;
-  #lastFingerprint: string;
+  /** Of the files in use. Undefined after a failed load. */
+  #lastFingerprint: string | undefined;
+  /** The failure that was logged last, until a load succeeds. */
+  #loggedFailure: string | undefined;
   #cancelPoll: () => void = () => {};
   #isClosed = false;
 
   private constructor(
     private readonly deps: CertificateFilesDeps,
-    lastFingerprint: string,
+    lastFingerprint: string | undefined,
   ) {
     this.#lastFingerprint = lastFingerprint;
     this.#schedulePoll();
@@ -47,7 +48,7 @@ export class CertificateFiles {
   /** Reads the files and starts polling them. Throws `failed_precondition` if they are missing or do not match. */
   static async open(deps: CertificateFilesDeps): Promise<{ files: CertificateFiles; certificates: Certificates }> {
     const lastFingerprint = await fingerprint(deps.files);
-    const certificates = await read(deps.files);
+    const certificates = load(deps.files);
     const files = new CertificateFiles(deps, lastFingerprint);
     files.#recordValidity(certificates);
     return { files, certificates };
@@ -60,21 +61,31 @@ export class CertificateFiles {
 
   /** Never rejects: failures are logged. */
   async reload(): Promise<void> {
-    const { files, logger, onChange } = this.deps;
-    try {
-      this.#lastFingerprint = await fingerprint(files);
-      const certificates = await read(files);
-      onChange(certificates);
-      this.#recordValidity(certificates);
-      logger.info({ certificate: files.cert }, 'certificates reloaded');
-    } catch (error) {
-      logger.error({ err: error }, 'reloading the certificates failed; keeping the old ones');
-    }
+    const current = await fingerprint(this.deps.files);
+    this.#loggedFailure = undefined;
+    this.#load(current);
   }
 
   close(): void {
     this.#isClosed = true;
     this.#cancelPoll();
+  }
+
+  #load(current: string | undefined): void {
+    const { files, logger, onChange } = this.deps;
+    try {
+      const certificates = load(files);
+      onChange(certificates);
+      this.#lastFingerprint = current;
+      this.#loggedFailure = undefined;
+      this.#recordValidity(certificates);
+      logger.info({ certificate: files.cert }, 'certificates reloaded');
+    } catch (error) {
+      this.#lastFingerprint = undefined;
+      if (String(error) === this.#loggedFailure) return;
+      this.#loggedFailure = String(error);
+      logger.error({ err: error }, 'reloading the certificates failed; keeping the old ones');
+    }
   }
 
   #recordValidity({ cert }: Certificates): void {
@@ -90,38 +101,20 @@ export class CertificateFiles {
   }
 
   async #poll(): Promise<void> {
+    const current = await fingerprint(this.deps.files);
     // A file may be missing briefly while it is being replaced.
-    const now = await fingerprint(this.deps.files).catch(() => this.#lastFingerprint);
-    if (now !== this.#lastFingerprint) await this.reload();
+    if (current !== undefined && current !== this.#lastFingerprint) this.#load(current);
     if (!this.#isClosed) this.#schedulePoll();
   }
 }
 
-/** Returns a fingerprint that changes when any of the files does. */
-async function fingerprint({ cert, key, clientCa }: TlsFiles): Promise<string> {
+/** Returns a fingerprint that changes when any of the files does. Undefined if one of them is missing. */
+async function fingerprint({ cert, key, clientCa }: TlsFiles): Promise<string | undefined> {
   const paths = [cert, key, ...(clientCa === undefined ? [] : [clientCa])];
-  const stats = await Promise.all(paths.map((path) => withTlsError(path, () => stat(path, { bigint: true }))));
-  return stats.map(({ ino, size, mtimeNs }) => `${ino} ${size} ${mtimeNs}`).join('\n');
+  const stats = await Promise.all(paths.map((path) => stat(path, { bigint: true }))).catch(() => undefined);
+  return stats?.map(({ ino, size, mtimeNs }) => `${ino} ${size} ${mtimeNs}`).join('\n');
 }
 
-async function read(files: TlsFiles): Promise<Certificates> {
-  const content = (path: string) => withTlsError(path, async () => Buffer.from(decodeText(await readFile(path))));
-  const [cert, key, clientCa] = await Promise.all([
-    content(files.cert),
-    content(files.key),
-    files.clientCa === undefined ? undefined : content(files.clientCa),
-  ]);
-  // OpenSSL's message is safe to show: it describes the format of the files, and does not quote their contents.
-  await withTlsError(`${files.cert} with ${files.key}`, () => createSecureContext({ cert, key }));
-  if (clientCa !== undefined) await withTlsError(files.clientCa!, () => new X509Certificate(clientCa));
-  return { cert, key, clientCa };
-}
-
-async function withTlsError<T>(path: string, work: () => Promise<T> | T): Promise<T> {
-  try {
-    return await work();
-  } catch (cause) {
-    const reason = isError(cause) ? cause.message : String(cause);
-    throw new CairnError('failed_precondition', `${path} cannot be used for TLS: ${reason}`, { cause });
-  }
+function load({ cert, key, clientCa }: TlsFiles): Certificates {
+  return { ...loadKeyPair({ cert, key }), clientCa: clientCa === undefined ? undefined : loadAuthorities(clientCa) };
 }

@@ -1,13 +1,13 @@
 // The certificates with which a node calls the others, and admits them to its peer port. They follow their files.
 
-import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import type { Certificates } from '../../api/listener/tls-server.js';
 import { Listeners } from '../../base/async/listeners.js';
 import { CairnError } from '../../base/errors.js';
 import type { PeerTls } from '../../meta/raft/peer-links.js';
 import { CertificateFiles, type CertificateFilesDeps } from './certificate-files.js';
 import type { RaftConfig } from './config.js';
-import { readPem } from './read-pem.js';
+import { loadAuthorities, loadKeyPair } from './load-certificates.js';
 
 export interface OpenedPeerTls {
   readonly initial: PeerTls;
@@ -23,7 +23,7 @@ export async function openPeerTls(
   const notForNodes = `${cert} lacks OU=node, so the other nodes refuse it`;
   const onChange = (changed: Certificates) => {
     if (!isForNodes(changed.cert)) throw new CairnError('failed_precondition', notForNodes);
-    renewals.emit(asText(changed));
+    renewals.emit(toPeerTls(changed));
   };
   const { files, certificates } = await CertificateFiles.open({
     files: { cert, key, clientCa: ca },
@@ -32,7 +32,7 @@ export async function openPeerTls(
     onChange,
   });
   if (!isForNodes(certificates.cert)) logger.warn(notForNodes);
-  return { initial: asText(certificates), renewals, files };
+  return { initial: toPeerTls(certificates), renewals, files };
 }
 
 /**
@@ -42,26 +42,22 @@ export async function openPeerTls(
 export function currentPeerTls({ tls, ca }: Pick<RaftConfig, 'tls' | 'ca'>): (() => Partial<PeerTls>) | undefined {
   const caFile = tls?.ca ?? ca;
   if (caFile === undefined) return undefined;
-  const read = () => ({ ca: readPem(caFile), ...(tls && { cert: readPem(tls.cert), key: readPem(tls.key) }) });
-  let current = read();
+  const load = (): Partial<PeerTls> => ({ ca: loadAuthorities(caFile), ...(tls && loadKeyPair(tls)) });
+  let current = load();
   return () => {
     try {
-      const changed = read();
-      const { cert, key } = changed;
-      // These throw for a file that is empty or half replaced. Without a CA, Node would trust the public ones.
-      new X509Certificate(changed.ca);
-      const isPair = cert === undefined || new X509Certificate(cert).checkPrivateKey(createPrivateKey(key!));
-      const losesUnit = cert !== undefined && isForNodes(current.cert!) && !isForNodes(cert);
-      if (isPair && !losesUnit) current = changed;
+      const changed = load();
+      const losesUnit = tls !== undefined && isForNodes(current.cert!) && !isForNodes(changed.cert!);
+      if (!losesUnit) current = changed;
     } catch {}
     return current;
   };
 }
 
-function isForNodes(cert: string | Buffer): boolean {
+function isForNodes(cert: string): boolean {
   return /(^| \+ )OU=node($| \+ )/m.test(new X509Certificate(cert).subject);
 }
 
-function asText({ cert, key, clientCa }: Certificates): PeerTls {
-  return { cert: `${cert}`, key: `${key}`, ca: `${clientCa}` };
+function toPeerTls({ cert, key, clientCa }: Certificates): PeerTls {
+  return { cert, key, ca: clientCa! };
 }

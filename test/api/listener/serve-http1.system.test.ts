@@ -24,7 +24,7 @@ async function startPipeline(transport: string, readBody: (request: Readable) =>
     ...listenerDeps(),
     tls:
       transport === 'TLS'
-        ? createTlsServer({ cert: readFileSync(cert), key: readFileSync(key), clientCa: undefined })
+        ? createTlsServer({ cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8'), clientCa: undefined })
         : undefined,
     gets: {
       admits: () => true,

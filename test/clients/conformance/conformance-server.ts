@@ -94,8 +94,8 @@ function refuse(_request: NodeRequest, response: NodeResponse): void {
 
 function tlsEnd({ serverCreds, clientTlsCert }: ServerRequest) {
   const { cert, key } = serverCreds!;
-  const clientCa = clientTlsCert.length > 0 ? Buffer.from(clientTlsCert) : undefined;
-  return createTlsServer({ cert: Buffer.from(cert), key: Buffer.from(key), clientCa });
+  const clientCa = clientTlsCert.length > 0 ? Buffer.from(clientTlsCert).toString() : undefined;
+  return createTlsServer({ cert: Buffer.from(cert).toString(), key: Buffer.from(key).toString(), clientCa });
 }
 
 function readInput(byteCount: number): Buffer {

@@ -1,5 +1,6 @@
 // Polling of certificate files, on a manual clock.
 
+import { generateKeyPairSync } from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
 import { pino } from 'pino';
 import { expect, it } from 'vitest';
@@ -10,7 +11,7 @@ import { type CertificateFile, useAuthority } from '../../support/network/certif
 
 const authority = useAuthority();
 
-async function setUp(first: CertificateFile) {
+async function setUp(first: CertificateFile, beforeChange = () => {}) {
   const { files: live, put } = authority.place(first);
   const waiting: (() => void)[] = [];
   const clock: Clock = {
@@ -27,7 +28,10 @@ async function setUp(first: CertificateFile) {
     files: { ...live, clientCa: undefined },
     clock,
     logger,
-    onChange: (to: Certificates) => changes.push(to),
+    onChange: (to: Certificates) => {
+      beforeChange();
+      changes.push(to);
+    },
   };
   const { files } = await CertificateFiles.open(deps);
   /** Advances the clock to the next poll, and waits until that has finished. */
@@ -62,6 +66,27 @@ it('detects new and invalid files, and tolerates files that are being replaced',
   expect(logged.filter(({ level }) => level === warning)).toHaveLength(0);
   files.close();
   expect(waiting).toHaveLength(0);
+});
+
+it('refuses a key of another type than the certificate', async () => {
+  const { live, files, logged, changes, look } = await setUp(authority.issue('localhost', { days: 99 }));
+  writeFileSync(live.key, generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  await look();
+  expect(changes).toHaveLength(0);
+  expect(logged.map(({ level }) => level)).toEqual([error]);
+  files.close();
+});
+
+it('repeats a failed load although the files do not change again, and logs each cause once', async () => {
+  const causes = ['no permission', 'no permission', 'no descriptors'];
+  const { put, files, logged, changes, look } = await setUp(authority.issue('localhost', { days: 99 }), () => {
+    if (causes.length > 0) throw new Error(causes.shift());
+  });
+  put(authority.issue('localhost', { days: 99 }));
+  for (let poll = 0; poll < 5; poll++) await look();
+  expect(changes).toHaveLength(1);
+  expect(logged.filter(({ level }) => level === error)).toHaveLength(2);
+  files.close();
 });
 
 it('warns of a certificate that has expired or expires soon', async () => {
