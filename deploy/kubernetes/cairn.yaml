@@ -135,9 +135,15 @@ spec:
           configMap: { name: cairn }
         - name: postgres
           secret: { secretName: cairn-postgres }
-        # The read cache, the index and uploads in flight: see sizing.md.
+        # The read cache, the index and every blob in flight: see sizing.md. The server can measure a claim, and refuses an upload
+        # that does not fit. It cannot see the sizeLimit of an emptyDir, beyond which Kubernetes evicts the pod.
         - name: data
-          emptyDir: { sizeLimit: 40Gi }
+          ephemeral:
+            volumeClaimTemplate:
+              spec:
+                accessModes: [ReadWriteOnce]
+                resources:
+                  requests: { storage: 40Gi }
         - name: temporary
           emptyDir: {}
 ---

@@ -59,6 +59,16 @@ it('the files that are applied for each upgrade have no Job, whose image Kuberne
   expect([pods, raftPods, read('kubernetes/cairn-first-account.yaml')].map(hasJob)).toEqual([false, false, true]);
 });
 
+it('systemd restarts a server that SIGHUP has ended', () => {
+  for (const each of [unit, raftUnit, read('systemd/cairn-bucket.service')]) {
+    expect(each).toMatch(/^RestartForceExitStatus=SIGHUP$/m);
+  }
+});
+
+it('no volume has a size limit that the server cannot measure', () => {
+  expect(pods + raftPods).not.toMatch(/sizeLimit:/);
+});
+
 it('the Dockerfile passes its linter', () => {
   expect(validate(read('container/Dockerfile'))).toEqual([]);
 });

@@ -3,6 +3,7 @@
 
 import { statSync } from 'node:fs';
 import { resolve as resolvePath } from 'node:path';
+import { isatty } from 'node:tty';
 import { MessageChannel } from 'node:worker_threads';
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
@@ -46,6 +47,9 @@ export function addServeCommand(program: Command): void {
 
 async function run(config: ServerConfig, oidcFile: string | undefined): Promise<void> {
   const signal = stopSignal();
+  // A pipe can be read only once.
+  const followsIssuers = oidcFile !== undefined && statSync(oidcFile, { throwIfNoEntry: false })?.isFile() !== false;
+  const onHangUp = hangUpSignal(followsIssuers || (config.tls ?? config.raft.tls) !== undefined);
   let server: RunningServer | undefined;
   // A node that is still waiting for its Raft peers has nothing to drain.
   void signal.then(() => {
@@ -61,13 +65,8 @@ async function run(config: ServerConfig, oidcFile: string | undefined): Promise<
     process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
   }
   await collectSooner(config);
-  // With nothing to reload, SIGHUP keeps its default meaning and terminates the process.
-  if ((config.tls ?? config.raft.tls) !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
-  // A pipe can be read only once.
-  if (oidcFile !== undefined && statSync(oidcFile, { throwIfNoEntry: false })?.isFile() !== false) {
-    const reloadIssuers = server.followIssuers(() => readOidcFile(oidcFile));
-    process.on('SIGHUP', () => void reloadIssuers());
-  }
+  const reloadIssuers = followsIssuers ? server.followIssuers(() => readOidcFile(oidcFile)) : undefined;
+  onHangUp(() => void Promise.all([server.reloadCertificates(), reloadIssuers?.()]));
   for (const { url, protocol } of server.listeners)
     process.stdout.write(`listening ${protocol === 's3' ? 'for S3 ' : ''}on ${url}\n`);
   process.stderr.write(hint(server, config));
@@ -103,6 +102,22 @@ function stopSignal(): Promise<void> {
     // Keep serving if the reader of standard output exits.
     process.stdout.on('error', () => {});
   });
+}
+
+/**
+ * Handles SIGHUP from now on, and returns a function that sets its action. A signal that arrives before that is delivered then.
+ * SIGHUP still ends a server on a terminal that has nothing to reload. `nohup` leaves no standard stream on the terminal.
+ */
+function hangUpSignal(hasFilesToReload: boolean): (action: () => void) => void {
+  let isPending = false;
+  let handle = () => {
+    isPending = true;
+  };
+  if (hasFilesToReload || ![0, 1, 2].some(isatty)) process.on('SIGHUP', () => handle());
+  return (action) => {
+    handle = action;
+    if (isPending) action();
+  };
 }
 
 function hint(
