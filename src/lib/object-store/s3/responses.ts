@@ -4,6 +4,7 @@
 import type { ByteRange } from '../../../base/range.js';
 import { FailedAttempt } from './attempts.js';
 import type { S3Response } from './exchange.js';
+import { refusalError } from './refusal.js';
 import { childrenNamed, parseXml, textOf, type XmlElement } from './xml.js';
 
 export function readXml({ body }: S3Response): XmlElement {
@@ -38,9 +39,18 @@ export function bytesOfRange({ status, headers, body }: S3Response, { start, end
   return body;
 }
 
-/** A batch delete lists its failures inside a successful response. Garage also lists the objects that were absent. */
+/**
+ * A batch delete lists its failures inside a successful response. Garage also lists the objects that were absent.
+ * The request is retried only if every failure is transient, or has no code.
+ */
 export function requireAllDeleted(response: S3Response): void {
-  const error = childrenNamed(readXml(response), 'Error').find((each) => textOf(each, 'Code') !== 'NoSuchKey');
-  if (error !== undefined)
-    throw new FailedAttempt(`deleting ${textOf(error, 'Key')} failed: ${textOf(error, 'Message')}`);
+  const failures = childrenNamed(readXml(response), 'Error').flatMap((error) => {
+    const reason = textOf(error, 'Code');
+    const message = `deleting ${textOf(error, 'Key')} failed: ${textOf(error, 'Message')}`;
+    if (!reason) return new FailedAttempt(message);
+    if (reason === 'NoSuchKey') return [];
+    return refusalError({ status: response.status, reason, message, region: undefined }, response);
+  });
+  const failure = failures.find((each) => !(each instanceof FailedAttempt)) ?? failures[0];
+  if (failure !== undefined) throw failure;
 }

@@ -400,6 +400,15 @@ describe('deletes', () => {
     );
   });
 
+  it('only once if the server denies the deletion of a key', async () => {
+    const errors = ['InternalError', 'AccessDenied'].map((code) => `<Error><Key>b</Key><Code>${code}</Code></Error>`);
+    const { server, store } = await open(
+      inTurn({ body: `<DeleteResult>${errors.join('')}</DeleteResult>` }, { body: '<DeleteResult/>' }),
+    );
+    await expect(store.delete(['a', 'b'])).rejects.toMatchObject({ code: 'storage', reason: 'bucket_refused' });
+    expect(server.requests).toHaveLength(1);
+  });
+
   it.each([400, 501])('one by one if the server refuses a batch with %i', async (status) => {
     const { server, store } = await open(({ method }) =>
       method === 'POST' ? refused(status, 'NotImplemented') : { status: 204 },
