@@ -4,7 +4,6 @@
 import type { Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
-import type { Piscina } from 'piscina';
 import { inBatches } from '../../base/async/in-batches.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
@@ -13,10 +12,8 @@ import { commandLimits } from '../../base/limits/command.js';
 import { commandName } from '../../base/node/command-name.js';
 import { ownFile } from '../../base/node/own-file.js';
 import { unreadable } from '../../client/local/file-chunks.js';
+import { WorkerPool } from '../../client/local/worker-pool.js';
 import { type HashOutcome, hashPaths } from './hash-worker.js';
-
-/** Up to this many files are hashed on the main thread, unless hashing threads are already running. */
-const mainThreadHashFilesCountMax = 16;
 
 /** A display name, and the path to read. */
 export interface NamedFile {
@@ -51,7 +48,7 @@ type Checked<File> = {
 
 export class FileHasher {
   readonly #threads = Math.min(availableParallelism(), commandLimits.hashThreadsCountMax);
-  #pool: Promise<Piscina<readonly string[], HashOutcome[]>> | undefined;
+  readonly #pool = new WorkerPool(ownFile(import.meta.url, 'hash-worker.js', 'hashing'), this.#threads);
   #tasksCount = 0;
 
   /** Yields one result per file, in order. Anything but a readable regular file yields an error. */
@@ -70,13 +67,8 @@ export class FileHasher {
   }
 
   /** Terminates the threads, even mid-task. */
-  async close(): Promise<void> {
-    await (await this.#pool)?.destroy();
-  }
-
-  async #startPool(): Promise<Piscina<readonly string[], HashOutcome[]>> {
-    const { startWorkers } = await import('../../client/local/worker-pool.js');
-    return startWorkers(ownFile(import.meta.url, 'hash-worker.js', 'hashing'), this.#threads, 'hashPaths');
+  close(): Promise<void> {
+    return this.#pool.close();
   }
 
   async #run<File extends NamedFile>(
@@ -84,8 +76,7 @@ export class FileHasher {
     signal: AbortSignal | undefined,
   ): Promise<HashedFile<File>[]> {
     const wanted = task.filter(({ error }) => error === undefined);
-    const paths = wanted.map(({ file }) => file.path);
-    const outcomes = await this.#hashPaths(paths, sum(wanted), signal);
+    const outcomes = await this.#hashFiles(wanted, signal);
     const found = outcomes.values();
     return task.map(({ file, error }) => {
       if (error !== undefined) return { file, error };
@@ -97,19 +88,14 @@ export class FileHasher {
   }
 
   /** Hashes a few small files inline, which is faster than starting a thread. So is a first file of any size. */
-  async #hashPaths(paths: string[], bytes: number, signal: AbortSignal | undefined): Promise<HashOutcome[]> {
-    const isFirstFile = this.#tasksCount++ === 0 && paths.length === 1;
-    const areSmall = paths.length <= mainThreadHashFilesCountMax && bytes <= commandLimits.mainThreadHashBytesMax;
-    if (this.#pool === undefined && (areSmall || isFirstFile)) {
-      const outcomes = await hashPaths(paths, signal);
-      throwIfCanceled(signal);
-      return outcomes;
-    }
-    this.#pool ??= this.#startPool();
-    const pool = await this.#pool;
-    return pool.run(paths, { signal: signal ?? null }).catch((error: unknown) => {
-      throw signal?.aborted ? new CairnError('canceled', 'canceled') : error;
-    });
+  async #hashFiles(files: readonly Checked<NamedFile>[], signal: AbortSignal | undefined): Promise<HashOutcome[]> {
+    const paths = files.map(({ file }) => file.path);
+    const isFirstFile = this.#tasksCount++ === 0 && files.length === 1;
+    if (!isFirstFile && !this.#pool.inline.takes(files, ({ size }) => size))
+      return this.#pool.run('hashPaths', paths, { signal });
+    const outcomes = await hashPaths(paths, signal);
+    throwIfCanceled(signal);
+    return outcomes;
   }
 
   /** Batches files to amortize the round trip to a worker. A large file gets its own task. */
@@ -141,10 +127,6 @@ export class FileHasher {
       bytes = 0;
     }
   }
-}
-
-function sum(files: readonly Checked<NamedFile>[]): number {
-  return files.reduce((bytes, { size }) => bytes + size, 0);
 }
 
 async function check<File extends NamedFile>(file: File): Promise<Checked<File>> {

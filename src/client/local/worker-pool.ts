@@ -1,20 +1,47 @@
-// Worker thread pools, which keep hashing and file I/O off the main thread.
+// A pool of worker threads, which keeps hashing and file I/O off the main thread. It starts with its first task, and callers
+// do the first small jobs inline.
 
 import { createRequire } from 'node:module';
 import type { Piscina } from 'piscina';
+import { CairnError } from '../../base/errors.js';
+import { InlineBudget } from './inline-budget.js';
 
-/**
- * Each thread loads `module` and calls its export `name`, unless a task names another. Idle threads are kept, because
- * starting one takes longer than most tasks.
- */
-export function startWorkers<Task, Result>(module: URL, threads: number, name?: string): Piscina<Task, Result> {
+interface TaskOptions {
+  readonly signal?: AbortSignal | undefined;
+  readonly transferList?: ArrayBuffer[];
+}
+
+export class WorkerPool {
+  readonly inline = new InlineBudget();
+  #pool: Piscina | undefined;
+
+  constructor(
+    private readonly module: URL,
+    readonly threads: number,
+  ) {}
+
+  /** Calls the module's export `name` on a thread. Throws `canceled` when the signal is aborted. */
+  async run<Result>(name: string, task: unknown, { signal, transferList = [] }: TaskOptions = {}): Promise<Result> {
+    this.#pool ??= startWorkers(this.module, this.threads);
+    return this.#pool.run(task, { name, signal: signal ?? null, transferList }).catch((error: unknown) => {
+      throw signal?.aborted ? new CairnError('canceled', 'canceled') : error;
+    });
+  }
+
+  /** Terminates the threads, even mid-task. */
+  async close(): Promise<void> {
+    await this.#pool?.destroy();
+  }
+}
+
+/** Idle threads are kept, because starting one takes longer than most tasks. */
+function startWorkers(module: URL, threads: number): Piscina {
   // Piscina starts its threads from its own files, so an application's bundler must not follow this.
   const Pool: typeof Piscina = Reflect.apply(createRequire(module), undefined, ['piscina']);
-  const pool = new Pool<Task, Result>({
+  const pool = new Pool({
     filename: module.href,
     // A thread fails to start if it inherits this flag of `node --eval`.
     ...(process.execArgv.some((flag) => flag.startsWith('--input-type')) && { execArgv: [] }),
-    ...(name !== undefined && { name }),
     minThreads: 1,
     maxThreads: threads,
     idleTimeout: Number.POSITIVE_INFINITY,

@@ -3,17 +3,17 @@
 // files recent batches could hold, so that large files are also spread over the threads.
 
 import { availableParallelism } from 'node:os';
-import type { Piscina } from 'piscina';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import type { CairnError } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { ownFile } from '../../base/node/own-file.js';
 import { unreadable } from '../local/file-chunks.js';
 import type { FileStats } from '../local/file-stats.js';
-import { InlineBudget, sizeOf } from '../local/inline-budget.js';
+import { sizeOf } from '../local/inline-budget.js';
+import { WorkerPool } from '../local/worker-pool.js';
 import { readFiles } from './read-files.js';
-import { fileMarks, type ReadResult, type ReadTask } from './read-result.js';
+import { fileMarks, type ReadResult } from './read-result.js';
 
 export interface FileToRead {
   /** The path shown in messages. */
@@ -46,11 +46,9 @@ interface ReadBatch<File> extends ReadRun<File> {
 }
 
 export class SyncReader {
-  readonly #script = ownFile(import.meta.url, 'sync-worker.js', 'sync');
-  #pool: Promise<Piscina<ReadTask, ReadResult>> | undefined;
   /** One core is left to this thread, and to a server on the same machine. */
   readonly #threads = Math.max(1, Math.min(availableParallelism() - 1, commandLimits.hashThreadsCountMax));
-  readonly #inline = new InlineBudget();
+  readonly #pool = new WorkerPool(ownFile(import.meta.url, 'sync-worker.js', 'sync'), this.#threads);
   #batchCount: number = commandLimits.syncTaskFilesCountMax;
   /** Pool of envelope buffers. Allocating one per batch would cause frequent garbage collection. */
   readonly #buffers: ArrayBuffer[] = [];
@@ -93,35 +91,24 @@ export class SyncReader {
   }
 
   /** Terminates the threads, even mid-task. */
-  async close(): Promise<void> {
-    await (await this.#pool)?.destroy();
+  close(): Promise<void> {
+    return this.#pool.close();
   }
 
   async #run<File extends FileToRead>(batch: readonly File[], signal: AbortSignal): Promise<ReadBatch<File>> {
     const task = { paths: batch.map(({ absolute }) => absolute).join('\0'), buffer: this.#buffers.pop() };
     // A thread does not make a single file faster, and a large one is read in steps that do not block.
-    const isInline = this.#inline.takes(batch, ({ absolute }) => (batch.length === 1 ? 0 : sizeOf(absolute)));
-    const result = isInline ? await readFiles(task, signal) : await this.#readInThread(task, signal);
+    const isInline = this.#pool.inline.takes(batch, ({ absolute }) => (batch.length === 1 ? 0 : sizeOf(absolute)));
+    const transferList = task.buffer === undefined ? [] : [task.buffer];
+    const result = await (isInline
+      ? readFiles(task, signal)
+      : this.#pool.run<ReadResult>('readAndMove', task, { signal, transferList }));
     throwIfCanceled(signal);
     const { count, envelope } = result;
     this.#batchCount =
       count < batch.length ? count : Math.min(2 * this.#batchCount, commandLimits.syncTaskFilesCountMax);
     const outcomes = batch.slice(0, count).map((file, i) => outcomeOf(file, result, i));
     return { outcomes, envelope, rest: batch.slice(count) };
-  }
-
-  async #readInThread(task: ReadTask, signal: AbortSignal): Promise<ReadResult> {
-    this.#pool ??= this.#startPool();
-    const pool = await this.#pool;
-    const transferList = task.buffer === undefined ? [] : [task.buffer];
-    return pool.run(task, { signal, transferList }).catch((error: unknown) => {
-      throw signal.aborted ? new CairnError('canceled', 'canceled') : error;
-    });
-  }
-
-  async #startPool(): Promise<Piscina<ReadTask, ReadResult>> {
-    const { startWorkers } = await import('../local/worker-pool.js');
-    return startWorkers(this.#script, this.#threads, 'readAndMove');
   }
 }
 
