@@ -2,13 +2,13 @@
 
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { compressedFlag } from '../../base/network/envelope.js';
-import { EnvelopeReader } from '../../base/network/envelope-reader.js';
 import { freeBuffer } from '../../base/node/buffers.js';
+import { EnvelopeCollector } from '../../base/node/envelope-collector.js';
 import { decompressed } from './compressed-envelope.js';
 
 const trailersFlag = 0x80;
 
-export class MessageReader extends EnvelopeReader {
+export class MessageReader extends EnvelopeCollector {
   /** The encoding of compressed messages. */
   encoding: 'gzip' | 'zstd' = 'gzip';
 

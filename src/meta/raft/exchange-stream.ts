@@ -5,7 +5,7 @@ import type { ClientHttp2Stream, Http2ServerRequest, Http2ServerResponse, Incomi
 import querystring from 'node:querystring';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { envelopeOf } from '../../base/network/envelope.js';
-import { EnvelopeReader } from '../../base/network/envelope-reader.js';
+import { EnvelopeCollector } from '../../base/node/envelope-collector.js';
 import { mib } from '../../base/units.js';
 import type { SessionManager } from '../session-manager.js';
 import { decodeExchanged, type Exchanged } from './exchange-codec.js';
@@ -47,7 +47,7 @@ export function serveExchange(
   response: Http2ServerResponse,
   receiver: ExchangeReceiver,
 ): void {
-  const reader = new EnvelopeReader(raftPeerMessageBytesMax);
+  const reader = new EnvelopeCollector(raftPeerMessageBytesMax);
   let isOver = false;
   const end = (error?: ConnectError) => {
     if (isOver) return;

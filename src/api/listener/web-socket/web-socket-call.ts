@@ -16,7 +16,7 @@ import type { HeaderBlock } from '../../../lib/http2/header-block.js';
 import type { RequestHeaders } from '../../../lib/http2/request-headers.js';
 import type { ServerStream, StreamListener } from '../../../lib/http2/server-stream.js';
 import { linger } from '../../common/linger.js';
-import { EnvelopeReader } from '../../rpc/call/envelope-reader.js';
+import { envelopeReader } from '../../rpc/call/envelope-reader.js';
 import type { ArrivalDeps } from '../../rpc/call/message-arrival.js';
 import { messageLimitsOf } from '../../rpc/call/method-rules.js';
 import { callHeaders, type Handshake, protocolError } from './handshake.js';
@@ -63,7 +63,7 @@ class WebSocketCall implements ServerStream {
   #givenBytes = 0;
   #untakenBytes = 0;
   #isReadDue = false;
-  readonly #envelopes = new EnvelopeReader(unlimited);
+  readonly #envelopes = envelopeReader(unlimited);
   /** The message that is being copied from an envelope. */
   #response: Buffer | undefined;
   #lastSent: 'nothing' | 'headers' | 'end' = 'nothing';

@@ -7,10 +7,11 @@ import { compressedFlag } from '@connectrpc/connect/protocol';
 import { CairnError } from '../../../base/errors.js';
 import { envelopeHeadBytes, envelopeOf, writeEnvelopeHead } from '../../../base/network/envelope.js';
 import { freeBuffer } from '../../../base/node/buffers.js';
+import type { EnvelopeReader } from '../../../base/node/envelope-reader.js';
 import { asConnectError } from '../../common/error-map.js';
 import { requestInterrupted } from '../../flow/cut-off.js';
 import { joinAndFree, RunList } from '../../flow/run-list.js';
-import { EnvelopeReader, incompleteEnvelope } from './envelope-reader.js';
+import { envelopeReader, incompleteEnvelope } from './envelope-reader.js';
 import { type ArrivalDeps, MessageArrival, type MessageMemory } from './message-arrival.js';
 import { type MessageEncoding, messageEncoding } from './message-compression.js';
 import { type MessageCost, refuseLongBody } from './message-limits.js';
@@ -128,7 +129,7 @@ async function* bareMessage(
 
 async function* envelopes(source: MessageSource, format: Format, endFlag: number): AsyncGenerator<Uint8Array> {
   const { pieces, method, cost, onRead } = source;
-  const reader = new EnvelopeReader(cost.limits);
+  const reader = envelopeReader(cost.limits);
   const runs = new MessageRuns(source);
   onRead?.(false);
   for await (const piece of pieces) {

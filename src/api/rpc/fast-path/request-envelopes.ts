@@ -3,8 +3,9 @@
 
 import type { Clock } from '../../../base/clock.js';
 import { callLimits } from '../../../base/limits/call.js';
+import type { EnvelopeReader } from '../../../base/node/envelope-reader.js';
 import { requestInterrupted } from '../../flow/cut-off.js';
-import { EnvelopeReader, incompleteEnvelope } from '../call/envelope-reader.js';
+import { envelopeReader, incompleteEnvelope } from '../call/envelope-reader.js';
 import { type MessageLimits, refuseLongBody } from '../call/message-limits.js';
 import type { WebTextDecoder } from '../call/web-text.js';
 import type { FastPathExchange } from './exchange.js';
@@ -23,7 +24,7 @@ export class RequestEnvelopes {
   constructor(exchange: FastPathExchange, ofMethod: MessageLimits, text: WebTextDecoder | undefined) {
     this.#text = text;
     this.#exchange = exchange;
-    this.reader = new EnvelopeReader(ofMethod);
+    this.reader = envelopeReader(ofMethod);
   }
 
   /** Replaces the function that is called when bytes arrive, or the request ends or fails. It must not throw. */

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { EnvelopeReader } from '../../../../src/api/rpc/call/envelope-reader.js';
+import { envelopeReader } from '../../../../src/api/rpc/call/envelope-reader.js';
 import { messageLimitsOf } from '../../../../src/api/rpc/call/method-rules.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { envelopeOf } from '../../../../src/base/network/envelope.js';
+import type { EnvelopeReader } from '../../../../src/base/node/envelope-reader.js';
 import { itRandom } from '../../../support/simulation/it-random.js';
 import { randomSplit } from '../../../support/simulation/random.js';
 
@@ -27,7 +28,7 @@ describe('EnvelopeReader', () => {
       message: random.bytes(random.pick([0, 1, 4, 5, 6, 300])),
     }));
     const bytes = Buffer.concat(want.map(({ flags, message }) => envelopeOf(message, flags)));
-    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
+    const reader = envelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     const got: { flags: number; runs: Uint8Array[] }[] = [];
     for (const piece of randomSplit(random, bytes, random.pick([1, 3, 7, 100, 2000]))) {
       reader.push(piece);
@@ -40,7 +41,7 @@ describe('EnvelopeReader', () => {
 
   it('returns views of the received bytes, not copies', () => {
     const piece = envelopeOf(new Uint8Array(100));
-    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
+    const reader = envelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     reader.push(piece);
     expect(reader.readHead()).toBe(true);
     expect(reader.takeRun(60)?.buffer).toBe(piece.buffer);
@@ -48,7 +49,7 @@ describe('EnvelopeReader', () => {
   });
 
   it.each([1, 4, 5, 9])('detects that %i bytes of ten end inside an envelope', (count) => {
-    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
+    const reader = envelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     reader.push(envelopeOf(new Uint8Array(5)).subarray(0, count));
     const got: { flags: number; runs: Uint8Array[] }[] = [];
     readAll(reader, got);
@@ -56,7 +57,7 @@ describe('EnvelopeReader', () => {
   });
 
   it('refuses an oversized message from its head', () => {
-    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
+    const reader = envelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     const head = Buffer.alloc(5);
     head.writeUInt32BE(protocolLimits.requestMessageBytesMax + 1, 1);
     reader.push(head);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { ByteQueue } from '../../../src/api/flow/byte-queue.js';
 import { unreturnedBuffers } from '../../../src/base/node/buffers.js';
+import { ByteQueue } from '../../../src/base/node/byte-queue.js';
 import { itRandom } from '../../support/simulation/it-random.js';
 
 itRandom('yields the bytes in order, although each piece is overwritten after `keep`', 20, async (random) => {

@@ -1,8 +1,8 @@
 // A queue of received bytes. A consumer that keeps up reads them from the socket's buffer. Only the bytes that it leaves
 // are copied, into pooled blocks, so memory use depends on the number of bytes and not on how the sender has split them.
 
-import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
-import { kib } from '../../base/units.js';
+import { kib } from '../units.js';
+import { returnBuffer, takeBuffer } from './buffers.js';
 
 /** The blocks in which a request's bytes wait for their consumer. */
 const queueBlockBytesMax = 64 * kib;
