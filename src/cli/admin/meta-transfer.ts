@@ -57,21 +57,11 @@ export async function importFile(kv: KvStore, path: string, signal: AbortSignal)
   await refuseSharedPrefix(kv);
   const summary: ImportSummary = { put: 0, deleted: 0 };
   const writer = new TxnWriter(kv);
-  const present = keysOf(kv);
-  let old = await present.next();
-  const deleteOld = async (key: Uint8Array) => {
-    await writer.add({ kind: 'delete', range: { start: key } });
-    summary.deleted += 1;
-    old = await present.next();
-  };
-  for await (const { key, value } of readPairs(path)) {
+  for await (const operation of differencesOf(readPairs(path), keysOf(kv))) {
     throwIfCanceled(signal);
-    while (!old.done && compareKeys(old.value, key) < 0) await deleteOld(old.value);
-    if (!old.done && compareKeys(old.value, key) === 0) old = await present.next();
-    await writer.add({ kind: 'put', key, value });
-    summary.put += 1;
+    await writer.add(operation);
+    summary[operation.kind === 'put' ? 'put' : 'deleted'] += 1;
   }
-  while (!old.done) await deleteOld(old.value);
   await writer.end();
   return summary;
 }
@@ -81,7 +71,7 @@ export async function copyNames(from: KvStore, to: KvStore, signal: AbortSignal)
   await refuseSharedPrefix(to);
   const writer = new TxnWriter(to);
   let changed = 0;
-  for await (const operation of differencesOf(from, to)) {
+  for await (const operation of differencesOf(namesIn(from), namesIn(to))) {
     throwIfCanceled(signal);
     await writer.add(operation);
     changed += 1;
@@ -97,22 +87,27 @@ async function refuseSharedPrefix(kv: KvStore): Promise<void> {
 
 /** Whether `kv` has a name that `other` lacks or maps to another value. */
 export async function hasOwnNames(kv: KvStore, other: KvStore): Promise<boolean> {
-  for await (const { kind } of differencesOf(kv, other)) if (kind === 'put') return true;
+  for await (const { kind } of differencesOf(namesIn(kv), namesIn(other))) if (kind === 'put') return true;
   return false;
 }
 
-/** Yields, in key order, the operations that make the names in `to` equal to those in `from`. */
-async function* differencesOf(from: KvStore, to: KvStore): AsyncGenerator<Operation> {
-  const present = namesIn(to);
+/** A row without its value differs from every other. */
+type PresentRow = Pick<MetadataRow, 'key'> & Partial<MetadataRow>;
+
+/** Yields the operations that turn the `present` rows into the `wanted` ones. All three are in key order. */
+async function* differencesOf(
+  wanted: AsyncIterable<MetadataRow>,
+  present: AsyncIterator<PresentRow, undefined>,
+): AsyncGenerator<Operation> {
   let old = await present.next();
-  for await (const { key, value } of namesIn(from)) {
+  for await (const { key, value } of wanted) {
     while (!old.done && compareKeys(old.value.key, key) < 0) {
       yield { kind: 'delete', range: { start: old.value.key } };
       old = await present.next();
     }
     let isSame = false;
     if (!old.done && compareKeys(old.value.key, key) === 0) {
-      isSame = compareKeys(old.value.value, value) === 0;
+      isSame = old.value.value !== undefined && compareKeys(old.value.value, value) === 0;
       old = await present.next();
     }
     if (!isSame) yield { kind: 'put', key, value };
@@ -157,11 +152,11 @@ async function* readPairs(path: string): AsyncGenerator<MetadataRow> {
 }
 
 /** Yields the keys in order. Pages are read at different revisions, so concurrent changes may be missed. */
-async function* keysOf(kv: KvStore): AsyncGenerator<Uint8Array, undefined> {
+async function* keysOf(kv: KvStore): AsyncGenerator<PresentRow, undefined> {
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
     const page = await kv.range(everyKey, { after, keysOnly: true });
-    for (const { key } of page.items) if (!stays(key)) yield key;
+    for (const { key } of page.items) if (!stays(key)) yield { key };
     after = page.items.at(-1)?.key ?? after;
     ({ more } = page);
   }
