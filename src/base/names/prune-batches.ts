@@ -61,7 +61,7 @@ async function* dueVersions<Version extends DatedVersion>(
   now: number,
   { next, obeysGrace }: PruneOptions,
 ): AsyncGenerator<Version> {
-  for await (const { version, keptUntil, sparedUntil } of surplusVersions(history, rule, now, next)) {
-    if (keptUntil <= now && (obeysGrace ? sparedUntil <= now : Number.isFinite(sparedUntil))) yield version;
+  for await (const { version, keptUntil, sparedUntil, isLastComplete } of surplusVersions(history, rule, now, next)) {
+    if (!isLastComplete && keptUntil <= now && (!obeysGrace || sparedUntil <= now)) yield version;
   }
 }

@@ -35,8 +35,10 @@ export interface SurplusVersion<Version> {
   readonly version: Version;
   /** The end of the rule's `withinSeconds`, or 0. */
   readonly keptUntil: number;
-  /** The end of its grace period, or 0. Infinite for the newest complete version. */
+  /** The end of its grace period, or 0. */
   readonly sparedUntil: number;
+  /** The newest complete version stays whatever the times say, unless a version is about to be added. */
+  readonly isLastComplete: boolean;
 }
 
 /**
@@ -57,20 +59,24 @@ export async function* surplusVersions<Version extends DatedVersion>(
   const keeps = retentionFilter(rule);
   if (next !== undefined) keeps(next);
   const sparedAsDisplaced = displacedGrace(rule);
-  const sparedAsComplete = completeGrace(next !== undefined);
+  const sparedAsComplete = completeGrace();
+  let hasNewerComplete = next !== undefined;
   let replacedAt = next ?? now;
   // The three functions above have state, so they also see the versions that the rule keeps.
   for await (const version of newestFirst) {
     const restoreGraceEnd = restoreGraceEndOf(version, now);
+    const isWhole = isComplete?.(version) ?? false;
+    const isLastComplete = isWhole && !hasNewerComplete;
+    hasNewerComplete ||= isWhole;
     const sparedUntil = Math.max(
       restoreGraceEnd,
       moveGraceEndOf(version, moved),
       sparedAsDisplaced(version.storedAt, restoreGraceEnd),
-      isComplete?.(version) ? sparedAsComplete(restoreGraceEnd) : 0,
+      isWhole ? sparedAsComplete(restoreGraceEnd) : 0,
     );
     const keptUntil = rule.withinSeconds ? replacedAt + rule.withinSeconds * 1000 : 0;
     replacedAt = version.storedAt;
-    if (!keeps(version.storedAt)) yield { version, keptUntil, sparedUntil };
+    if (!keeps(version.storedAt)) yield { version, keptUntil, sparedUntil, isLastComplete };
   }
 }
 
@@ -100,11 +106,11 @@ function displacedGrace(rule: KeepRule): (storedAt: number, restoreGraceEnd: num
 }
 
 /**
- * Spares the newest complete version forever, unless a version is about to be added. One that a restore has displaced from
- * that role gets the restore's grace period. Call the result with each complete version, newest first.
+ * Gives a restore's grace period to the version that was the newest complete one before it. Call the result with each
+ * complete version, newest first.
  */
-function completeGrace(isAdding: boolean): (restoreGraceEnd: number) => number {
-  let nextSparedUntil = isAdding ? 0 : Number.POSITIVE_INFINITY;
+function completeGrace(): (restoreGraceEnd: number) => number {
+  let nextSparedUntil = 0;
   return (restoreGraceEnd) => {
     const sparedUntil = nextSparedUntil;
     nextSparedUntil = restoreGraceEnd;
@@ -118,8 +124,8 @@ export async function expiringVersions(
   now: number,
 ): Promise<ExpiringVersions | undefined> {
   let sum: ExpiringVersions | undefined;
-  for await (const { keptUntil, sparedUntil } of surplus) {
-    if (Number.isFinite(sparedUntil) && sparedUntil > now)
+  for await (const { keptUntil, sparedUntil, isLastComplete } of surplus) {
+    if (!isLastComplete && sparedUntil > now)
       sum = addExpiring(sum, { count: 1, at: Math.max(sparedUntil, keptUntil) });
   }
   return sum;

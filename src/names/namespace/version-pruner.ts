@@ -109,11 +109,11 @@ export class VersionPruner {
     const [pause, now] = [this.#scans.pacer('now', signal), agreedTime(this.deps.clock).earliest];
     for await (const row of this.#namesIn(all.some(({ keep }) => keep) ? [changes] : [])) {
       const { versions: before } = sum;
-      for await (const { version, keptUntil, sparedUntil } of this.#surplusOf(row, all, now)) {
-        if (Math.max(keptUntil, sparedUntil) <= now) {
+      for await (const { version, keptUntil, sparedUntil, isLastComplete } of this.#surplusOf(row, all, now)) {
+        if (!isLastComplete && Math.max(keptUntil, sparedUntil) <= now) {
           sum.versions++;
           sum.bytes += version.bytes;
-        } else if (Number.isFinite(sparedUntil)) sum.laterVersions++;
+        } else if (!isLastComplete) sum.laterVersions++;
         await pause();
       }
       if (sum.versions > before) sum.names++;
@@ -130,7 +130,7 @@ export class VersionPruner {
       let isDue = false;
       for await (const each of this.#surplusOf(row, this.deps.catalog.all, now)) {
         if (each.keptUntil > now) continue;
-        if (each.sparedUntil > now) sparedBytes += rowCost(each.version.bytes);
+        if (each.isLastComplete || each.sparedUntil > now) sparedBytes += rowCost(each.version.bytes);
         else isDue = true;
       }
       if (isDue) await this.#apply(row);

@@ -68,7 +68,6 @@ export function replicatedBackend(
       comparisonCheck(replication),
       writeQuorumCheck({
         map,
-        clock: deps.clock,
         urlOf: (nodeId) => nodeView.nodes.find(nodeId)?.url,
         ping: async (nodeId) => replication.agentOf(nodeId).ping(),
       }),

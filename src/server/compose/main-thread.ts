@@ -102,6 +102,12 @@ export function compose(deps: ComposeDeps): Promise<Composition> {
   return closingOnFailure((closers) => composeWith(deps, closers));
 }
 
+/**
+ * Three resources close later than the reverse order would have them, so their places are reserved:
+ * 1. `clusterClosers`: the node leaves its cluster only after replication has stopped.
+ * 2. `stackClosers`: closing the store stack also closes the store, which `Storage` wants closed after the metadata.
+ * 3. `afterStore`: the evicted keys are saved with the log's final position, which only a closed store has.
+ */
 async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composition> {
   const agreedClock = new AgreedClock(deps.clock);
   const clock = withAgreedTime(deps.clock, () => agreedClock.read());
@@ -164,7 +170,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     ...(tier && { authorizer: tier.authorizer, exist: () => !tier.authorizer.isOpen() }),
   };
 
-  // The other nodes, and the backend. The node leaves its cluster only after replication has stopped.
+  // The other nodes, and the backend.
   const keyGeneration = () => Atomics.load(numbers.keyGeneration, 0);
   const nodeView = await openThisNode({
     ...common,

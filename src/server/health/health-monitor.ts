@@ -19,6 +19,8 @@ export interface HealthCheck {
   readonly isShared?: boolean;
   /** The polling interval, for a check that can make the server refuse writes. Other checks run only for a report. */
   readonly everyMilliseconds?: number;
+  /** Runs before the `read` of each poll, and never for a report. For a check that counts its polls. */
+  poll?(): void;
   /** `isOnDemand` is true if an operator is waiting for the result, so the check may send a probe request. */
   read(isOnDemand: boolean): readonly Finding[] | Promise<readonly Finding[]>;
 }
@@ -59,7 +61,7 @@ export class HealthMonitor {
     const { everyMilliseconds } = check;
     if (everyMilliseconds === undefined) return;
     const poll = () =>
-      void this.#run(source, false).then(() => {
+      void this.#run(source, 'poll').then(() => {
         if (!this.#isClosed) source.cancelPoll = this.deps.clock.after(everyMilliseconds, poll);
       });
     poll();
@@ -76,7 +78,9 @@ export class HealthMonitor {
   async conditions(isOnDemand: boolean): Promise<Condition[]> {
     const { clock, nodeId } = this.deps;
     const done = new AbortController();
-    void Promise.all(this.#sources.map((source) => this.#run(source, isOnDemand))).then(() => done.abort());
+    void Promise.all(this.#sources.map((source) => this.#run(source, isOnDemand ? 'demand' : 'report'))).then(() =>
+      done.abort(),
+    );
     await sleep(clock, healthLimits.healthWaitMillisecondsMax, done.signal);
     return this.#sources.flatMap(({ check: { part, isShared }, findings, running }) => {
       const isStale = running !== undefined && clock.monotonic() - running.since > healthLimits.healthStaleMilliseconds;
@@ -94,13 +98,14 @@ export class HealthMonitor {
     for (const { cancelPoll } of this.#sources) cancelPoll?.();
   }
 
-  #run(source: Source, isOnDemand: boolean): Promise<void> {
+  #run(source: Source, cause: 'poll' | 'report' | 'demand'): Promise<void> {
     if (source.running !== undefined) return source.running.done;
     const { check } = source;
     const failed = (error: unknown) => [unknown(check.part, `failed: ${(error as Error).message}`)];
     let result: ReturnType<HealthCheck['read']>;
     try {
-      result = check.read(isOnDemand);
+      if (cause === 'poll') check.poll?.();
+      result = check.read(cause === 'demand');
     } catch (error) {
       result = failed(error);
     }

@@ -15,7 +15,6 @@ export const slowReplicaReportedMilliseconds = 30_000;
 
 export interface WriteQuorumCheckDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'placementRevision' | 'isCurrent' | 'isUp'>;
-  readonly clock: Pick<Clock, 'monotonic'>;
   urlOf(nodeId: string): string | undefined;
   /** Calls the node's replica. Rejects within seconds if it does not respond. */
   ping(nodeId: string): Promise<unknown>;
@@ -25,7 +24,7 @@ export interface WriteQuorumCheckDeps {
  * Fails while this node reaches a majority of the replicas of none of the partitions that it tries. It sends pings of its
  * own, because a node that a load balancer has removed gets no writes that would show its recovery.
  */
-export function writeQuorumCheck({ map, clock, urlOf, ping }: WriteQuorumCheckDeps): HealthCheck {
+export function writeQuorumCheck({ map, urlOf, ping }: WriteQuorumCheckDeps): HealthCheck {
   const pinging = new Set<string>();
   /** The nodes that have responded since the last quorum. */
   const responded = new Set<string>();
@@ -39,31 +38,35 @@ export function writeQuorumCheck({ map, clock, urlOf, ping }: WriteQuorumCheckDe
       .finally(() => pinging.delete(nodeId));
   };
   let silentCount = 0;
-  let polledAt = Number.NEGATIVE_INFINITY;
+  const tried = () => {
+    const { partitions } = map.placement;
+    const count = Math.min(
+      partitions.length,
+      silentCount < silentPollsCount.pingSeveral ? 1 : pingedPartitionsCountMax,
+    );
+    return Array.from({ length: count }, (_, at) => partitions[(at * partitions.length) / count]!);
+  };
+  // Other checks report a node without metadata or placement.
+  const isFine = () => !map.isCurrent || map.placementRevision === 0 || tried().some(hasQuorum);
+  const silentNodes = () =>
+    [...new Set(tried().flatMap(({ replicas }) => replicas))].filter((nodeId) => !isReached(nodeId));
   return {
     part: 'replicas',
     everyMilliseconds: healthLimits.healthCheckMilliseconds,
-    read() {
-      const { partitions } = map.placement;
-      const count = Math.min(
-        partitions.length,
-        silentCount < silentPollsCount.pingSeveral ? 1 : pingedPartitionsCountMax,
-      );
-      const tried = Array.from({ length: count }, (_, at) => partitions[(at * partitions.length) / count]!);
-      // Other checks report a node without metadata or placement.
-      if (!map.isCurrent || map.placementRevision === 0 || tried.some(hasQuorum)) {
+    poll() {
+      if (isFine()) {
         silentCount = 0;
         responded.clear();
       }
-      const silent = [...new Set(tried.flatMap(({ replicas }) => replicas))].filter((nodeId) => !isReached(nodeId));
-      // Reports read the check too, at any rate. A timer may fire a little early.
-      if (clock.monotonic() - polledAt >= 0.9 * healthLimits.healthCheckMilliseconds) {
-        polledAt = clock.monotonic();
-        if (++silentCount >= silentPollsCount.pingOne)
-          for (const nodeId of silent) if (!pinging.has(nodeId)) send(nodeId);
-      }
-      if (silentCount < silentPollsCount.fail) return [];
-      const links = silent.sort().map((nodeId) => `${nodeId} at ${urlOf(nodeId) ?? 'an unknown address'}`);
+      const silent = silentNodes();
+      if (++silentCount >= silentPollsCount.pingOne)
+        for (const nodeId of silent) if (!pinging.has(nodeId)) send(nodeId);
+    },
+    read() {
+      if (silentCount < silentPollsCount.fail || isFine()) return [];
+      const links = silentNodes()
+        .sort()
+        .map((nodeId) => `${nodeId} at ${urlOf(nodeId) ?? 'an unknown address'}`);
       return [
         {
           code: 'replicas_unreachable',

@@ -109,7 +109,7 @@ it.each(Object.entries(ofCluster))('the metrics have %s', async (code, situation
   expect(await exportedIn(situation)).toContain(code);
 });
 
-it('every other condition comes from a check of the server itself, all of which the metrics run', () => {
+it('every other documented condition occurs in the source of a check', () => {
   const checks = projectFiles()
     .filter((path) => path.startsWith('src/server/'))
     .map(readProjectFile)

@@ -1,8 +1,10 @@
 import { createRouterTransport } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
+import { ServingState } from '../../../src/api/common/serving-state.js';
 import { healthLimits } from '../../../src/base/limits/health.js';
 import { AgentClient } from '../../../src/client/services/agent-client.js';
 import { AgentService } from '../../../src/gen/cairn/v1/agent_service_pb.js';
+import { HealthMonitor } from '../../../src/server/health/health-monitor.js';
 import {
   silentPollsCount,
   slowReplicaCheck,
@@ -22,17 +24,18 @@ function checkOf(names: string, blocked: Set<string>) {
       isCurrent: true,
       isUp: () => true,
     },
-    clock,
     urlOf: (nodeId) => `http://${nodeId}`,
     ping: async (nodeId) => blocked.has(nodeId) && Promise.reject(new Error('blocked')),
   });
-  /** Returns the findings of all polls. */
+  const monitor = new HealthMonitor({ nodeId: 'a', serving: new ServingState(), clock });
+  monitor.add(check);
+  /** Returns the findings of one report after each step of the clock. */
   return async (count: number, milliseconds: number = healthLimits.healthCheckMilliseconds) => {
     const findings = [];
     for (let poll = 0; poll < count; poll++) {
-      clock.advance(milliseconds);
-      findings.push(...(await check.read(false)));
       await new Promise(setImmediate);
+      clock.advance(milliseconds);
+      findings.push(...(await monitor.conditions(false)));
     }
     return findings;
   };
@@ -42,7 +45,8 @@ it('refuses writes and names the links while the node reaches no quorum', async 
   const blocked = new Set('bc');
   const poll = checkOf('abc', blocked);
   const message = expect.stringContaining('b at http://b or c at http://c');
-  expect(await poll(silentPollsCount.fail)).toMatchObject([
+  // The monitor's first poll is immediate.
+  expect(await poll(silentPollsCount.fail - 1)).toMatchObject([
     { code: 'replicas_unreachable', refusesWrites: true, message },
   ]);
   blocked.delete('c');
