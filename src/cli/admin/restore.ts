@@ -13,6 +13,7 @@ import type { ExpiringVersions } from '../../base/names/keep-rule.js';
 import { addExpiring } from '../../base/names/version-history.js';
 import type { KeyRecord } from '../../base/store/key-record-store.js';
 import type { FileClient } from '../../client/files/file-client.js';
+import type { NameOptions } from '../../client/services/named-tree-client.js';
 import { copyBlobs } from '../../store/copy/copy-blobs.js';
 import type { CopySource } from '../../store/copy/copy-source.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
@@ -265,6 +266,9 @@ function failItem({ signal, fail }: CommandContext, name: string): (error: unkno
   };
 }
 
+/** A new option of a version is a compile error until a restore passes it on, or omits it here. */
+type RestoredFields = Record<Exclude<keyof NameOptions, 'expectedVersion'>, unknown>;
+
 async function restoreTree(context: NamesContext, from: CopySource, tree: BackedUpTree): Promise<void> {
   const { client, signal, fail, startProgress } = context;
   const { name, omissions, message } = tree;
@@ -275,7 +279,7 @@ async function restoreTree(context: NamesContext, from: CopySource, tree: Backed
   await intoServer(context, async (to) => {
     const copy = { from, to: to.store, collectable: true, signal, progress, onLost } as const;
     await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
-    const options = { host: hostname(), omissions, message, isRestored: true, signal };
+    const options = { host: hostname(), omissions, message, isRestored: true, signal } satisfies RestoredFields;
     const { version, expiring } = await (await client.namedTrees()).set(name, tree.tree, options);
     if (expiring) context.expiring.set(`tree:${name}`, expiring);
     showItem(context, 'tree', name, version);

@@ -1,5 +1,6 @@
 // The methods of cairn.v1.TreeService for named trees.
 
+import type { Message } from '@bufbuild/protobuf';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -12,6 +13,7 @@ import type {
   EditNamedTreeRequest,
   ListNamedTreesRequest,
   ListTreeVersionsRequest,
+  NamedTree as NamedTreeMessage,
   PruneNamedTreeRequest,
   SetNamedTreeRequest,
   TreeService,
@@ -208,7 +210,7 @@ function encode(context: HandlerContext, visible: NamedTree) {
     storedAtMs: BigInt(storedAt),
     itemCount: BigInt(itemCount),
     fileBytes: BigInt(fileBytes),
-    ...omissionsProperty(omissions),
-    ...writerProperty(visibleWriter(principalOf(context), visible)),
-  };
+    omissions: omissionsProperty(omissions).omissions,
+    writer: writerProperty(visibleWriter(principalOf(context), visible)).writer,
+  } satisfies Record<Exclude<keyof NamedTreeMessage, keyof Message>, unknown>;
 }
