@@ -17,7 +17,7 @@ import {
 } from '../../src/base/errors.js';
 import { healthReport } from '../../src/base/monitoring/health.js';
 import { environmentVariables } from '../../src/cli/command/environment.js';
-import { commandPath, examplesOf, FormerOption, globalOptionsHeading, synonymsOf } from '../../src/cli/command/help.js';
+import { commandPath, FormerOption, globalOptionsHeading, synonymsOf } from '../../src/cli/command/help.js';
 import { createProgram } from '../../src/cli/program.js';
 import { exitCodeFor, exitCodeMeanings, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { isBrokenConnection } from '../../src/client/transport/error-codes.js';
@@ -49,31 +49,51 @@ export function commandsOf(command: Command): Command[] {
   return [command, ...command.commands.flatMap(commandsOf)];
 }
 
-function optionTables(options: readonly Option[]): string[] {
-  const headingOf = ({ helpGroupHeading = 'Options:' }: Option) => helpGroupHeading.slice(0, -1);
-  return [...new Set(options.map(headingOf))].flatMap((heading) => {
-    const group = options.filter((option) => headingOf(option) === heading);
-    return table(
-      [heading, 'Description'],
-      group.map((option) => [code(option.flags), prose(help.optionDescription(option))]),
-    );
-  });
+type Row = readonly [name: string, description: string];
+
+const optionRow = (option: Option): Row => [code(option.flags), prose(help.optionDescription(option))];
+const headingOf = ({ helpGroupHeading = 'Options:' }: Option) => helpGroupHeading.slice(0, -1);
+
+/** By the heading of their table. The arguments lead the first one. */
+function rowsOf(command: Command): Map<string, Row[]> {
+  const positional = help
+    .visibleArguments(command)
+    .map((each): Row => [code(each.name()), prose(help.argumentDescription(each))]);
+  const tables = new Map([['Options', positional]]);
+  for (const option of command.options) {
+    if (option.hidden || option.helpGroupHeading === globalOptionsHeading) continue;
+    tables.set(headingOf(option), [...(tables.get(headingOf(option)) ?? []), optionRow(option)]);
+  }
+  return tables;
 }
 
-function commandSection(command: Command): string[] {
+/** The options that more than three commands have with the same description. The page describes them once. */
+function sharedOptionsOf(commands: readonly Command[]): Map<string, Row> {
+  const all = commands
+    .flatMap((command) => [...rowsOf(command).values()].flat())
+    .filter(([name]) => name.startsWith('`-'));
+  const shared = all.filter((row) => all.filter((other) => `${other}` === `${row}`).length > 3);
+  return new Map(shared.map((row) => [`${row}`, row]));
+}
+
+function commandSection(command: Command, shared: ReadonlyMap<string, Row>): string[] {
+  const tables = [...rowsOf(command)];
+  const isShared = (row: Row) => shared.has(`${row}`);
+  const sharedNames = tables.flatMap(([, rows]) => rows.filter(isShared).map(([name]) => name.replace(/ <.*>/, '')));
   const path = commandPath(command);
-  const rows = help.visibleArguments(command).map((each) => [code(each.name()), prose(help.argumentDescription(each))]);
   const subcommands = command.commands.map((each) => link(each) + (/ \(default\)$/.exec(each.summary())?.[0] ?? ''));
   return [
     `${'#'.repeat(path.split(' ').length)} ${path}`,
-    `\`\`\`text\n${path} ${command.usage()}\n\`\`\``,
+    ...(command.registeredArguments.length > 0 ? [code(`${path} ${command.usage()}`)] : []),
     prose(command.description()),
-    ...table(['Arguments', 'Description'], rows),
-    ...optionTables(command.options.filter((each) => !each.hidden && each.helpGroupHeading !== globalOptionsHeading)),
-    // Each subcommand has its description and examples in its own section.
-    subcommands.length > 0
-      ? `Subcommands: ${subcommands.join(', ')}.`
-      : `Examples:\n\n\`\`\`text\n${examplesOf(command).join('\n')}\n\`\`\``,
+    ...tables.flatMap(([heading, rows]) =>
+      table(
+        [heading === 'Options' ? 'Parameter' : heading, 'Description'],
+        rows.filter((row) => !isShared(row)),
+      ),
+    ),
+    ...(sharedNames.length > 0 ? [`[Shared options](#shared-options): ${sharedNames.join(', ')}.`] : []),
+    ...(subcommands.length > 0 ? [`Subcommands: ${subcommands.join(', ')}.`] : []),
   ];
 }
 
@@ -98,13 +118,16 @@ export async function commandsPage(): Promise<string> {
   const synonyms = commands
     .filter((each) => synonymsOf(each).length > 0 && !['ls', 'list'].includes(each.name()))
     .map((each) => [code(commandPath(each).replace('cairn ', '')), synonymsOf(each).map(code).join(', ')]);
+  const shared = sharedOptionsOf(commands);
   return page('Commands', [
-    '`cairn COMMAND --help` prints the same text. See also the [global options](#global-options), [listings](#listings), [environment variables](#environment-variables), [exit codes](#exit-codes), [synonyms](#synonyms) and [former names](#former-names).',
+    '`cairn COMMAND --help` prints the same text, with examples. See also the [global options](#global-options), [listings](#listings), [environment variables](#environment-variables), [exit codes](#exit-codes), [synonyms](#synonyms) and [former names](#former-names).',
     ...table(['Task', 'Commands'], tasks),
-    ...commands.flatMap(commandSection),
+    ...commands.flatMap((command) => commandSection(command, shared)),
+    '## Shared options',
+    ...table(['Option', 'Description'], [...shared.values()]),
     '## Global options',
     'Every command that connects to a server takes these options, before or after its name.',
-    ...optionTables(program.options.filter(({ long }) => long !== '--version')),
+    ...table(['Option', 'Description'], program.options.filter(({ long }) => long !== '--version').map(optionRow)),
     '## Listings',
     'On a terminal, a listing has headings and aligned columns. A pipe or a file gets no headings, and the format that the command describes.',
     '## Environment variables',

@@ -447,7 +447,7 @@ export const ExplainBlobResponse_ReferencesSchema: GenMessage<ExplainBlobRespons
  */
 export type Pin = Message<"cairn.v1.Pin"> & {
   /**
-   * Must not contain `/` or `@`, or be a digest. Several pins may share a name.
+   * Must not contain `@` or be a digest. A `/` separates segments, as in `ml/sales`. Several pins may share a name.
    *
    * @generated from field: string name = 1;
    */
@@ -1460,7 +1460,7 @@ export const PinnedKindSchema: GenEnum<PinnedKind> = /*@__PURE__*/
  */
 export const RetentionService: GenService<{
   /**
-   * A hold: a temporary GC pin. Collectable blobs that are looked up or stored with `as_parts` during this call are not
+   * A hold against GC. Collectable blobs that are looked up or stored with `as_parts` during this call are not
    * collected before it ends. To name a tree, start this call, wait for the first message, and end the call once the
    * tree is named. Sends an empty keepalive every second.
    *
