@@ -52,6 +52,7 @@ import { remoteCache } from './scenarios/remote-cache.js';
 import { replicas } from './scenarios/replicas.js';
 import { rpcProtocols } from './scenarios/rpc-protocols.js';
 import { s3Reads } from './scenarios/s3-reads.js';
+import { s3Writes } from './scenarios/s3-writes.js';
 import { slowSenders } from './scenarios/slow-senders.js';
 import { smallDownloads } from './scenarios/small-reads.js';
 import { smallWrites } from './scenarios/small-writes.js';
@@ -143,6 +144,14 @@ const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>
       quick
         ? { rangesCount: 100, keysCount: 200, partsCount: 4 }
         : { rangesCount: 20_000, keysCount: 100_000, partsCount: 200 },
+      effort,
+    ),
+  's3-writes': (directory) =>
+    s3Writes(
+      directory,
+      quick
+        ? { smallCount: 16, mediumCount: 1, checkpointMebibytes: 12 }
+        : { smallCount: 8000, mediumCount: 64, checkpointMebibytes: 1024 },
       effort,
     ),
   'proven-reads': (directory) => provenReads(directory, quick ? 4 : 512, quick ? 64 : 4096, effort),
