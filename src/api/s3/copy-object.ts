@@ -1,6 +1,7 @@
 // CopyObject and UploadPartCopy. A copy of a file lists the stored chunks again. A file of a tree is a blob, so its bytes are cut.
 
 import { inBatches } from '../../base/async/in-batches.js';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { formatTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
@@ -74,6 +75,7 @@ export function uploadPartCopy(deps: CopyDeps, request: WriteRequest): Promise<H
     async function* chunksOf(info: FileInfo) {
       const chunks = new ManifestReader(deps.store, manifestOfFile(info)).chunksIn(range);
       for await (const batch of inBatches(chunks, protocolLimits.manifestRowsCountMax)) {
+        throwIfCanceled(exchange.signal);
         skip ??= range.start - batch[0]!.offset;
         yield batch;
       }
@@ -132,7 +134,10 @@ async function* bytesOf(exchange: Exchange, { source }: Source, range: ByteRange
   if (range.start === range.end) return;
   const body = streamParts(exchange, source!, [range]);
   try {
-    for (let piece = await body.next(); piece !== undefined; piece = await body.next()) yield piece;
+    for (let piece = await body.next(); piece !== undefined; piece = await body.next()) {
+      throwIfCanceled(exchange.signal);
+      yield piece;
+    }
   } finally {
     await body.close();
   }

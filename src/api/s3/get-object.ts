@@ -4,6 +4,7 @@ import type { Eventual } from '../../base/async/eventual.js';
 import { andThen } from '../../base/async/eventual.js';
 import { parseTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { contentHeaderNames } from '../../names/file/s3-headers.js';
 import { isAnonymous } from '../auth/principal.js';
 import type { RequestHead } from '../http/conditions.js';
 import { type ContentResponse, contentResponse, respondToCondition } from '../http/content-response.js';
@@ -17,14 +18,7 @@ import { S3Error } from './s3-error.js';
 import { xmlResponse } from './xml.js';
 
 /** The headers that a parameter `response-NAME` replaces. */
-const overridable = [
-  'cache-control',
-  'content-disposition',
-  'content-encoding',
-  'content-language',
-  'content-type',
-  'expires',
-];
+const overridable = ['content-type', ...contentHeaderNames];
 
 export const objectParameters = ['versionId', 'partNumber', ...overridable.map((name) => `response-${name}`)];
 

@@ -28,7 +28,7 @@ const partBytesMin = 5 * mib;
 
 export interface MultipartDeps {
   readonly files: Pick<NamedFiles, 'findByName'>;
-  readonly sessions: Pick<UploadSessions, 'create' | 'beginNumberedPart' | 'complete' | 'abort'>;
+  readonly sessions: Pick<UploadSessions, 'create' | 'beginNumberedPart' | 'complete' | 'abortInParts'>;
 }
 
 /** A part as a completion lists it. */
@@ -78,11 +78,7 @@ export function partTag(tag: string): string {
 
 export async function abortUpload({ sessions }: MultipartDeps, { exchange, key }: WriteRequest): Promise<HttpResponse> {
   authorizeKey(exchange, 'write', key);
-  const uploadId = exchange.query.get('uploadId')!;
-  const when = ({ name }: { readonly name: string }) => {
-    if (name !== key) throw noSuchUpload(uploadId);
-  };
-  await sessions.abort(uploadId, { when });
+  await sessions.abortInParts(exchange.query.get('uploadId')!, key);
   return { status: 204, headers: {} };
 }
 

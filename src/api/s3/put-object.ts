@@ -4,6 +4,7 @@ import { encodeLeaf } from '../../format/chunk/manifest-node.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { FileInfo } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
+import type { S3Headers } from '../../names/file/s3-headers.js';
 import { allows, namespacesOf } from '../auth/grants.js';
 import type { HttpResponse, ResponseHeaders } from '../http/response.js';
 import { objectTag } from './bucket.js';
@@ -17,21 +18,21 @@ export async function putObject(files: Files, request: WriteRequest): Promise<Ht
   const payload = openPayload(request);
   const options = optionsOf(request, attributesOf(request));
   // Tools write such an empty object for each folder above their files, again and again.
-  const isMarker =
-    key.endsWith('/') &&
-    payload.size === 0 &&
-    options.when === undefined &&
-    Object.keys(options.s3Headers!).length === 0;
+  const isMarker = key.endsWith('/') && payload.size === 0 && options.when === undefined && isEmpty(options.s3Headers);
   const isImplied = isMarker && leadsToOwnNamespace(request);
   if (!isImplied) authorizeKey(exchange, 'write', key);
   const source = await sourceOf(payload);
   if (isImplied) return { status: 200, headers: { etag: objectTag(digestBlob(encodeLeaf([]))) } };
   const existing = isMarker ? await files.findByName(key) : undefined;
   const file =
-    existing?.size === 0
+    existing?.size === 0 && existing.contentType === options.contentType && isEmpty(existing.s3Headers)
       ? existing
       : await withMissingKey(files, request, files.upload(key, source, { expectedSize: payload.size, ...options }));
   return { status: 200, headers: { ...versionHeaders(file), ...checksumHeaders(payload) } };
+}
+
+function isEmpty(headers: S3Headers = {}): boolean {
+  return Object.keys(headers).length === 0;
 }
 
 /** Such a folder needs no marker, since the files of the namespace make it appear. */

@@ -106,14 +106,14 @@ function stopSignal(): Promise<void> {
 
 /**
  * Handles SIGHUP from now on, and returns a function that sets its action. A signal that arrives before that is delivered then.
- * SIGHUP still ends a server on a terminal that has nothing to reload. `nohup` leaves no standard stream on the terminal.
+ * SIGHUP still ends a server on a terminal that has nothing to reload. `nohup` leaves no output on the terminal.
  */
 function hangUpSignal(hasFilesToReload: boolean): (action: () => void) => void {
   let isPending = false;
   let handle = () => {
     isPending = true;
   };
-  if (hasFilesToReload || ![0, 1, 2].some(isatty)) process.on('SIGHUP', () => handle());
+  if (hasFilesToReload || ![1, 2].some(isatty)) process.on('SIGHUP', () => handle());
   return (action) => {
     handle = action;
     if (isPending) action();

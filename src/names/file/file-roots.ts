@@ -9,7 +9,7 @@ import { keyText } from '../../meta/keys.js';
 import type { RootDeps } from '../../store/gc/data-kind.js';
 import type { Marks, Referrer, RootKind } from '../../store/gc/root.js';
 import { decodeFileRow, decodeVersionRow, fileKeys } from './file-rows.js';
-import { decodePartRow, decodeUploadRow, uploadKeys } from './upload-rows.js';
+import { decodePartRow, decodeUploadRow, uploadIdIn, uploadKeys } from './upload-rows.js';
 
 const versionsPrefix = Buffer.from(fileKeys.allVersions()).toString();
 const sessionsPrefix = Buffer.from(uploadKeys.sessions()).toString();
@@ -39,16 +39,15 @@ export function fileRoots({ store, kv }: RootDeps): RootKind {
 }
 
 export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
-  const idOf = (key: Uint8Array) => keyText(key).split('/')[2]!;
   const nameOf = async (uploadId: string) => {
     const upload = await kv.get(uploadKeys.session(uploadId));
     return upload === undefined ? uploadId : decodeUploadRow(upload.value).name;
   };
   const ofSession = (referrerOf: (value: Uint8Array) => Referrer): Pick<RootKind, 'holder' | 'root'> => ({
-    holder: ({ key }) => ({ kind: 'upload', id: idOf(key), name: () => nameOf(idOf(key)) }),
+    holder: ({ key }) => ({ kind: 'upload', id: uploadIdIn(key), name: () => nameOf(uploadIdIn(key)) }),
     root: ({ key, value }) => ({
       mark: referrerOf(value).mark,
-      label: async () => ({ kind: 'upload', name: await nameOf(idOf(key)), item: idOf(key) }),
+      label: async () => ({ kind: 'upload', name: await nameOf(uploadIdIn(key)), item: uploadIdIn(key) }),
     }),
   });
   const uploads: RootKind = {

@@ -14,19 +14,17 @@ export const contentHeaderNames = [
   'expires',
 ];
 
-/** All names and values. That leaves room for 2 KB of user metadata whose values need encoding. */
+/** As JSON. That leaves room for 2 KB of user metadata whose values need encoding. */
 const s3HeadersBytesMax = 8192;
 
 /** Throws `invalid_argument`. */
 export function checkS3Headers(headers: S3Headers | undefined): void {
-  let bytes = 0;
   for (const [name, value] of Object.entries(headers ?? {})) {
     if (!contentHeaderNames.includes(name) && !/^x-amz-meta-[a-z\d!#$%&'*+.^_`|~-]+$/.test(name))
       throw new CairnError('invalid_argument', `a version cannot keep the header ${JSON.stringify(name)}`);
     if (!/^[\t\x20-\x7e]*$/.test(value))
       throw new CairnError('invalid_argument', `the header ${name} must be printable ASCII`);
-    bytes += name.length + value.length;
   }
-  if (bytes > s3HeadersBytesMax)
+  if (JSON.stringify(headers ?? {}).length > s3HeadersBytesMax)
     throw new CairnError('invalid_argument', `the headers of a version must have at most ${s3HeadersBytesMax} bytes`);
 }

@@ -5,7 +5,7 @@ import { formatHash, parseHash } from '../../base/digest.js';
 import type { Chunking } from '../../format/chunk/chunking.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
-import { textKey } from '../../meta/keys.js';
+import { keyText, textKey } from '../../meta/keys.js';
 import type { S3Headers } from './s3-headers.js';
 
 /** The staged bytes after the last complete chunk. */
@@ -155,6 +155,11 @@ export const uploadKeys = {
   allDone: () => textKey('upload/done/'),
   done: (uploadId: string) => textKey(`upload/done/${uploadId}`),
 };
+
+/** The session's ID in the key of its chunks, or of one of its parts. */
+export function uploadIdIn(key: Uint8Array): string {
+  return keyText(key).split('/')[2]!;
+}
 
 /** The property names of these types are the stored format, and must not be renamed. */
 export function encodeUploadRow(row: UploadRow | DoneRow): Uint8Array {

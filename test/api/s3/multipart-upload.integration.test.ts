@@ -137,6 +137,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
     for (const _ of [1, 2]) await writer.add('quota/a', uploadId, 1, { body: first });
     expect(await outcome(writer.part('quota/a', uploadId, 2, { body: first }))).toBe('403 QuotaExceeded');
     expect(await outcome(writer.put('quota/b', first))).toBe('403 QuotaExceeded');
+    // A session of the same name must not take its place.
+    expect(await member.status('POST /api/v1/uploads', { file_name: 'quota/a', file_size: first.length })).toBe(507);
     expect(await cairn('file', 'uploads')).toContain('quota/a');
     expect(await outcome(writer.abort('quota/a', uploadId))).toBe('204');
     expect(await outcome(writer.abort('quota/a', uploadId))).toBe('404 NoSuchUpload');
@@ -156,6 +158,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(new Set(await Promise.all(others.map(outcome)))).toEqual(new Set(['404 NoSuchUpload']));
     const session = await (await teams.root.client.files()).createUploadSession('own', 1);
     expect(await outcome(s3.part('own', session.uploadId, 1, { body: 'b' }))).toBe('404 NoSuchUpload');
+    expect(await outcome(s3.abort('own', session.uploadId))).toBe('404 NoSuchUpload');
     expect(await outcome(s3.complete('own', uploadId, [part]))).toBe('200');
   });
 

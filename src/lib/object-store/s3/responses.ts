@@ -39,17 +39,19 @@ export function bytesOfRange({ status, headers, body }: S3Response, { start, end
   return body;
 }
 
+const deniedCodes = ['AccessDenied', 'AccountProblem', 'AllAccessDisabled', 'InvalidObjectState'];
+
 /**
  * A batch delete lists its failures inside a successful response. Garage also lists the objects that were absent.
- * The request is retried only if every failure is transient, or has no code.
+ * A failure has no status of its own, so the request is retried unless its code is that of a denial.
  */
 export function requireAllDeleted(response: S3Response): void {
   const failures = childrenNamed(readXml(response), 'Error').flatMap((error) => {
     const reason = textOf(error, 'Code');
     const message = `deleting ${textOf(error, 'Key')} failed: ${textOf(error, 'Message')}`;
-    if (!reason) return new FailedAttempt(message);
     if (reason === 'NoSuchKey') return [];
-    return refusalError({ status: response.status, reason, message, region: undefined }, response);
+    if (!reason || !deniedCodes.includes(reason)) return new FailedAttempt(message);
+    return refusalError({ status: 403, reason, message, region: undefined }, response);
   });
   const failure = failures.find((each) => !(each instanceof FailedAttempt)) ?? failures[0];
   if (failure !== undefined) throw failure;

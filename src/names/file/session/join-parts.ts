@@ -10,31 +10,32 @@ import type { ChunkWriter } from '../chunk-writer.js';
 import { type ReadFileDeps, readFile } from '../read-file.js';
 import type { PartRow } from '../upload-rows.js';
 
-type PartReadDeps = Pick<ReadFileDeps, 'store' | 'budget' | 'clock'>;
+interface PartReadDeps extends Pick<ReadFileDeps, 'store' | 'budget' | 'clock'> {
+  /** Throws once the server is stopping. */
+  checkOpen(): void;
+}
 
 /** Reads a part, or a range of its manifest. Each piece is valid until the next is requested. */
-export function readPart(
-  { store, budget, clock }: PartReadDeps,
+export async function* readPart(
+  { store, budget, clock, checkOpen }: PartReadDeps,
   part: PartRow,
   range: ByteRange = rangeOf(part),
 ): AsyncGenerator<Uint8Array> {
-  return readFile({ store, budget, clock, manifest: part.manifest, range, recycles: true });
+  for await (const piece of readFile({ store, budget, clock, manifest: part.manifest, range, recycles: true })) {
+    checkOpen();
+    yield piece;
+  }
 }
 
-/** Passes the parts to a new writer. `checkOpen` may end the work, by throwing. */
-export async function joinParts(
-  deps: PartReadDeps,
-  writer: ChunkWriter,
-  parts: readonly PartRow[],
-  checkOpen: () => void,
-): Promise<void> {
+/** Passes the parts to a new writer. */
+export async function joinParts(deps: PartReadDeps, writer: ChunkWriter, parts: readonly PartRow[]): Promise<void> {
   const reused: Chunk[] = [];
   const passReused = () => (reused.length > 0 ? writer.add(reused.splice(0)) : undefined);
   let offset = 0;
   for (const part of parts) {
     const range = rangeOf(part);
     for await (const chunk of new ManifestReader(deps.store, part.manifest).chunksIn(range)) {
-      checkOpen();
+      deps.checkOpen();
       const end = chunk.offset + chunk.digest.size;
       const used = { start: Math.max(chunk.offset, range.start), end: Math.min(end, range.end) };
       // The end of a part is no boundary, unless it is that of the file.

@@ -7,10 +7,11 @@ import type { ByteBudget } from '../../../base/async/byte-budget.js';
 import { NameLocks } from '../../../base/async/name-locks.js';
 import { agreedTime } from '../../../base/clock.js';
 import { formatHash } from '../../../base/digest.js';
-import { rethrowWithoutDigests } from '../../../base/errors.js';
+import { CairnError, rethrowWithoutDigests } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { type QuotaReservation, rowCost } from '../../../base/names/namespace.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
+import { gib } from '../../../base/units.js';
 import type { Chunking } from '../../../format/chunk/chunking.js';
 import { ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import { untilCommitted } from '../../../meta/commit-retry.js';
@@ -23,10 +24,20 @@ import { type ChunkSpill, StoreSpill } from '../chunk-spill.js';
 import { ChunkWriter, type FilePiece } from '../chunk-writer.js';
 import { builderReferrer, manifestsReferrer } from '../file-roots.js';
 import { withMinReplicas } from '../min-replicas-store.js';
-import { refuseMissingChunks } from '../missing-chunks.js';
+import { hasAllChunks, refuseMissingChunks } from '../missing-chunks.js';
 import type { NamedFilesDeps } from '../named-files.js';
 import { decodePartRow, encodePartRow, type PartRow, uploadKeys } from '../upload-rows.js';
-import { type HeldUpload, noSuchUpload, putUpload, readUpload, uploadUnchanged } from './upload-writer.js';
+import {
+  changedByAnother,
+  type HeldUpload,
+  noSuchUpload,
+  putUpload,
+  readUpload,
+  uploadUnchanged,
+} from './upload-writer.js';
+
+/** Amazon's limit. With it, a file stays below the limit of a manifest. */
+const partBytesMax = 5 * gib;
 
 export interface NewPart extends Pick<PartRow, 'number' | 'size'> {
   readonly uploadId: string;
@@ -69,6 +80,14 @@ export async function readParts(kv: KvStore, uploadId: string): Promise<PartRow[
   return (await readRows(kv, prefixRange(uploadKeys.parts(uploadId)))).map(({ value }) => decodePartRow(value));
 }
 
+/** Throws `invalid_argument` for the first part that lacks a chunk. Its writer can send it again. */
+export async function refuseLostParts(store: BlobStore, parts: readonly PartRow[]): Promise<void> {
+  for (const { number, manifest } of parts) {
+    if (!(await hasAllChunks(store, manifest.root)))
+      throw new CairnError('invalid_argument', `the server has lost data of part ${number}: upload that part again`);
+  }
+}
+
 /** Throws `not_found` unless the session has this name, and takes numbered parts. */
 export async function readUploadInParts(kv: KvStore, uploadId: string, name: string): Promise<HeldUpload> {
   const held = await readUpload(kv, uploadId);
@@ -86,14 +105,18 @@ export class NumberedParts {
   async begin(part: NewPart): Promise<NumberedPartSink> {
     const { store, rules, refuseWrites } = this.deps;
     refuseWrites();
+    if (part.size > partBytesMax) throw new CairnError('too_large', `a part must have at most ${partBytesMax} bytes`);
     const { held, replaced } = await this.#read(part);
     const { size, chunking, copiesMin } = held.row;
     rules.checkSize?.(size - (replaced?.size ?? 0) + part.size);
     const reservation = rules.reserve(part.name);
     // The quota already counts the part that a retry repeats.
-    await reservation?.growTo(Math.max(0, rowCost(part.size) - (replaced ? rowCost(replaced.size) : 0)));
+    const countedBytes = reservation ? costOf(replaced) : 0;
+    await reservation?.growTo(Math.max(0, rowCost(part.size) - countedBytes));
     const put = (writer: RootWriter, row: PartRow) =>
-      this.#sessions.hold(part.uploadId, () => untilCommitted(this.deps, () => this.#put(writer, part, row)));
+      this.#sessions.hold(part.uploadId, () =>
+        untilCommitted(this.deps, () => this.#put(writer, part, row, countedBytes)),
+      );
     return new PendingPart(
       { ...this.deps, store: withMinReplicas(store, copiesMin), chunking, reservation, put },
       part,
@@ -109,12 +132,15 @@ export class NumberedParts {
   }
 
   /** Undefined if another node has changed the session meanwhile. */
-  async #put(writer: RootWriter, part: NewPart, row: PartRow): Promise<true | undefined> {
+  async #put(writer: RootWriter, part: NewPart, row: PartRow, countedBytes: number): Promise<true | undefined> {
     const { store, retention, rules, clock } = this.deps;
     const { held, replaced } = await this.#read(part);
+    if (costOf(replaced) < countedBytes) throw changedByAnother(part.uploadId);
+    const size = held.row.size - (replaced?.size ?? 0) + row.size;
+    rules.checkSize?.(size);
     const session = putUpload({
       ...held.row,
-      size: held.row.size - (replaced?.size ?? 0) + row.size,
+      size,
       partsCount: held.row.partsCount! + (replaced ? 0 : 1),
       expiresAt: agreedTime(clock).now + fileLimits.uploadLifetimeMilliseconds,
     });
@@ -124,10 +150,14 @@ export class NumberedParts {
     });
     if (succeeded && replaced !== undefined) {
       retention.release(manifestsReferrer(store, [replaced.manifest.root]));
-      rules.onFreed?.(part.name, rowCost(replaced.size));
+      rules.onFreed?.(part.name, costOf(replaced));
     }
     return succeeded || undefined;
   }
+}
+
+function costOf(part: PartRow | undefined): number {
+  return part === undefined ? 0 : rowCost(part.size);
 }
 
 interface PendingPartDeps extends Pick<NamedFilesDeps, 'retention' | 'chunking'> {

@@ -150,7 +150,8 @@ export class UploadCreator {
       return await charge(0);
     } catch (error) {
       if (!isOverQuota(error)) throw error;
-      const others = await index.named(name);
+      // A part in flight leaves no sign on its session, so nothing shows that a multipart upload is idle.
+      const others = (await index.named(name)).filter(({ row }) => row.partsCount === undefined);
       if (others.length === 0) throw error;
       const isLeft = ({ row }: HeldUpload) =>
         !this.#isLive(row) || (sender !== undefined && row.sender === sender && !leases.isActive(row.uploadId));

@@ -43,7 +43,14 @@ import {
 import type { VersionAttributes } from '../version-attributes.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
 import { joinParts, readPart } from './join-parts.js';
-import { type NewPart, type NumberedPartSink, NumberedParts, readParts, readUploadInParts } from './numbered-parts.js';
+import {
+  type NewPart,
+  type NumberedPartSink,
+  NumberedParts,
+  readParts,
+  readUploadInParts,
+  refuseLostParts,
+} from './numbered-parts.js';
 import { type PartOptions, type PartSink, receivePart, withResumedWriter } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks, withClaimant } from './received-chunks.js';
 import { ignoreNotFound, isOverQuota, UploadCreator, type UploadPlacement } from './upload-creator.js';
@@ -473,13 +480,17 @@ export class UploadSessions {
     const { uploadId, size, offset, tail, name, contentType, s3Headers, metadata } = row;
     if (parts === undefined) refuseUploadInParts(row);
     if (parts === undefined && offset < size) throw incompleteUpload(row);
+    const joinDeps = { ...this.deps, checkOpen: () => this.#checkOpen() };
     const stored = parts ? await readParts(kv, uploadId) : [];
-    const chosen = (await parts?.select(stored, (part) => readPart(this.deps, part))) ?? [];
+    const chosen = (await parts?.select(stored, (part) => readPart(joinDeps, part))) ?? [];
     if (parts) await this.#catalog.checkNew({ name, when, ifExists: row.ifExists });
     const writer = await this.#openWriter(held);
     try {
       const manifest = await withResumedWriter(writer, budget, async (rest) => {
-        await joinParts(this.deps, rest, chosen, () => this.#checkOpen());
+        await joinParts(joinDeps, rest, chosen).catch(async (error: unknown) => {
+          if (['conflict', 'corrupt'].includes(errorCode(error))) await refuseLostParts(store, chosen);
+          throw error;
+        });
         return writer.finish(await rest.finish());
       });
       const { deletedCount } = this.deps.retention;
@@ -488,7 +499,7 @@ export class UploadSessions {
         await checkSha256(this.deps, manifest, row.expectedSha256);
       } catch (error) {
         // Only a new upload can replace the blobs. Drop the session, or clients would keep resuming it.
-        if (['conflict', 'digest_mismatch'].includes(errorCode(error))) await dropUpload(this.deps, held);
+        if (!parts && ['conflict', 'digest_mismatch'].includes(errorCode(error))) await dropUpload(this.deps, held);
         throw error;
       }
       if (expectedSha256 !== row.expectedSha256) await checkSha256(this.deps, manifest, expectedSha256);
@@ -544,6 +555,12 @@ export class UploadSessions {
       this.deps.rules.onFreed?.(held.row.name);
       await this.#restoreSourceOf(held.row);
     });
+  }
+
+  /** Like `abort`. Any session but one that takes numbered parts for this name counts as missing. */
+  async abortInParts(uploadId: string, name: string): Promise<void> {
+    await readUploadInParts(this.deps.kv, uploadId, name);
+    await this.abort(uploadId);
   }
 
   /** Gives the source of an aborted copy its whole lifetime back. */

@@ -1,15 +1,15 @@
-// Deletes expired upload sessions, expired records of completed ones, and orphaned staging files.
+// Deletes expired upload sessions, expired records of completed ones, and orphaned parts and staging files.
 
 import { agreedTime, type Clock } from '../../../base/clock.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { StagingArea } from '../../../base/store/staging.js';
-import { prefixRange } from '../../../meta/keys.js';
+import { absent, prefixRange } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
 import type { Retention } from '../../../store/gc/retaining-store.js';
 import type { Referrer } from '../../../store/gc/root.js';
 import { manifestsReferrer, savedUploadReferrer } from '../file-roots.js';
-import { decodeDoneRow, decodeUploadRow, type UploadRow, uploadKeys } from '../upload-rows.js';
+import { decodeDoneRow, decodeUploadRow, type UploadRow, uploadIdIn, uploadKeys } from '../upload-rows.js';
 import { readParts } from './numbered-parts.js';
 import { copyOf, expiryOf } from './upload-quota.js';
 import { type HeldUpload, isUploadId, putUpload, uploadUnchanged } from './upload-writer.js';
@@ -100,10 +100,24 @@ async function dropExpired(deps: SweepDeps): Promise<void> {
   }
 }
 
+/** Release 0.10.0 deletes a session without its parts, and then their blobs. Such rows would pause GC. */
+async function dropOrphanedParts(kv: KvStore): Promise<void> {
+  for (let left = prefixRange(uploadKeys.allParts()); ; ) {
+    const [first] = (await kv.range(left, { limit: 1 })).items;
+    if (first === undefined) return;
+    const uploadId = uploadIdIn(first.key);
+    const [session, range] = [uploadKeys.session(uploadId), prefixRange(uploadKeys.parts(uploadId))];
+    if ((await kv.get(session)) === undefined)
+      await kv.txn({ compares: [absent(session)], success: [{ kind: 'delete', range }] });
+    left = { ...left, start: range.end! };
+  }
+}
+
 /** Returns the number of staging files that it has left because a request holds their deleted session. */
 export async function sweepUploads(deps: SweepDeps): Promise<number> {
   const { kv, staging, unlessHeld } = deps;
   await dropExpired(deps);
+  await dropOrphanedParts(kv);
   let heldCount = 0;
   for (const name of await staging.names()) {
     const uploadId = name.split('.')[0]!;

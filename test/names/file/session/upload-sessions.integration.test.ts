@@ -18,7 +18,7 @@ import { LevelKv } from '../../../../src/meta/level-kv.js';
 import type { FilePiece } from '../../../../src/names/file/chunk-writer.js';
 import { manifestOfFile } from '../../../../src/names/file/file-info.js';
 import { NamedFiles } from '../../../../src/names/file/named-files.js';
-import { receiveNumberedPart } from '../../../../src/names/file/session/numbered-parts.js';
+import { readParts, receiveNumberedPart } from '../../../../src/names/file/session/numbered-parts.js';
 import { uploadSaveBytes, uploadSaveMilliseconds } from '../../../../src/names/file/session/receive-part.js';
 import {
   UploadSessions,
@@ -582,6 +582,46 @@ describe('numbered parts', () => {
       expect(open.mock.calls.length).toBeLessThan(chunkCount / 5);
       expect(await bytesOf((await after.files.open(fileId)).bytes())).toEqual(Buffer.from(content));
       await after.stop();
+    }));
+
+  it('that have lost a chunk can be sent again', () =>
+    withProcess(async (process, _, store) => {
+      const [{ sessions }, content] = [process, seededRandom(2).bytes(20_000)];
+      const { uploadId } = await sessions.create(name, 0, { inParts: true });
+      await addPart(process, uploadId, 7, content);
+      const [part] = await readParts(process.deps.kv, uploadId);
+      const [chunk] = await all(new ManifestReader(store, part!.manifest).chunksFrom(3));
+      await store.delete([chunk!.digest.hash]);
+      await expect(sessions.complete(uploadId, { parts: allParts })).rejects.toThrow('upload that part again');
+      await addPart(process, uploadId, 7, content);
+      expect(await sessions.complete(uploadId, { parts: allParts })).toMatchObject({ size: content.length });
+    }));
+
+  it('cannot count on the quota of a part that has shrunk meanwhile', () => {
+    const reservation = { growTo: async () => {}, commit: <T>(write: () => Promise<T>) => write(), release() {} };
+    return withProcess(
+      async (process) => {
+        const { uploadId } = await process.sessions.create(name, 0, { inParts: true });
+        await addPart(process, uploadId, 1, Buffer.alloc(5000));
+        const slow = await process.sessions.beginNumberedPart({ uploadId, name, number: 1, size: 5000 });
+        await addPart(process, uploadId, 1, Buffer.alloc(1));
+        const part = { size: 5000, pieces: streamOf([Buffer.alloc(5000)]), details: () => ({}) };
+        await expect(receiveNumberedPart(process.deps.budget, slow, part)).rejects.toMatchObject({ code: 'conflict' });
+      },
+      { rules: { ...noWriteHooks.rules, reserve: () => reservation } },
+    );
+  });
+
+  it('are swept if an older release has deleted only their session', () =>
+    withProcess(async (process) => {
+      const { sessions, deps } = process;
+      const ids: string[] = [];
+      for (const _ of [1, 2, 3]) ids.push((await sessions.create(name, 0, { inParts: true })).uploadId);
+      for (const id of ids.sort()) for (const number of [1, 2]) await addPart(process, id, number, Buffer.of(1));
+      for (const id of [ids[0]!, ids[2]!])
+        await deps.kv.txn({ success: [{ kind: 'delete', range: { start: uploadKeys.session(id) } }] });
+      await sessions.sweep();
+      expect(await Promise.all(ids.map(async (id) => (await readParts(deps.kv, id)).length))).toEqual([0, 2, 0]);
     }));
 
   it('expire with their session, which each of them extends', () => {
