@@ -1,9 +1,9 @@
 // Toolchains of other languages, and builds of the client programs in this directory.
 
 import { type ExecFileOptions, execFile, spawnSync } from 'node:child_process';
-import { mkdir } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { projectRoot } from '../support/runner/project-root.js';
 
 export const clientsDirectory = join(projectRoot, 'test/clients');
@@ -44,6 +44,14 @@ export async function goProgram(name: string, goPackage: string): Promise<string
   const path = join(madeDirectory, name);
   await run('go', ['build', '-C', join(clientsDirectory, 'go'), '-o', path, goPackage]);
   return path;
+}
+
+/** Fetches the dependencies of the folder's pom.xml. Returns the paths of their jars. */
+export async function mavenJars(folder: string): Promise<string[]> {
+  const [pom, list] = [join(clientsDirectory, folder, 'pom.xml'), join(madeDirectory, `${folder}.classpath`)];
+  const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath';
+  await run('mvn', ['--quiet', '--batch-mode', '--file', pom, goal, `-Dmdep.outputFile=${list}`]);
+  return (await readFile(list, 'utf8')).split(delimiter);
 }
 
 /** Installs the build tools from npm. Returns the directory of their packages. */
