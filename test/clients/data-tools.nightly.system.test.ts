@@ -4,9 +4,10 @@
 
 import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { password } from '../support/access/accounts.js';
 import { useAuthority } from '../support/network/certificates.js';
+import { documentedS3Proxy } from '../support/network/documented-proxies.js';
 import { freePorts } from '../support/network/free-ports.js';
 import { type CairnServerProcess, cairnScript, startCairnServer } from '../support/processes/cairn-process.js';
 import { describeWith } from '../support/runner/shared.js';
@@ -98,9 +99,10 @@ function reading(tool: Tool, place: string): Tool {
 }
 
 const hasPrograms =
-  ['python3', 'rclone', 'go', 'mvn', 'keytool'].every(installed) && hasVersion(/^aws-cli\/2\./, 'aws', '--version');
+  ['python3', 'rclone', 'go', 'mvn', 'keytool', 'caddy'].every(installed) &&
+  hasVersion(/^aws-cli\/2\./, 'aws', '--version');
 
-describeWith('the data tools', 'python3, rclone, Go, Maven and the AWS CLI 2', hasPrograms || undefined, () => {
+describeWith('the data tools', 'python3, rclone, Go, Maven, Caddy and the AWS CLI 2', hasPrograms || undefined, () => {
   const directory = suiteDirectory('data-tools');
   const authority = useAuthority();
   let server: CairnServerProcess;
@@ -522,6 +524,19 @@ table.scan().to_arrow()`;
       await put('third');
       expect(await read()).toBe("1 b'third'\n");
     });
+
+    if (protocol === 'http')
+      it("the manual's Caddy passes parts, and leaves a compressed object as it is", async () => {
+        const proxy = await documentedS3Proxy(ports[0]!, ports[1]!, authority.server);
+        onTestFinished(() => proxy.stop());
+        await expectParts(() =>
+          shell(`
+            export AWS_ENDPOINT_URL=${proxy.url} AWS_CA_BUNDLE=ca.pem
+            gzip -1 < heights.npy > copy/heights.gz
+            aws s3 cp --content-encoding gzip copy/heights.gz s3://files/ml/heights.gz
+            curl -fsS --cacert ca.pem "$(aws s3 presign s3://files/ml/heights.gz)" | cmp - copy/heights.gz`),
+        );
+      });
 
     it('the credentials write nothing outside their namespace', async () => {
       const code = 'aws s3 cp .duckdbrc s3://files/team/other';

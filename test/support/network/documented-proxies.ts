@@ -37,25 +37,30 @@ export const documentedProxies = {
     return { url: url.replace('http://127.0.0.1', 'https://localhost'), stop };
   },
 
-  async caddy(servers: Servers, certificate: CertificateFile): Promise<RunningProxy> {
-    const home = await mkdtemp(join(tmpdir(), 'cairn-caddy-'));
-    const [port] = await freePorts(1);
-    const site = block(/^```caddyfile\n(.*?)^```/gms, servers, certificate).replace(
-      'cairn.example.com',
-      `localhost:${port}`,
-    );
-    const loopbackOnly = '{\nadmin off\nauto_https off\nocsp_stapling off\ndefault_bind 127.0.0.1\n}\n';
-    await writeFile(join(home, 'Caddyfile'), loopbackOnly + site);
-    const child = spawn('caddy', ['run'], { cwd: home, env: { PATH: process.env.PATH, HOME: home }, stdio: 'ignore' });
-    const exited = once(child, 'exit');
-    await reachable(port!, child);
-    return {
-      url: `https://localhost:${port}`,
-      async stop() {
-        child.kill('SIGKILL');
-        await exited;
-        await rm(home, { recursive: true });
-      },
-    };
-  },
+  caddy: (servers: Servers, certificate: CertificateFile) =>
+    startCaddy(block(/^```caddyfile\n(?!s3\.)(.*?)^```/gms, servers, certificate)),
 };
+
+/** The page's block for S3, in front of one server. */
+export function documentedS3Proxy(mainPort: number, s3Port: number, certificate: CertificateFile) {
+  const site = block(/^```caddyfile\n(s3\..*?)^```/gms, [], certificate);
+  return startCaddy(site.replace(/( [\d.]+:9001)+/, ` 127.0.0.1:${s3Port}`).replace(' 9000 ', ` ${mainPort} `));
+}
+
+async function startCaddy(site: string): Promise<RunningProxy> {
+  const home = await mkdtemp(join(tmpdir(), 'cairn-caddy-'));
+  const [port] = await freePorts(1);
+  const loopbackOnly = '{\nadmin off\nauto_https off\nocsp_stapling off\ndefault_bind 127.0.0.1\n}\n';
+  await writeFile(join(home, 'Caddyfile'), loopbackOnly + site.replace(/\w+\.example\.com/, `localhost:${port}`));
+  const child = spawn('caddy', ['run'], { cwd: home, env: { PATH: process.env.PATH, HOME: home }, stdio: 'ignore' });
+  const exited = once(child, 'exit');
+  await reachable(port!, child);
+  return {
+    url: `https://localhost:${port}`,
+    async stop() {
+      child.kill('SIGKILL');
+      await exited;
+      await rm(home, { recursive: true });
+    },
+  };
+}
