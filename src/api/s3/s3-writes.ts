@@ -60,7 +60,7 @@ export function writeCalls(
   };
   const write = { need: 'write:name', refusedInMaintenance: true } as const;
   const [isConditional, inWorkers, ofPart] = [true, 'unlessTracing', ['uploadId', 'partNumber']] as const;
-  const other = call('other', { need: 'write:name', serve: notImplemented });
+  const other = call('other', { need: 'public', serve: notImplemented });
   return {
     ofBucket: {
       PUT: [
