@@ -107,12 +107,14 @@ export class NumberedParts {
     refuseWrites();
     if (part.size > partBytesMax) throw new CairnError('too_large', `a part must have at most ${partBytesMax} bytes`);
     const { held, replaced } = await this.#read(part);
-    const { size, chunking, copiesMin } = held.row;
+    const { size, partsCount, chunking, copiesMin } = held.row;
     rules.checkSize?.(size - (replaced?.size ?? 0) + part.size);
     const reservation = rules.reserve(part.name);
     // The quota already counts the part that a retry repeats.
     const countedBytes = reservation ? costOf(replaced) : 0;
-    await reservation?.growTo(Math.max(0, rowCost(part.size) - countedBytes));
+    // It also counts one row for a session without parts. Only one part may take that over.
+    const emptyBytes = partsCount === 0 && part.number === 1 ? rowCost(0) : 0;
+    await reservation?.growTo(Math.max(0, rowCost(part.size) - countedBytes - emptyBytes));
     const put = (writer: RootWriter, row: PartRow) =>
       this.#sessions.hold(part.uploadId, () =>
         untilCommitted(this.deps, () => this.#put(writer, part, row, countedBytes)),
