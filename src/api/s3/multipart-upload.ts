@@ -9,7 +9,7 @@ import { type NewPart, receiveNumberedPart, tagOfPart } from '../../names/file/s
 import type { PartsChoice, UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
 import type { PartRow } from '../../names/file/upload-rows.js';
-import { sessionRights } from '../auth/upload-access.js';
+import { sessionRights, visibleUpload } from '../auth/upload-access.js';
 import type { HttpResponse } from '../http/response.js';
 import { sessionOptions } from '../http/v1/upload-options.js';
 import { whenFile } from '../http/v1/when-file.js';
@@ -106,6 +106,7 @@ export async function completeUpload({ files, sessions }: MultipartDeps, request
   // A retry may find that the file has been deleted since.
   const completing = sessions
     .complete(uploadId, { parts: choice, when })
+    .then((file) => visibleUpload(exchange.principal, file, {}))
     .catch((error: unknown) => Promise.reject(errorCode(error) === 'not_found' ? noSuchUpload(uploadId) : error));
   const result = withMissingKey(files, request, completing).then(({ manifest, version }) => ({
     content:
@@ -184,6 +185,6 @@ async function verifyObject(
   async function* bytes() {
     for (const part of parts) yield* read(part);
   }
-  const actual = await checksumOf(algorithm, bytes());
-  if (actual !== stated) throw wrongChecksum(algorithm, stated, actual);
+  // The caller may not have sent the parts, so it must not learn their digest.
+  if ((await checksumOf(algorithm, bytes())) !== stated) throw wrongChecksum(algorithm, stated, 'another');
 }
