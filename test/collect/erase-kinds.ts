@@ -5,31 +5,43 @@ import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { expect } from 'vitest';
+import { s3KeysOf } from '../../src/api/auth/s3-keys.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { ActionResultSchema } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import { sha256Of } from '../support/build-caches/bazel-results.js';
 import { runCairn } from '../support/processes/cairn-process.js';
+import { S3Client } from '../support/protocols/s3-client.js';
+import { S3Writer } from '../support/protocols/s3-writer.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { testDirectory } from '../support/servers/tiers.js';
 
 const page = readProjectFile('docs/operating/erase.md');
 /** With these chunks, the server cuts the blob of the kind `chunks`. */
-export const eraseFlags = ['--gateway', 'all', '--chunking', 'fastcdc:128KiB'];
+export const eraseFlags = [
+  '--gateway',
+  'all',
+  '--chunking',
+  'fastcdc:128KiB',
+  '--listen',
+  's3=127.0.0.1:0',
+  '--s3-writes',
+];
 const password = 'correct horse';
 
 /** A user of a deployment. `data` contains the data directories of all its nodes. */
 class Admin {
-  #token: string | undefined;
+  token: string | undefined;
 
   constructor(
     readonly urls: readonly string[],
+    readonly s3: S3Writer,
     private readonly data: string,
     readonly work: string,
   ) {}
 
   run(args: readonly string[], input?: Buffer | string) {
-    const env = { CAIRN_PASSWORD: password, ...(this.#token && { CAIRN_TOKEN: this.#token }) };
+    const env = { CAIRN_PASSWORD: password, ...(this.token && { CAIRN_TOKEN: this.token }) };
     return runCairn([...args], { server: this.urls[0]!, input, env });
   }
 
@@ -40,12 +52,12 @@ class Admin {
   }
 
   async logIn(): Promise<void> {
-    this.#token = (await this.ok(['token', 'create', '--user', 'root'])).split('\n')[0];
+    this.token = (await this.ok(['token', 'create', '--user', 'root'])).split('\n')[0];
   }
 
   async http(method: string, path: string, body?: Uint8Array | string, type?: string): Promise<Buffer> {
     const headers = {
-      ...(this.#token && { authorization: `Bearer ${this.#token}` }),
+      ...(this.token && { authorization: `Bearer ${this.token}` }),
       ...(type && { 'content-type': type }),
     };
     const response = await fetch(this.urls.at(-1) + path, {
@@ -137,6 +149,21 @@ const contentCases: Readonly<Record<string, Plant>> = {
   async upload(admin, content) {
     const ID = await upload(admin, 'unfinished', 2 * content.length, [content]);
     return () => admin.follow('cairn file abort ID', { ID });
+  },
+  async 'upload in parts'(admin, body) {
+    const ID = await admin.s3.begin('unfinished in parts');
+    await admin.s3.add('unfinished in parts', ID, 1, { body });
+    return () => admin.follow('cairn file abort ID', { ID });
+  },
+  async 'upload whose part was replaced'({ s3 }, body) {
+    const id = await s3.begin('replaced');
+    await s3.add('replaced', id, 1, { body });
+    return () => s3.add('replaced', id, 1, { body: 'harmless' });
+  },
+  async 'upload that was completed without a part'({ s3 }, body) {
+    const id = await s3.begin('chosen');
+    const [used] = [await s3.add('chosen', id, 1, { body: 'harmless' }), await s3.add('chosen', id, 2, { body })];
+    return () => s3.complete('chosen', id, [used]);
   },
   async tree(admin, content) {
     const [directory, mirror] = [dirname(await admin.file(content)), join(admin.work, 'mirror')];
@@ -244,11 +271,17 @@ async function storeBystanders(admin: Admin): Promise<() => Promise<void>> {
 }
 
 /** `data` contains the data directories of the servers at `urls`, which run with `eraseFlags`. */
-export async function expectAllKindsErased(urls: readonly string[], data: string): Promise<void> {
+export async function expectAllKindsErased(urls: readonly string[], data: string, s3Url: string): Promise<void> {
   const kinds = Object.keys({ ...contentCases, ...metadataCases }).map((name) => name.split(' ')[0]);
   expect(new Set(kinds)).toEqual(new Set(dataKinds.all.map(({ name }) => name)));
 
-  const admin = new Admin(urls, data, await testDirectory());
+  const s3 = new S3Writer({
+    send(...request) {
+      const client = new S3Client(s3Url, admin.token ? s3KeysOf(admin.token) : undefined);
+      return client.send(...request).finally(() => client.close());
+    },
+  });
+  const admin: Admin = new Admin(urls, s3, data, await testDirectory());
   const [markers, names] = [new Map<string, Buffer>(), new Map<string, Buffer>()];
   const deletes: (() => Promise<unknown>)[] = [];
   for (const [name, plant] of Object.entries(contentCases)) {

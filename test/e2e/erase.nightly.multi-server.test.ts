@@ -97,7 +97,7 @@ it.each([
   const directory = await testDirectory();
   const group = await RaftProcesses.start(directory, 3, { flags: [...eraseFlags, ...flags] });
   onTestFinished(() => group.stop());
-  await expectAllKindsErased(group.urls, directory);
+  await expectAllKindsErased(group.urls, directory, await group.s3UrlOf(group.names[1]!));
 });
 
 describeWith('beside release 0.10.0', 'the git history', findRelease('0.10.0'), (release) => {

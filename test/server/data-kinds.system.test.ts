@@ -5,22 +5,35 @@ import { createHash } from 'node:crypto';
 import { cp, mkdir, open, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
+import { s3KeysOf } from '../../src/api/auth/s3-keys.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import type { DataKind } from '../../src/store/gc/data-kind.js';
 import { textBytes } from '../support/content/text-bytes.js';
 import { flipCompressedInLog, flipInLog } from '../support/disk/damage-blobs.js';
+import { freePorts } from '../support/network/free-ports.js';
 import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { S3Client } from '../support/protocols/s3-client.js';
+import { S3Writer } from '../support/protocols/s3-writer.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { seededRandom } from '../support/simulation/random.js';
 
 const password = 'correct horse';
+const s3Flags = (port: number) => ['--listen', '127.0.0.1:0', '--listen', `s3=127.0.0.1:${port}`, '--s3-writes'];
 const work = suiteDirectory('kinds');
 
 /** A server, which has the account `root` or none. */
 async function start(name: string, ...flags: string[]) {
-  const server = await startCairnServer(['--data', join(work, name), '--gateway', 'all', ...flags]);
+  const [s3Port] = await freePorts(1);
+  const server = await startCairnServer([
+    '--data',
+    join(work, name),
+    '--gateway',
+    'all',
+    ...s3Flags(s3Port!),
+    ...flags,
+  ]);
   const { url } = server;
   let token: string | undefined;
   const run = (...args: string[]) => runCairn(args, { server: url, env: token ? { CAIRN_TOKEN: token } : {} });
@@ -40,8 +53,14 @@ async function start(name: string, ...flags: string[]) {
     const headers = { ...(token && { authorization: `Bearer ${token}` }), ...(type && { 'content-type': type }) };
     return (await fetch(url + path, { method, headers, ...(body !== undefined && { body }) })).text();
   };
+  const s3 = new S3Writer({
+    send(...request) {
+      const client = new S3Client(`http://127.0.0.1:${s3Port}`, token ? s3KeysOf(token) : undefined);
+      return client.send(...request).finally(() => client.close());
+    },
+  });
   if ((await run('ls')).code !== exitCodes.ok) await logIn();
-  return { url, run, ok, http, logIn, stop: () => server.stop() };
+  return { url, run, ok, http, s3, logIn, stop: () => server.stop() };
 }
 type Server = Awaited<ReturnType<typeof start>>;
 
@@ -55,6 +74,7 @@ const uploadBytes = 3 << 20;
 interface Sample {
   /** Stores the content, and returns the name that the registry lists. */
   store(server: Server, content: string): Promise<string>;
+  /** It may use the sample up. */
   isWhole(server: Server, content: string, name: string): Promise<boolean>;
   /** The referrer that `why`, `scrub` and `fsck` report for its blobs. */
   readonly neededBy?: RegExp;
@@ -69,6 +89,21 @@ const overHttp = (path: (content: string) => string, name: (content: string) => 
   isWhole: async (server: Server, content: string) => (await server.http('GET', path(content))) === content,
 });
 
+const s3Headers = {
+  'x-amz-meta-mtime': '1.5',
+  'content-type': 'text/x-sample',
+  'content-encoding': 'gzip',
+  'content-disposition': 'attachment; filename="a.txt"',
+  'cache-control': 'max-age=60',
+};
+let partTag = '';
+
+async function hasObject({ s3 }: Server, content: string, key: string): Promise<boolean> {
+  const { text, headers } = await s3.get(key);
+  return text === content && Object.entries(s3Headers).every(([name, value]) => headers[name] === value);
+}
+
+/** The first word of a sample's name is its kind. */
 const samples: Readonly<Record<string, Sample>> = {
   blob: {
     store: async (server) => (await server.ok('put', pathOf('blob'))).split(/\s/)[0]!,
@@ -77,11 +112,20 @@ const samples: Readonly<Record<string, Sample>> = {
   file: {
     store: (server) => server.ok('file', 'put', pathOf('file')).then(() => 'content'),
     async isWhole(server, content) {
-      const [id] = (await server.ok('file', 'ls')).split('\t');
+      const [id] =
+        (await server.ok('file', 'ls'))
+          .split('\n')
+          .find((line) => line.includes('content'))
+          ?.split('\t') ?? [];
       return (await server.http('GET', `/api/v1/files/${id}`)) === content;
     },
     neededBy: /the file "content"/,
     usage: 'file\tcontent',
+  },
+  'file from S3': {
+    store: (server, content) => server.s3.put('object', content, s3Headers).then(() => 'object'),
+    isWhole: hasObject,
+    neededBy: /the file "object"/,
   },
   upload: {
     async store({ url }) {
@@ -94,6 +138,18 @@ const samples: Readonly<Record<string, Sample>> = {
     // The bytes after the last complete chunk must be sent again on another machine.
     isWhole: async (server, _content, id) =>
       /"uploaded_size":[1-9]/.test(await server.http('GET', `/api/v1/uploads/${id}`)),
+    neededBy: /the upload/,
+  },
+  'upload in parts': {
+    async store({ s3 }, body) {
+      const uploadId = await s3.begin('parts', s3Headers);
+      partTag = (await s3.add('parts', uploadId, 2, { body })).etag;
+      return uploadId;
+    },
+    async isWhole(server, content, id) {
+      await server.s3.complete('parts', id, [{ number: 2, etag: partTag }]);
+      return hasObject(server, content, 'parts');
+    },
     neededBy: /the upload/,
   },
   tree: {
@@ -170,12 +226,10 @@ const samples: Readonly<Record<string, Sample>> = {
 
 /** Derived kinds are not copied or evicted by themselves, and have the last test. */
 const ownKinds = dataKinds.all.filter(({ isDerived }) => !isDerived);
-const kindNames = ownKinds.map(({ name }) => name).sort();
+const kindOf = (sample: string) => sample.split(' ')[0]!;
+const kindNames = Object.keys(samples).sort();
 const kindsThat = (has: (kind: DataKind) => unknown) =>
-  ownKinds
-    .filter(has)
-    .map(({ name }) => name)
-    .sort();
+  kindNames.filter((sample) => ownKinds.some((kind) => kind.name === kindOf(sample) && has(kind)));
 /** By kind: the sample's name, and the blobs that storing it has added. */
 const stored = new Map<string, { readonly name: string; readonly blobs: readonly string[] }>();
 const blobsAt = async (server: Server) => (await server.ok('ls')).match(/blake3:\w+/g) ?? [];
@@ -215,16 +269,20 @@ beforeAll(async () => {
 });
 
 it('has a sample of every kind, with a referrer if the kind references blobs', () => {
-  expect(Object.keys(samples).sort()).toEqual(kindNames);
+  expect(new Set(kindNames.map(kindOf))).toEqual(new Set(ownKinds.map(({ name }) => name)));
   expect(kindNames.filter((kind) => samples[kind]!.neededBy)).toEqual(
     kindsThat((kind) => kind.roots ?? kind.referenceIn),
   );
 });
 
-it('gc keeps every kind; why, rm and du know what it references', () =>
-  withCopy('asked', [], async (server) => {
+it('gc keeps every kind', () =>
+  withCopy('collected', [], async (server) => {
     await server.ok('gc');
     expect(await wholeKinds(server)).toEqual(kindNames);
+  }));
+
+it('why, rm and du know what each kind references', () =>
+  withCopy('asked', [], async (server) => {
     const usage = await server.ok('du');
     for (const [kind, { blobs }] of stored) {
       const { neededBy, usage: line = '' } = samples[kind]!;
@@ -248,7 +306,7 @@ it('a cache evicts the evictable kinds, and no others', () =>
 
 it('a backup lists every kind, and restores it into a directory', async () => {
   const contents = (await runCairn(['backup', join(work, 'place'), '--contents'])).stdout.split('\n');
-  for (const [kind, { name }] of stored) expect(contents).toContain(`${kind}\t${name}`);
+  for (const [kind, { name }] of stored) expect(contents).toContain(`${kindOf(kind)}\t${name}`);
   expect(contents.filter((line) => line.startsWith('row\t'))).toHaveLength(1);
   expect(await runCairn(['restore', join(work, 'place'), '--data', join(work, 'restored')])).toMatchObject({ code: 0 });
   await withServer('restored', [], async (server) => {
@@ -279,13 +337,13 @@ it('restore copies single items to a running server, or reports that it cannot',
   withServer('single', [], async (server) => {
     const restored: string[] = [];
     for (const [kind, { name }] of stored) {
-      const { code, stderr } = await server.run('restore', join(work, 'place'), `${kind}:${name}`);
+      const { code, stderr } = await server.run('restore', join(work, 'place'), `${kindOf(kind)}:${name}`);
       if (code === exitCodes.ok) restored.push(kind);
-      else expect(stderr).toContain(`a single ${kind} cannot be restored`);
+      else expect(stderr).toContain(`a single ${kindOf(kind)} cannot be restored`);
     }
     await server.ok('gc');
     expect(await wholeKinds(server)).toEqual(restored.sort());
-    expect(restored).toEqual(['alias', 'blob', 'blocks', 'file', 'lfs', 'pin', 'stream', 'tree']);
+    expect(restored).toEqual(['alias', 'blob', 'blocks', 'file', 'file from S3', 'lfs', 'pin', 'stream', 'tree']);
     await server.ok('block', 'write', '7', pathOf('blob'));
     expect((await server.run('restore', join(work, 'place'), 'blocks:7')).stderr).toContain('has a different item');
     for (const absent of ['pin:none', `blake3:${'1'.repeat(64)}`])
@@ -302,7 +360,8 @@ it('fsck and scrub name every damaged kind, a backup keeps its copy, a move fail
     await file.write('damage', 1000).finally(() => file.close());
   }
   await flipInLog(data, seededRandom(99).bytes(uploadBytes).subarray(1000, 2000));
-  for (const kind of ['file', 'lfs', 'key', 'alias']) await flipCompressedInLog(data, Buffer.from(contentOf(kind)));
+  for (const kind of ['file', 'file from S3', 'upload in parts', 'lfs', 'key', 'alias'])
+    await flipCompressedInLog(data, Buffer.from(contentOf(kind)));
   const expectAllNamed = (report: string) => {
     for (const [kind, { blobs }] of stored) {
       const line = report.split('\n').find((each) => blobs.some((blob) => each.startsWith(blob)));

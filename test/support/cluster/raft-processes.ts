@@ -9,7 +9,13 @@ import { decodePlacement, placementKey } from '../../../src/store/replicated/pla
 import { staleMarksPrefix } from '../../../src/store/replicated/placement/stale-marks.js';
 import { freePorts } from '../network/free-ports.js';
 import type { Host } from '../network/own-network.js';
-import { type CairnServerProcess, type RunOptions, runCairn, startCairnServer } from '../processes/cairn-process.js';
+import {
+  type CairnServerProcess,
+  type RunOptions,
+  runCairn,
+  s3UrlOf,
+  startCairnServer,
+} from '../processes/cairn-process.js';
 import { requireMultiServerTier } from '../runner/multi-server-tier.js';
 
 /** Each server needs a dedicated process, because tests kill and freeze it. */
@@ -172,6 +178,11 @@ export class RaftProcesses {
 
   urlOf(name: string): string | undefined {
     return this.#running.get(name)?.url;
+  }
+
+  /** The server must be running, with a listener for S3. */
+  s3UrlOf(name: string): Promise<string> {
+    return s3UrlOf(this.#running.get(name)!);
   }
 
   peerAddressOf(name: string): string {

@@ -3,6 +3,7 @@
 import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { vi } from 'vitest';
 import { silentUrl } from '../network/silent-address.js';
 import { projectRoot } from '../runner/project-root.js';
 import { quickNode } from '../runner/v8-flags.js';
@@ -170,6 +171,13 @@ export async function startCairnServer(
       return ended;
     },
   };
+}
+
+/** The address of a server's listener for S3, which it prints after the main one. */
+export function s3UrlOf(server: CairnServerProcess): Promise<string> {
+  return vi.waitUntil(() => /^listening for S3 on (\S+)\n/m.exec(server.stdout())?.[1], {
+    timeout: 60_000,
+  }) as Promise<string>;
 }
 
 function startInOwnProcess(
