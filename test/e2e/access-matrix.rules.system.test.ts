@@ -1,15 +1,16 @@
 // The rules about names that do not concern rights, on every route, and the library's calls for a caller that may only write.
 
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { errorCode, unfinishedUploadsHeader } from '../../src/base/errors.js';
 import { mib } from '../../src/base/units.js';
+import { EventKind, EventService } from '../../src/gen/cairn/v1/event_service_pb.js';
 import { FileService } from '../../src/gen/cairn/v1/file_service_pb.js';
 import { collect } from '../conformance/wire-blobs.js';
-import { content, created, namedOperations, treeNode, tus } from '../support/access/named-operations.js';
-import { startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
+import { content, created, namedOperations, textOf, treeNode, tus } from '../support/access/named-operations.js';
+import { everything, startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
 import { runCairn } from '../support/processes/cairn-process.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { seededRandom } from '../support/simulation/random.js';
@@ -21,7 +22,7 @@ const random = seededRandom(1);
 const allowedInMaintenance = [
   // These store nothing.
   ...['AbortFileUpload', 'CheckTreeQuota', 'CreateLink', 'StopStream', 'POST /api/v1/uploads/check'],
-  ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch'],
+  ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch', 'S3 AbortMultipartUpload'],
   // These only name blobs that are stored already.
   ...['AddPin', 'SetNamedTree', 'WriteKeys', 'PUT /lfs/{repository...}/objects/{oid}'],
   // These write only metadata: a lock, and a stream without records.
@@ -31,9 +32,10 @@ const allowedInMaintenance = [
 describe.each([0, 3])('with %i workers', (workers) => {
   let teams: Teams;
   let count = 0;
+  const auditLog = join(directory, `audit-${workers}`);
 
   beforeAll(async () => {
-    teams = await startTeams(join(directory, `${workers}`), { workers, nodeId: 'only' });
+    teams = await startTeams(join(directory, `${workers}`), { workers, nodeId: 'only', s3Writes: true, auditLog });
     for (const bytes of [content, treeNode]) await teams.root.client.put(bytes);
   });
   afterAll(() => teams.close());
@@ -57,6 +59,48 @@ describe.each([0, 3])('with %i workers', (workers) => {
       else if (outcome !== false) expect.soft(outcome, rule).toMatch(/maintenance/);
     }
     expect([...passed].sort()).toEqual(allowedInMaintenance);
+  });
+
+  it('has each write call of S3 in the audit log, also its refusal, and reports the changed files as events', async () => {
+    const access = await teams.root.client.access();
+    await access.setNamespace({ namespace: 'logged', logsWrites: true });
+    const grants = { logged: everything, open: ['read'] };
+    const [member, stranger] = [await teams.scoped(grants), await teams.scoped({ other: everything })];
+    const rows = namedOperations.filter(({ rule, operation }) => rule.startsWith('S3 ') && operation !== 'read');
+    const lines: string[] = [];
+    const changes: string[] = [];
+    const stopping = new AbortController();
+    onTestFinished(() => stopping.abort());
+    const watch = teams.root
+      .rpc(EventService)
+      .watchEvents({ kinds: [EventKind.FILE] }, stopping)
+      [Symbol.asyncIterator]();
+    await watch.next();
+    /** The number of events since the last call. */
+    const countEvents = async () => {
+      const end = await created(teams.root.http(`PUT /files/end-${++count}`, content), 'file_id');
+      let found = 0;
+      while (!(await textOf(watch.next())).includes(end)) found++;
+      return found;
+    };
+    for (const { rule, operation, create, attempt } of rows) {
+      const [name, method] = [`logged/x${++count}`, rule.slice('S3 '.length)];
+      const id = await create(teams.root, name);
+      await countEvents();
+      expect([await attempt(stranger, name, id), await attempt(member, name, id)], rule).toEqual([false, true]);
+      changes.push(...Array(await countEvents()).fill(method));
+      lines.push(`"refused".*"${method}".*${name}\\b`, `"${operation}".*"${method}","outcome":"ok".*"${name}"`);
+    }
+    const absent = (log: string) => lines.filter((line) => !new RegExp(line).test(log));
+    await expect.poll(() => readFile(auditLog, 'utf8').then(absent)).toEqual([]);
+    expect(changes).toEqual([
+      'PutObject',
+      'PutObject',
+      'CopyObject',
+      'DeleteObject',
+      'DeleteObjects',
+      'CompleteMultipartUpload',
+    ]);
   });
 
   it.each<[string, (name: string, fileId: string) => Promise<unknown>]>([

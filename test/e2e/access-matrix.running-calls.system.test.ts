@@ -19,7 +19,7 @@ const changes = namedOperations.filter(
   ({ operation, rule }) => operation !== 'read' && !rule.endsWith('/objects/batch'),
 );
 /** These have no body, so the server does not wait for their clients. */
-const withoutBody = /^DELETE |\/(restore|complete)$|^POST \/api\/v1\/tus\/?$/;
+const withoutBody = /^DELETE |\/(restore|complete)$|^POST \/api\/v1\/tus\/?$|^S3 (.*Copy|Create|Abort|DeleteObject$)/;
 
 interface Account {
   readonly name: string;
@@ -67,7 +67,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
   let count = 0;
 
   beforeAll(async () => {
-    teams = await startTeams(join(directory, `${workers}`), { workers });
+    teams = await startTeams(join(directory, `${workers}`), { workers, s3Writes: true });
     for (const bytes of [content, treeNode]) await teams.root.client.put(bytes);
   });
   afterAll(() => teams.close());

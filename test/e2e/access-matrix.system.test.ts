@@ -13,6 +13,8 @@ import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
 import { UploadRelayService } from '../../src/gen/cairn/v1/upload_relay_service_pb.js';
 import { libraryOperations } from '../support/access/library-operations.js';
 import {
+  aFile,
+  aTree,
   content,
   contentPath,
   messages,
@@ -24,6 +26,7 @@ import { methods, readRouteRules, routeRules, ruleOf, rulesThat } from '../suppo
 import { promisedOutcome } from '../support/access/route-differences.js';
 import { prepareSecrets, storeSecret } from '../support/access/secrets.js';
 import { everything, type Probe, startTeams, type TeamCaller, type Teams } from '../support/access/teams.js';
+import { outcomeOf } from '../support/protocols/s3-writer.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const local = suiteDirectory('matrix-local');
@@ -63,13 +66,16 @@ const cases = namedOperations
     (streamingRules.includes(each.rule) ? ['HTTP', 'WebSocket'] : ['HTTP']).map((over) => ({ over, ...each })),
   );
 
-const isSession = (rule: string) => /\/api\/v1\/uploads|\/tus|FileService.*Upload/.test(rule);
+const isSession = (rule: string) => /\/api\/v1\/uploads|\/tus|FileService.*Upload|S3 .*Upload/.test(rule);
 
 /** These make a call fail in each way that depends on stored content, and then succeed, and then repeat it. */
 const variations: readonly Omit<Probe, 'onResponse'>[] = [
   { headers: { 'if-match': '"other"' }, fields: { ifMatch: 'other', atOffset: 1n, waitForBlob: true, dryRun: true } },
+  {
+    headers: { 'cairn-checksum': `sha256:${'1'.repeat(64)}`, 'x-amz-checksum-sha256': btoa('1'.repeat(32)) },
+    fields: { sha256: new Uint8Array(32) },
+  },
   { headers: { 'if-none-match': '*' }, fields: { failIfExists: true, expectedVersion: 0n } },
-  { headers: { 'cairn-checksum': `sha256:${'1'.repeat(64)}` }, fields: { sha256: new Uint8Array(32) } },
   {},
   {},
 ];
@@ -96,7 +102,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'cairn-matrix-'));
-    teams = await startTeams(directory, { workers });
+    teams = await startTeams(directory, { workers, s3Writes: true });
     const { root } = teams;
     await readRouteRules(root);
     await root.client.put(Buffer.from(content));
@@ -287,7 +293,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
     }
   });
 
-  it('has a case for every route of S3', async () => {
+  it('has a case for every route and every write call of S3', async () => {
     const find = vi.spyOn(Router.prototype, 'find');
     await teams.root.s3('');
     const { routes } = find.mock.contexts[0] as Router;
@@ -297,8 +303,49 @@ describe.each([0, 3])('with %i workers', (workers) => {
     for (const { route } of routes) {
       const { GET: get, ...others } = route.methods;
       expect(get?.need).toBe('read:name');
+      const target = route.path.slice(1).replace(/\{.*?\}/g, 'trees');
       for (const method of Object.keys(others))
-        expect((await teams.root.s3(route.path.slice(1).replace(/\{.*?\}/g, 'files'), { method })).status).toBe(405);
+        expect((await teams.root.s3(target, { method })).status).toBe(target === '' ? 404 : 405);
+    }
+    const calls = routes.flatMap(({ route }) => Object.values(route.methods).flatMap((method) => method.calls ?? []));
+    const tried = namedOperations.map(({ rule, operation }) => `${rule} ${operation}:name`);
+    const untried = calls.filter(({ name, need }) => !tried.includes(`S3 ${name} ${need}`));
+    // Neither changes anything: `other` refuses the calls that Cairn lacks.
+    expect(new Set(untried.map(({ name }) => name))).toEqual(new Set(['CreateBucket', 'other']));
+  });
+
+  it('serves CreateBucket to the callers that may write anywhere', async () => {
+    for (const [name, caller] of Object.entries(callers)) {
+      const mayWrite = Object.values(rights[name]!).some((operations) => operations.includes('write'));
+      expect((await caller.s3('files', { method: 'PUT' })).status, name).toBe(mayWrite ? 200 : 403);
+    }
+  });
+
+  it.each([
+    { source: 'files/team-a/copied', create: aFile },
+    { source: 'trees/team-a/copied@1/a.txt', create: aTree },
+  ])('copies $source through S3 only for the callers that may read it', async ({ source, create }) => {
+    await create(teams.root, 'team-a/copied');
+    for (const [name, { s3Writer: s3 }] of Object.entries(callers)) {
+      const has = (operation: string, namespace: string) =>
+        ['*', namespace].some((each) => rights[name]![each]?.includes(operation));
+      const writable = ['team-a', 'team-b'].find((namespace) => has('write', namespace));
+      if (writable === undefined) continue;
+      const key = `${writable}/x${++count}`;
+      const uploadId = await s3.begin(key);
+      // A refusal must not tell whether the source exists, or has this ETag.
+      for (const [from, more, outcome] of [
+        [source, {}, '200'],
+        [`${source}x`, {}, '404 NoSuchKey'],
+        [source, { 'x-amz-copy-source-if-match': '"other"' }, '412 PreconditionFailed'],
+      ] as const) {
+        const headers = { 'x-amz-copy-source': from, ...more };
+        const copies = [await s3.copy(key, from, more), await s3.part(key, uploadId, 1, { headers })];
+        expect(copies.map(outcomeOf), name).toEqual(
+          Array(2).fill(has('read', 'team-a') ? outcome : '403 AccessDenied'),
+        );
+      }
+      await s3.abort(key, uploadId);
     }
   });
 
@@ -363,7 +410,7 @@ describe.each([0, 3])('with secret content and %i workers', (workers) => {
   let weaker: Record<string, TeamCaller>;
 
   beforeAll(async () => {
-    teams = await startTeams(directory, { workers });
+    teams = await startTeams(directory, { workers, s3Writes: true });
     const { client } = teams.root;
     for (const bytes of [content, treeNode]) await client.put(bytes);
     await (await client.access()).setNamespace({ namespace: 'open', isPublic: true });
@@ -431,6 +478,7 @@ describe.each([0, 3])('with secret content and %i workers', (workers) => {
     'LMOF DOWNLOAD',
     'S3 HeadObject in files',
     'S3 ListObjects in trees',
+    'S3 CompleteMultipartUpload',
   ])('finds the secret in what %s gives to a caller that may read', async (part) => {
     const operation = namedOperations.find(({ rule }) => rule.includes(part))!;
     expect(await secretsFor({ reader: await teams.scoped({ inbox: everything }) }, operation)).not.toEqual([]);

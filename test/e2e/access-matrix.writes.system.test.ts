@@ -60,7 +60,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
         return watched(hold.call(this, referrer));
       }),
     ];
-    teams = await startTeams(join(directory, `${workers}`), { workers });
+    teams = await startTeams(join(directory, `${workers}`), { workers, s3Writes: true });
     for (const bytes of [content, treeNode]) await teams.root.client.put(bytes);
     const access = await teams.root.client.access();
     for (const each of ['plain', 'once']) await access.setNamespace({ namespace: `team/${each}/quota/*`, quotaBytes });

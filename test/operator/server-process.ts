@@ -14,6 +14,8 @@ export class ServerProcess {
   readonly data: string;
   port = 0;
   peerPort = 0;
+  /** With it, the server takes writes through S3. */
+  s3Port: number | undefined;
   /** The command of an earlier release; undefined for this one. */
   program: string | undefined;
   env: Readonly<Record<string, string>> = {};
@@ -55,6 +57,7 @@ export class ServerProcess {
   /** Resolves when the server is serving. Rejects if it exits first, or does not start within three minutes. */
   async start(flags: readonly string[]): Promise<void> {
     const own = ['--node-id', this.name, '--data', this.data, '--listen', `127.0.0.1:${this.port}`, '--workers', '0'];
+    if (this.s3Port !== undefined) own.push('--listen', `s3=127.0.0.1:${this.s3Port}`, '--s3-writes');
     const child = spawnCairn(['serve', ...own, ...flags], { program: this.program, env: this.env });
     this.#child = child;
     const logged = this.log.length;

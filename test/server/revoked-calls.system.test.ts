@@ -37,7 +37,7 @@ it.concurrent.for([
 ])(
   'ends the calls that have lost their right, and no others, with %o',
   async (settings, { expect, onTestFinished }) => {
-    const teams = await startTeams(join(directory, Object.values(settings).join('-')), settings);
+    const teams = await startTeams(join(directory, Object.values(settings).join('-')), { s3Writes: true, ...settings });
     onTestFinished(() => teams.close());
     const callsOf = (caller: TeamCaller) => {
       const calls = new LongCalls(caller);
@@ -106,7 +106,12 @@ it.concurrent.for([
     for (const [name, calls] of Object.entries({ revoked, anonymous, removed, endless }))
       expect.soft(await calls.served(), name).toEqual([]);
     // These have not sent their names yet. The access matrix shows that they are refused when they do.
-    const withoutName = ['POST /api/v1/files', `POST /${ruleOf(FileService.method.writeFile)}`, 'LMOF UPLOAD'];
+    const withoutName = [
+      'POST /api/v1/files',
+      `POST /${ruleOf(FileService.method.writeFile)}`,
+      'S3 DeleteObjects',
+      'LMOF UPLOAD',
+    ];
     expect.soft(await narrowed.served()).toEqual(withoutName);
     for (const [calls, code] of [
       [revoked, Code.Unauthenticated],

@@ -42,7 +42,9 @@ export class Caller {
 
   at(server: ServerProcess): Connection {
     if (!this.#connections.has(server)) {
-      this.#connections.set(server, new Connection({ url: server.url, token: this.#token?.token }, this.newPath));
+      const connection = new Connection({ url: server.url, token: this.#token?.token }, this.newPath);
+      connection.s3Url = `http://127.0.0.1:${server.s3Port}`;
+      this.#connections.set(server, connection);
     }
     return this.#connections.get(server)!;
   }

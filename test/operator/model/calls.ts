@@ -3,11 +3,12 @@
 import type { ErrorCode } from '../../../src/base/errors.js';
 import { FileService } from '../../../src/gen/cairn/v1/file_service_pb.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
+import { s3Ok } from '../../support/access/s3-refusal.js';
 import type { Right } from './caller.js';
 import type { Connection } from './connection.js';
 import { bytesOf, type Content, contentOf, type Files, includes } from './contents.js';
 import { pathLists, restoreEntry, selected } from './directories.js';
-import { file } from './files.js';
+import { file, putOnePart } from './files.js';
 import { lfsObject } from './items.js';
 import type { Kind, WriteRoute } from './kind.js';
 import {
@@ -124,6 +125,8 @@ export function write(world: World, near: Slot, given?: Content): Call {
     refusals(state) {
       const latest = versionsIn(state, slot).at(-1);
       const fails = ifNew ? latest !== undefined : expected && latest?.listed !== expected.listed;
+      // S3 has its own code for a condition on a missing name.
+      if (fails && latest === undefined && routeName.startsWith('S3 ')) return ['not_found'];
       return fails ? conditionCodes : writeOnceRefusals(world, state, slot);
     },
     ...(kind.family === 'stream' && appending(world, slot, bytesOf(content), route)),
@@ -289,6 +292,8 @@ export function removeVersion(world: World, slot: Slot): Call {
 export const fileRoutes = {
   copy: 'CopyFile',
   addStored: 'POST /api/v1/files/stored',
+  s3Copy: 'S3 CopyObject',
+  s3PartCopy: 'S3 UploadPartCopy',
   rename: 'RenameFile',
   renameById: 'POST /api/v1/files/{file_id}/rename',
   moveFolder: 'POST /api/v1/folders/move',
@@ -298,12 +303,15 @@ export const fileRoutes = {
 export function copy(world: World, from: Slot, to: Slot): Call {
   const { content, listed, mayVanish, mayBeDamaged } = world.random.pick(world.versions(from));
   const { fileId, number, digest } = listed!;
+  const source = `files/${from.name}?versionId=${number}`;
   const routes: Record<string, Call['send']> = {
+    [fileRoutes.s3Copy]: (via) => s3Ok(via.s3Writer.copy(to.name, source)),
     [fileRoutes.copy]: (via) =>
       via.rpc(FileService).copyFile({ name: from.name, version: BigInt(number), newName: to.name }),
     ...(from === to
       ? { POST: (via) => via.send(`POST /api/v1/files/${fileId}/versions/${number}/restore`) }
       : {
+          [fileRoutes.s3PartCopy]: (via) => putOnePart(via, to.name, { headers: { 'x-amz-copy-source': source } }),
           'files.copy': async (via) => (await via.files()).copy(from.name, to.name, { version: number }),
           [fileRoutes.addStored]: (via) => via.send(fileRoutes.addStored, { file_name: to.name, manifest: digest }),
         }),

@@ -5,7 +5,10 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { CairnError } from '../../../src/base/errors.js';
 import { FileService } from '../../../src/gen/cairn/v1/file_service_pb.js';
+import { s3Ok, s3Tag } from '../../support/access/s3-refusal.js';
 import { formHeaders, formOf } from '../../support/protocols/multipart.js';
+import type { S3Request } from '../../support/protocols/s3-client.js';
+import { fieldOf } from '../../support/protocols/s3-writer.js';
 import { type Connection, collect, refuseNumbered } from './connection.js';
 import { bytesOf, readDirectory, writeDirectory } from './contents.js';
 import type { Kind, Listed, ReadRoute, Write, WriteRoute } from './kind.js';
@@ -65,6 +68,23 @@ function tusUpload(path: string): WriteRoute {
       );
     },
   };
+}
+
+const s3Conditions = ({ ifNew, ifLatest }: Write) => ({
+  ...(ifNew && { 'if-none-match': '*' }),
+  ...(ifLatest && { 'if-match': s3Tag(ifLatest.digest) }),
+});
+
+/** The model's contents are too small for a second part. */
+export async function putOnePart({ s3Writer: s3 }: Connection, name: string, request: S3Request, headers = {}) {
+  const uploadId = fieldOf(await s3Ok(s3.create(name)), 'UploadId')!;
+  try {
+    const part = await s3Ok(s3.part(name, uploadId, 1, request));
+    const etag = fieldOf(part, 'ETag') ?? part.headers.etag!;
+    return await s3Ok(s3.complete(name, uploadId, [{ number: 1, etag }], headers));
+  } catch (cause) {
+    throw new OpenSession(uploadId, cause);
+  }
 }
 
 const uploadLink = (via: Connection, { name, content, ifNew }: Write) =>
@@ -162,6 +182,14 @@ const writes: Record<string, WriteRoute> = {
       );
     },
   },
+  'S3 PutObject': {
+    conditions: ['ifNew', 'ifLatest'],
+    send: (via, write) => s3Ok(via.s3Writer.put(write.name, bytesOf(write.content), s3Conditions(write))),
+  },
+  'S3 UploadPart': {
+    conditions: ['ifNew', 'ifLatest'],
+    send: (via, write) => putOnePart(via, write.name, { body: bytesOf(write.content) }, s3Conditions(write)),
+  },
   'files.upload': {
     conditions: ['ifNew', 'ifLatest'],
     reusesBytes: true,
@@ -193,6 +221,9 @@ const reads: Record<string, ReadRoute> = {
     const { file_content } = await via.lmof<{ file_content: string }>('DOWNLOAD', request);
     return { content: Buffer.from(file_content, 'base64') };
   },
+  'S3 GetObject': async (via, name, version) => ({
+    content: (await s3Ok(via.s3Writer.get(name, { query: { versionId: version && `${version.number}` } }))).bytes,
+  }),
   download: async (via, name, version) => ({
     content: Buffer.from(await (await via.files()).download(name, { version: version?.number })),
   }),
@@ -215,6 +246,8 @@ export const file: Kind = {
   removals: {
     DELETE: (via, name) => via.send(`DELETE /files/${name}`),
     DeleteFile: (via, name) => via.rpc(FileService).deleteFile({ name }),
+    'S3 DeleteObject': (via, name) => s3Ok(via.s3Writer.delete(name)),
+    'S3 DeleteObjects': (via, name) => s3Ok(via.s3Writer.deleteMany([name])),
   },
   async list(via, name) {
     const { versions, nextPageToken } = await via.rpc(FileService).listFileVersions({ name, pageSize: 100 });

@@ -2,6 +2,7 @@
 
 import { vi } from 'vitest';
 import { smallDisks } from '../../support/disk/small-disk.js';
+import { freePorts } from '../../support/network/free-ports.js';
 import { describeWith } from '../../support/runner/shared.js';
 import { itRandom } from '../../support/simulation/it-random.js';
 import { withDirectory } from '../../support/stores/local-store.js';
@@ -39,6 +40,8 @@ async function runRound(operator: Operator): Promise<void> {
     operator.flags = serverFlags;
     operator.gateways = ['all'];
     for (const server of servers) server.env = { ...server.env, ...serverVariables };
+    const s3Ports = await freePorts(servers.length);
+    for (const server of servers) server.s3Port = s3Ports.pop();
     await operator.start(...servers);
     await operator.createAdmin();
     await operator.untilHealthy();

@@ -26,7 +26,7 @@ import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { LmofClient } from '../protocols/lmof-client.js';
 import { formHeaders } from '../protocols/multipart.js';
-import { S3Client } from '../protocols/s3-client.js';
+import { S3Client, type S3Request } from '../protocols/s3-client.js';
 import { openCall } from '../protocols/web-socket-call.js';
 import { created } from './named-operations.js';
 import { ruleOf } from './permission-table.js';
@@ -158,6 +158,7 @@ export class LongCalls {
       'content-type': 'application/offset+octet-stream',
     });
     await this.upload(`POST /${ruleOf(FileService.method.writeFile)}`, { 'content-type': 'application/proto' });
+    await this.#uploadS3(name);
 
     const { stream } = await this.#lmof();
     stream.write(encodeHeader({ version: 1, type: messageTypes.UPLOAD_REQUEST, length: 99n, requestId: 2n }));
@@ -223,15 +224,34 @@ export class LongCalls {
     this.#addPaused(`${line} ${Object.values(headers)}`, response.socket, response);
   }
 
-  async #downloadS3(key: string): Promise<void> {
+  /** Sends the start of each body that S3's calls have. */
+  async #uploadS3(name: string): Promise<void> {
+    const [key, uploadId] = [`files/${name}`, await this.caller.s3Writer.begin(name)];
+    for (const [kind, target, method, query] of [
+      ['PutObject', key, 'PUT', {}],
+      ['UploadPart', key, 'PUT', { uploadId, partNumber: '1' }],
+      ['CompleteMultipartUpload', key, 'POST', { uploadId }],
+      ['DeleteObjects', 'files', 'POST', { delete: '' }],
+    ] as const) {
+      const call = this.#requestS3(target, { method, query }, { 'content-length': mib, expect: '100-continue' });
+      await once(call, 'continue');
+      call.write('--');
+      this.#addOpen(`S3 ${kind}`, call);
+    }
+  }
+
+  #requestS3(target: string, signed: S3Request = {}, headers = {}) {
     const { s3Url, token } = this.caller;
-    if (s3Url === undefined) return;
-    const call = request(new S3Client(s3Url, token ? s3KeysOf(token) : undefined).presign(key), {
-      headers: { connection: 'keep-alive' },
-      agent: false,
-    });
-    this.#sockets.push(call.on('error', () => {}));
-    const [response] = await once(call.end(), 'response');
+    const url = new S3Client(s3Url!, token ? s3KeysOf(token) : undefined).presign(target, signed);
+    const all = { connection: 'keep-alive', ...headers };
+    const call = request(url, { method: signed.method, headers: all, agent: false });
+    this.#sockets.push(call);
+    return call.on('error', () => {});
+  }
+
+  async #downloadS3(key: string): Promise<void> {
+    if (this.caller.s3Url === undefined) return;
+    const [response] = await once(this.#requestS3(key).end(), 'response');
     if (response.statusCode >= 300) throw new Error(`${key}: ${response.statusCode}`);
     this.#addPaused(`S3 ${key}`, response.socket, response);
   }

@@ -30,6 +30,8 @@ import { encodeCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-
 import { file, leaf } from '../content/trees.js';
 import { runCairn } from '../processes/cairn-process.js';
 import { formHeaders, formOf } from '../protocols/multipart.js';
+import type { S3Request } from '../protocols/s3-client.js';
+import { fieldOf } from '../protocols/s3-writer.js';
 import {
   actionDigest,
   cachePath,
@@ -43,6 +45,7 @@ import {
   turboPath,
   tus,
 } from './named-operations.js';
+import { s3Ok, s3Tag } from './s3-refusal.js';
 import type { RawResponse, TeamCaller } from './teams.js';
 
 /** `new` requires that the name has no content, and `unchanged` that it still has its first. `none matches` is `new` as a header. */
@@ -255,6 +258,22 @@ function tusWriter(creation: string, method: 'PATCH' | 'POST'): NameWriter {
   });
 }
 
+/** S3 has only HTTP's way to require a new name. */
+async function s3Conditions(write: Write): Promise<Record<string, string>> {
+  const tag = await tagOf(write);
+  return write.condition === 'new' ? { 'if-none-match': '*' } : { ...(tag && { 'if-match': s3Tag(tag) }) };
+}
+
+const s3SourceOf = async (write: Write) => `files/${(await sourceOf(write)).name}`;
+
+async function putOnePart(write: Write, request: S3Request): Promise<void> {
+  const [s3, key] = [write.caller.s3Writer, fileIn(write.name)];
+  const uploadId = fieldOf(await s3Ok(s3.create(key)), 'UploadId')!;
+  const part = await s3Ok(s3.part(key, uploadId, 1, request));
+  const etag = fieldOf(part, 'ETag') ?? part.headers.etag!;
+  await s3Ok(s3.complete(key, uploadId, [{ number: 1, etag }], await s3Conditions(write)));
+}
+
 const valueName = ({ name, condition }: Write) => ({ key: turboKey(name), mustBeNew: condition === 'new' });
 
 export const routeWriters: readonly NameWriter[] = [
@@ -359,6 +378,20 @@ export const routeWriters: readonly NameWriter[] = [
     const response = await lmof(write.caller, 'UPLOAD', data).catch((error: Error) => error.message);
     refuseNumbered(response ?? '"error":"PERMISSION_DENIED"');
   }),
+  ...inTwoSizes(
+    writer(['S3 PutObject'], files, both, async (write) =>
+      s3Ok(write.caller.s3Writer.put(fileIn(write.name), write.content, await s3Conditions(write))),
+    ),
+  ),
+  writer(['S3 CopyObject'], files, both, async (write) =>
+    s3Ok(write.caller.s3Writer.copy(fileIn(write.name), await s3SourceOf(write), await s3Conditions(write))),
+  ),
+  writer(['S3 UploadPart', 'S3 CreateMultipartUpload', 'S3 CompleteMultipartUpload'], files, both, (write) =>
+    putOnePart(write, { body: write.content }),
+  ),
+  writer(['S3 UploadPartCopy'], files, [], async (write) =>
+    putOnePart(write, { headers: { 'x-amz-copy-source': await s3SourceOf(write) } }),
+  ),
   // Trees and pins.
   writer(['SetNamedTree'], trees, both, async (write) => {
     const [tree, version] = [(await storeTree(write)).hash, expectedVersion(write)];
@@ -618,6 +651,13 @@ export const fileChanges: readonly FileChange[] = [
   change('CopyFile', (caller, name, _, tag) =>
     caller.rpc(FileService).copyFile({ name, version: 1n, newName: name, ifMatch: tag }),
   ),
+  change('S3 DeleteObject', (caller, name, _, tag) => s3Ok(caller.s3Writer.delete(name, { 'if-match': s3Tag(tag) }))),
+  change('S3 DeleteObjects', (caller, name, _, tag) =>
+    s3Ok(caller.s3Writer.deleteMany([{ xml: `<Key>${name}</Key><ETag>${s3Tag(tag)}</ETag>` }])),
+  ),
+  change('S3 CopyObject', (caller, name, _, tag) =>
+    s3Ok(caller.s3Writer.copy(name, `files/${name}?versionId=1`, { 'if-match': s3Tag(tag) })),
+  ),
   change('files.delete', async (caller, _, id, tag) => (await caller.client.files()).delete(id, { ifMatch: tag })),
   change('files.rename', async (caller, name, id, tag) =>
     (await caller.client.files()).rename(id, `${name}.new`, { ifMatch: tag }),
@@ -630,6 +670,6 @@ export const storeNothing = [
   ...['CheckEntry', 'CheckTreeQuota', 'POST /api/v1/uploads/check', 'files.checkQuota', 'namedTrees.checkQuota'],
   ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch'],
   ...['AbortFileUpload', 'DELETE /api/v1/tus/{upload_id}', 'DELETE /api/v1/uploads/{upload_id}'],
-  ...['DELETE /links/upload/{token}/session', 'files.abortUploadSession'],
+  ...['DELETE /links/upload/{token}/session', 'files.abortUploadSession', 'S3 AbortMultipartUpload'],
   ...['CreateLink', 'access.createLink', 'StopStream', 'streams.stop', 'namedTrees.removePath'],
 ];

@@ -8,6 +8,7 @@ import { type Client, Code, ConnectError } from '@connectrpc/connect';
 import type { DataOperation } from '../../../src/api/auth/grants.js';
 import type { Action } from '../../../src/api/lmof/message-types.js';
 import { hashHex } from '../../../src/base/digest.js';
+import { errorCode } from '../../../src/base/errors.js';
 import { encodeNode } from '../../../src/format/tree/tree-node.js';
 import { ActionCache } from '../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { AccessService } from '../../../src/gen/cairn/v1/access_service_pb.js';
@@ -24,6 +25,9 @@ import { encodeCacheKey, recordKeyOf } from '../../../src/names/cache-key/cache-
 import { file, leaf } from '../content/trees.js';
 import { LmofClient } from '../protocols/lmof-client.js';
 import { formHeaders, formOf } from '../protocols/multipart.js';
+import type { S3Response } from '../protocols/s3-client.js';
+import type { S3Writer } from '../protocols/s3-writer.js';
+import { s3Ok } from './s3-refusal.js';
 import type { RawResponse, TeamCaller } from './teams.js';
 
 export const content = 'the content';
@@ -255,9 +259,9 @@ const subscription = (afterEventId: string) =>
 
 function s3Rows(bucket: string, create: Create, keyOf: (name: string) => string): Row[] {
   const read =
-    (method: string): Attempt =>
+    (method: string, query = {}): Attempt =>
     async (caller, name) =>
-      passed(await caller.s3(`${bucket}/${keyOf(name)}`, { method }));
+      passed(await caller.s3(`${bucket}/${keyOf(name)}`, { method, query }));
   const list =
     (query: Record<string, string>): Attempt =>
     async (caller, name) => {
@@ -269,7 +273,31 @@ function s3Rows(bucket: string, create: Create, keyOf: (name: string) => string)
     [`S3 HeadObject in ${bucket}`, 'read', create, read('HEAD')],
     [`S3 ListObjects in ${bucket}`, 'read', create, list({})],
     [`S3 ListObjectsV2 in ${bucket}`, 'read', create, list({ 'list-type': '2' })],
+    [`S3 ListObjectVersions in ${bucket}`, 'read', create, list({ versions: '' })],
+    [`S3 GetObjectTagging in ${bucket}`, 'read', create, read('GET', { tagging: '' })],
   ];
+}
+
+/** Resolves to the upload's id and the ETag of its only part. */
+export async function aMultipartUpload({ s3Writer }: TeamCaller, name: string, body: string | Buffer = content) {
+  const uploadId = await s3Writer.begin(name);
+  return `${uploadId} ${(await s3Writer.add(name, uploadId, 1, { body })).etag}`;
+}
+
+const aSource: Create = (root) => aFile(root, 'open/source');
+
+function s3Write(
+  call: string,
+  operation: DataOperation,
+  create: Create,
+  send: (s3: S3Writer, name: string, uploadId: string, etag: string) => Promise<S3Response>,
+): Row {
+  const attempt: Attempt = (caller, name, id) =>
+    s3Ok(send(caller.s3Writer, name, ...(id.split(' ') as [string, string]))).then(
+      () => true,
+      (error) => (['unauthenticated', 'permission_denied'].includes(errorCode(error)) ? false : Promise.reject(error)),
+    );
+  return [`S3 ${call}`, operation, create, attempt];
 }
 
 const rows: readonly Row[] = [
@@ -342,12 +370,7 @@ const rows: readonly Row[] = [
   fileRpc('ListFileVersions', 'read', aFile, (files, name) => files.listFileVersions({ name })),
   fileRpc('ReadFile', 'read', aFile, (files, name) => textOf(files.readFile({ name }))),
   fileRpc('WriteFile', 'write', nothing, (files, name) => files.writeFile({ name })),
-  fileRpc(
-    'CopyFile',
-    'write',
-    (root) => aFile(root, 'open/source'),
-    (files, newName) => files.copyFile({ name: 'open/source', newName }),
-  ),
+  fileRpc('CopyFile', 'write', aSource, (files, newName) => files.copyFile({ name: 'open/source', newName })),
   fileRpc('RenameFile', 'delete', aFile, (files, name) => files.renameFile({ name, newName: `${name}.new` })),
   fileRpc('DeleteFile', 'delete', aFile, (files, name) => files.deleteFile({ name })),
   fileRpc('CreateFileUpload', 'write', nothing, (files, name) => files.createFileUpload({ name })),
@@ -699,6 +722,23 @@ const rows: readonly Row[] = [
   // S3.
   ...s3Rows('files', aFile, (name) => name),
   ...s3Rows('trees', aTree, (name) => `${name}@latest/a.txt`),
+  s3Write('PutObject', 'write', nothing, (s3, name) => s3.put(name, content)),
+  s3Write('PutObject', 'write', aFile, (s3, name) => s3.put(name, content, { 'if-match': '*' })),
+  s3Write('CopyObject', 'write', aSource, (s3, name) => s3.copy(name, 'files/open/source')),
+  s3Write('DeleteObject', 'delete', aFile, (s3, name) => s3.delete(name)),
+  s3Write('DeleteObjects', 'delete', aFile, (s3, name) => s3.deleteMany([name])),
+  s3Write('CreateMultipartUpload', 'write', nothing, (s3, name) => s3.create(name)),
+  s3Write('UploadPart', 'write', aMultipartUpload, (s3, name, id) => s3.part(name, id, 2, { body: content })),
+  s3Write(
+    'UploadPartCopy',
+    'write',
+    (root, name) => aSource(root, name).then(() => aMultipartUpload(root, name)),
+    (s3, name, id) => s3.part(name, id, 2, { headers: { 'x-amz-copy-source': 'files/open/source' } }),
+  ),
+  s3Write('CompleteMultipartUpload', 'write', aMultipartUpload, (s3, name, id, etag) =>
+    s3.complete(name, id, [{ number: 1, etag }]),
+  ),
+  s3Write('AbortMultipartUpload', 'write', aMultipartUpload, (s3, name, id) => s3.abort(name, id)),
 ];
 
 export const namedOperations: readonly NamedOperation[] = rows.map(([rule, operation, create, attempt]) => ({

@@ -13,7 +13,15 @@ import { RetentionService } from '../../../src/gen/cairn/v1/retention_service_pb
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { file, leaf } from '../content/trees.js';
-import { actionDigest, cachePath, created, type NamedOperation, nxPath, turboPath } from './named-operations.js';
+import {
+  actionDigest,
+  aMultipartUpload,
+  cachePath,
+  created,
+  type NamedOperation,
+  nxPath,
+  turboPath,
+} from './named-operations.js';
 import type { TeamCaller } from './teams.js';
 
 const secret = Buffer.from('the offer of another sender');
@@ -59,6 +67,7 @@ const storeAt =
 /** The first pattern that matches an operation's rule selects the kind of data. */
 const kinds: readonly (readonly [RegExp, Store])[] = [
   [/upload_id|GET .*uploads|UploadFilePart|(Get|Complete|Abort)FileUpload/, storeUpload],
+  [/S3 (UploadPart|Complete|Abort)/, (root, name) => aMultipartUpload(root, name, secret)],
   [/tree|snapshot/i, storeTree],
   [/folder/i, (root, name, count) => storeFile(root, `${name}/a.txt`, count)],
   [/Pin/, (root, name) => root.rpc(RetentionService).addPin({ name, hash: trees[0]! })],
@@ -87,7 +96,7 @@ export async function storeSecret(
   versionCount: number,
 ): Promise<string> {
   const [, store] = kinds.find(([pattern]) => pattern.test(operation.rule))!;
-  const takesOtherId = /stored|CopyFile|WatchEvents|MessageStream|unlock/.test(operation.rule);
+  const takesOtherId = /stored|CopyFile|CopyObject|WatchEvents|MessageStream|unlock/.test(operation.rule);
   const otherId = takesOtherId ? await operation.create(root, name) : undefined;
   const id = await store(root, name, versionCount);
   return otherId ?? String(id);

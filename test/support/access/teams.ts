@@ -12,6 +12,7 @@ import type { GrantInfo, RoleName } from '../../../src/client/services/account-c
 import type { ServerConfig } from '../../../src/server/config/config.js';
 import { withOfflineAccounts } from '../../../src/server/offline/offline-accounts.js';
 import { S3Client, type S3Request, type S3Response } from '../protocols/s3-client.js';
+import { S3Writer } from '../protocols/s3-writer.js';
 import { withWebSocket } from '../protocols/web-socket-call.js';
 import type { DrivenServer } from '../servers/driven-server.js';
 import { serve } from '../servers/served.js';
@@ -91,6 +92,7 @@ function holding(sessions: Http2SessionManager, before: () => Promise<void>): Se
 /** One caller. Without a token, it presents no credentials. */
 export class TeamCaller {
   readonly client: ReturnType<typeof connect>;
+  readonly s3Writer = new S3Writer({ send: (target, request) => this.s3(target, request) });
   probe: Probe | undefined;
   /** Set for the callers of `Teams`. */
   s3Url: string | undefined;
@@ -148,9 +150,9 @@ export class TeamCaller {
   /** Sends a signed request to the S3 listener. */
   async s3(target: string, { headers, ...request }: S3Request = {}): Promise<S3Response> {
     const client = new S3Client(this.s3Url!, this.token === undefined ? undefined : s3KeysOf(this.token));
-    const sent = { headers: { ...headers, ...this.probe?.headers }, ...request };
+    const sent = { headers: { ...headers, ...this.probe?.headers }, beforeBody: this.beforeBody, ...request };
     const response = await client.send(target, sent).finally(() => client.close());
-    this.probe?.onResponse(Buffer.from(JSON.stringify(response.headers) + response.text));
+    this.probe?.onResponse(Buffer.concat([Buffer.from(JSON.stringify(response.headers)), response.bytes]));
     return response;
   }
 

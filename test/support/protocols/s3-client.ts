@@ -12,6 +12,8 @@ export interface S3Request {
   readonly body?: string | Buffer;
   /** Makes the body from the signed headers, in place of `body`. */
   readonly frame?: (headers: Readonly<Record<string, string>>) => Buffer;
+  /** Runs when the server has asked for a body, which waits for it. */
+  readonly beforeBody?: (() => Promise<unknown>) | undefined;
 }
 
 export interface S3Response {
@@ -47,7 +49,11 @@ export class S3Client {
   /** `target` is `BUCKET/KEY`, not encoded. */
   send(target: string, request: S3Request = {}): Promise<S3Response> {
     const { method = 'GET', body } = request;
-    const { path, headers } = this.#signed(target, request, false);
+    const { path, headers: signed } = this.#signed(target, request, false);
+    const beforeBody = body?.length ? request.beforeBody : undefined;
+    const headers = beforeBody
+      ? { ...signed, expect: '100-continue', 'Content-Length': Buffer.byteLength(body!) }
+      : signed;
     return new Promise((resolve, reject) => {
       const sent = httpRequest(this.url, { agent: this.#agent, method, path, headers }, (response) => {
         const pieces: Buffer[] = [];
@@ -59,7 +65,9 @@ export class S3Client {
           resolve({ status, headers: response.headers as S3Response['headers'], text, bytes, code });
         });
       });
-      sent.on('error', reject).end(request.frame?.(headers) ?? body);
+      sent.on('error', reject);
+      if (beforeBody === undefined) sent.end(request.frame?.(signed) ?? body);
+      else sent.once('continue', () => beforeBody().then(() => sent.end(body), reject));
     });
   }
 
