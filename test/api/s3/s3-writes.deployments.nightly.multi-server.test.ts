@@ -4,6 +4,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { deferred } from '../../../src/base/async/deferred.js';
 import { mib } from '../../../src/base/units.js';
 import { minioProgram, startMinio } from '../../support/bucket/minio.js';
 import { RaftProcesses } from '../../support/cluster/raft-processes.js';
@@ -24,14 +25,20 @@ const sendTo = (url: string, ...request: Parameters<S3Client['send']>) => {
 };
 const writerAt = (url: string) => new S3Writer({ send: (...request) => sendTo(url, ...request) });
 
-/** Like Amazon's SDKs, it repeats a request after a 503 or a broken connection. Each attempt goes to the next server. */
-function retryingWriter(urls: () => readonly string[], first: number): S3Writer {
-  let next = first;
+/**
+ * Like Amazon's SDKs, it repeats a request after a 503 or a broken connection. Each attempt goes to the next server. With
+ * `onLost`, it loses the response of its first success, which a real kill does too rarely.
+ */
+function retryingWriter(urls: () => readonly string[], first: number, onLost?: () => void): S3Writer {
+  let [next, lose] = [first, onLost];
   return new S3Writer({
     async send(...request) {
       for (let attempt = 0; attempt < attemptsCountMax; attempt++) {
         const response = await sendTo(urls()[next++ % urls().length]!, ...request).catch(() => undefined);
-        if (response && !/^503|^200 (SlowDown|ServiceUnavailable)/.test(outcomeOf(response))) return response;
+        if (lose && response?.status === 200) {
+          lose();
+          lose = undefined;
+        } else if (response && !/^503|^200 (SlowDown|ServiceUnavailable)/.test(outcomeOf(response))) return response;
         await sleep(200);
       }
       throw new Error(`no server has answered the request for ${request[0]}`);
@@ -96,7 +103,7 @@ async function expectPartsToSurvive(
 describe('three nodes', () => {
   let group: RaftProcesses;
   const s3Urls = new Map<string, string>();
-  const writer = (index: number) => retryingWriter(() => [...s3Urls.values()], index);
+  const writer = (index: number, onLost?: () => void) => retryingWriter(() => [...s3Urls.values()], index, onLost);
   const killLeader = async (leader: string) => {
     await group.kill(leader);
     await group.start(leader);
@@ -110,10 +117,10 @@ describe('three nodes', () => {
   });
   afterAll(() => group.stop());
 
-  /** Twenty writers put their own content under a condition. Returns their outcomes, and the writer of each version. */
-  async function race(key: string, condition: Record<string, string>, hasIds: boolean) {
+  /** Twenty writers put their own content under a condition. All but the one whose content is stored must fail. */
+  async function race(key: string, condition: Record<string, string>, hasIds: boolean, onLost?: () => void) {
     const puts = Array.from({ length: 20 }, (_, index) =>
-      writer(index).put(key, `${key} ${JSON.stringify(condition)} ${index}`, {
+      writer(index, onLost).put(key, `${key} ${JSON.stringify(condition)} ${index}`, {
         ...condition,
         ...(hasIds && { 'amz-sdk-invocation-id': randomUUID() }),
       }),
@@ -133,24 +140,21 @@ describe('three nodes', () => {
     );
   });
 
-  // Without an id, the winner may lose its response, and then fail its own condition.
+  // Without an id, a winner that has lost its response fails its own condition.
   it.each([true, false])('store one of 20 while the leader is killed, with ids for retries: %s', async (hasIds) => {
-    for (const round of [1, 2, 3]) {
+    for (const round of [1, 2]) {
       const leader = (await group.leader())!;
+      // The first commit shows that the others are under way.
+      const committed = deferred<void>();
       const races = Array.from({ length: 12 }, async (_, index) => {
         await sleep(10 * index);
-        return race(`killed-${hasIds}-${round}-${index}`, { 'if-none-match': '*' }, hasIds);
+        return race(`killed-${hasIds}-${round}-${index}`, { 'if-none-match': '*' }, hasIds, committed.resolve);
       });
-      // The first commit shows that the others are under way.
-      const isStored = async () => (await writer(0).get(`killed-${hasIds}-${round}-0`)).status === 200;
-      const killing = expect
-        .poll(isStored, { interval: 1 })
-        .toBe(true)
-        .then(() => killLeader(leader));
+      const killing = committed.promise.then(() => killLeader(leader));
       const [results] = await Promise.all([Promise.all(races), killing]);
       for (const { version, outcomes } of results) {
         expect(version).toBe('1');
-        if (hasIds) expect(outcomes).toContain('200');
+        expect(outcomes.includes('200')).toBe(hasIds);
       }
     }
   });
