@@ -41,6 +41,8 @@ export interface ClientTransport extends BlobConnection, GrpcCalls {
   /** Compresses on any link, unless that is turned off, until the returned function is called. */
   beginCompressing?(): () => void;
   traffic(): Traffic;
+  /** What the open HTTP/2 connections have read, control frames included. */
+  socketBytesRead?(): number;
 }
 
 /** `urls` are in order of preference. */
@@ -116,6 +118,8 @@ export function openNodeTransport(
       };
     },
     traffic: () => totalTraffic(servers.map(({ link }) => link)),
+    socketBytesRead: () =>
+      servers.reduce((sum, { calls, transfers }) => sum + calls.bytesRead + transfers.bytesRead, 0),
     close() {
       attempts.pending.close();
       for (const { calls, transfers } of servers) {

@@ -1,8 +1,9 @@
 // The gateways' calls that a tier forwards as a whole, and the copies that they leave.
 
 import { Interruptible } from '../base/async/interruptible.js';
-import { type BlobHash, type Digest, hashesEqual, hashKey, toHash } from '../base/digest.js';
+import { type BlobHash, type Digest, hashKey, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
+import { protocolLimits } from '../base/limits/protocol.js';
 import { type MissCause, toMissCause } from '../base/names/miss-cause.js';
 import type { WholeBlobs } from '../base/node/whole-blobs.js';
 import { blobPieces } from '../base/store/blob-pieces.js';
@@ -17,6 +18,7 @@ import {
   type KeyWrite,
   type LiveCacheKey,
   recordKeyOf,
+  storedNamesOf,
 } from '../names/cache-key/cache-key.js';
 import type {
   CacheEntries,
@@ -26,15 +28,19 @@ import type {
   Output,
   ValueOptions,
 } from '../names/cache-key/forwarded-calls.js';
-import { checkedSha256 } from '../names/cache-key/sha256-store.js';
+import { checkedSha256, sha256Digest } from '../names/cache-key/sha256-store.js';
 import { decodeTarget, encodeAlias } from '../names/cache-key/target.js';
 import type { CopyDeps } from './downloads.js';
 import { tierEntries } from './tier-entries.js';
+import { recordsOfKey } from './tier-key-records.js';
 import { TierSha256, type TierSha256Deps } from './tier-sha256.js';
 
 export interface TierCallsDeps extends TierSha256Deps, CopyDeps {
   readonly wholeBlobs: WholeBlobs;
 }
+
+/** The `Tree` of an empty output directory: a `root` without fields. */
+const emptyTree = Uint8Array.of(0x0a, 0);
 
 export class TierCalls implements ForwardedCalls {
   readonly sha256: TierSha256;
@@ -48,7 +54,7 @@ export class TierCalls implements ForwardedCalls {
   async findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | MissCause | undefined> {
     const { reads, keyRecords, store } = this.deps;
     const { range, asSlice, protection, readsAllObjects, copies = [], isCounted = false } = lookup;
-    const recordKeys = keys.map(recordKeyOf);
+    const recordKeys = keys.flatMap(storedNamesOf).map(recordKeyOf);
     const copyOf = async (key: BlobHash) => {
       const blob = await keyRecords.lastTarget(key);
       return blob && (await reads.hasCopy(blob.hash)) ? [blob.hash] : [];
@@ -60,7 +66,7 @@ export class TierCalls implements ForwardedCalls {
       name: `key ${hashKey(recordKeys.at(-1)!)}`,
       request: { keys: [...keys], isCounted, ...protectionFields(protection) },
       copies: async () => [...copies, ...(await Promise.all(recordKeys.map(copyOf))).flat()],
-      learn: (result) => this.#learn(recordKeys, result),
+      learn: (result) => this.#learn(keys, result),
     });
     if (found === undefined) return undefined;
     const { result, arriving } = found;
@@ -81,19 +87,33 @@ export class TierCalls implements ForwardedCalls {
   }
 
   /** The keys before the hit have missed, so an outage must not bring them back. */
-  async #learn(keys: readonly BlobHash[], result: ValueResult): Promise<void> {
+  async #learn(keys: readonly CacheKeyName[], result: ValueResult): Promise<void> {
     const { reads, keyRecords } = this.deps;
     const { value } = storedRecord(result);
-    const hitKey = value && recordKeyOf(decodeCacheKey(value)!);
-    const hitIndex = hitKey ? keys.findIndex((key) => hashesEqual(key, hitKey)) : keys.length;
+    const hit = value && decodeCacheKey(value)!;
+    const hitIndex = hit
+      ? keys.findIndex(({ namespace, key }) => namespace === hit.namespace && key === hit.key)
+      : keys.length;
     const records = keys
       .slice(0, hitIndex + 1)
-      .map((key, index) => ({ key, value: index === hitIndex ? value : undefined }));
-    for (const { blob, sha256 } of outputsOf(result)) {
+      .flatMap((key, index) => recordsOfKey(key, index === hitIndex ? value : undefined));
+    const outputs = outputsOf(result);
+    for (const { blob, sha256 } of outputs) {
       if (sha256 === undefined) reads.confirm(blob);
       else records.push({ key: sha256, value: encodeAlias(blob) });
     }
     await keyRecords.learn(records);
+    // A full list may omit it.
+    const isFull = outputs.length === protocolLimits.keyRecordsInResponseCountMax;
+    if (isFull || outputs.some(({ blob }) => blob.size === emptyTree.length)) await this.#copyEmptyTree();
+  }
+
+  /** Bazel never downloads it, and a result that names it would miss in an outage. */
+  async #copyEmptyTree(): Promise<void> {
+    const { reads, local, keyRecords, onLocalFailure } = this.deps;
+    const digest = digestBlob(emptyTree);
+    if (!(await reads.hasCopy(digest.hash))) await local.write(emptyTree, { expect: digest }).catch(onLocalFailure);
+    await keyRecords.keepWellKnown(sha256Digest(emptyTree).hash, digest);
   }
 
   async putValue(
@@ -122,7 +142,7 @@ export class TierCalls implements ForwardedCalls {
       const mayExist = hasValueCalls || (await tier.readKeys([key])).records[0]!.value !== undefined;
       return (await tier.deleteKey({ key, bytes }, callers)) && mayExist;
     });
-    await keyRecords.learn([{ key, value: undefined }]);
+    await keyRecords.learn(recordsOfKey(name, undefined));
     return existed;
   }
 

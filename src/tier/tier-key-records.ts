@@ -13,6 +13,13 @@ import type { BlobStore } from '../base/store/blob-store.js';
 import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/store/key-record-store.js';
 import type { UpstreamRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
+import {
+  type CacheKeyName,
+  decodeCacheKey,
+  encodeCacheKey,
+  recordKeyOf,
+  storedNamesOf,
+} from '../names/cache-key/cache-key.js';
 import { emptySha256 } from '../names/cache-key/sha256-store.js';
 import { decodeTarget, encodeAlias, isAlias } from '../names/cache-key/target.js';
 import { Recent } from './recent.js';
@@ -118,6 +125,11 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
     await this.#copy(kept.map(({ sha256, blob }) => ({ key: sha256, value: encodeAlias(blob) })));
   }
 
+  /** Stores the copy of an alias whose blob is no secret, whatever the upstream has reported. */
+  keepWellKnown(sha256: BlobHash, blob: Digest): Promise<void> {
+    return this.#copy([{ key: sha256, value: encodeAlias(blob) }]);
+  }
+
   /** Takes what the upstream has just reported. A record without a value is absent there. */
   async learn(records: readonly UpstreamRecord[]): Promise<void> {
     const changes = records.flatMap(({ key, value, readers }): UpstreamRecord[] => {
@@ -221,6 +233,19 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
     }
     if (gone.length > 0) await local.delete(gone).catch(onLocalFailure);
   }
+}
+
+/**
+ * What to `learn` from the upstream's value of a key, or from its miss. An action result has a name in each protocol. Its
+ * copy is under the name that they share, as on the upstream, so that no other record can bring an older value back.
+ */
+export function recordsOfKey(name: CacheKeyName, value: Value): UpstreamRecord[] {
+  const [current, ...former] = storedNamesOf(name);
+  const renamed = value && former.length > 0 ? encodeCacheKey({ ...decodeCacheKey(value)!, ...current }) : value;
+  return [
+    { key: recordKeyOf(current), value: renamed },
+    ...former.map((each) => ({ key: recordKeyOf(each), value: undefined })),
+  ];
 }
 
 function isSame(a: Value, b: Value): boolean {

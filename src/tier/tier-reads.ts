@@ -6,20 +6,21 @@ import { SingleFlight } from '../base/async/single-flight.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual, hashKey, toDigest } from '../base/digest.js';
 import { damagedContent, errorCode } from '../base/errors.js';
-import { callLimits } from '../base/limits/call.js';
 import { tierLimits } from '../base/limits/tier.js';
 import { boundedMap } from '../base/memory/bounded-map.js';
 import { type ByteRange, coversBlob, fullRange } from '../base/range.js';
-import type { BlobHandle, BlobStat, NamedBlob, OpenOptions, StatOptions } from '../base/store/blob-store.js';
+import type { BlobHandle, BlobStat, OpenOptions, StatOptions } from '../base/store/blob-store.js';
 import { isReadLookup, withReadable } from '../base/store/readable-blobs.js';
 import { protectionFields } from '../client/services/tier-client.js';
 import { decodeTarget } from '../names/cache-key/target.js';
+import { BatchDownloads } from './batch-downloads.js';
 import { type CopyDeps, Downloads } from './downloads.js';
+import { Leaders } from './leaders.js';
 import { Recent } from './recent.js';
 import { RemoteBlob, type RemoteBlobDeps } from './remote-blob.js';
 import { type Upstream, UpstreamAway, UpstreamInconclusive } from './upstream.js';
 import type { UpstreamLink } from './upstream-link.js';
-import { ValueLookups } from './value-lookups.js';
+import { leaderNameOf, ValueLookups } from './value-lookups.js';
 
 export interface TierReadsDeps extends CopyDeps {
   readonly upstream: Pick<Upstream, 'call' | 'failure'>;
@@ -37,7 +38,10 @@ const asRead: StatOptions = { intent: 'hold', protection: 'use' };
 export class TierReads {
   /** Reads of existing blobs that found a local copy, that found none, and the bytes fetched for the latter. */
   readonly counts = { hits: 0, misses: 0, fetchedBytes: 0 };
+  /** The lookups and batches that have requested whole blobs. After one has ended, its blobs have copies or downloads. */
+  readonly leaders = new Leaders();
   readonly values: ValueLookups;
+  readonly batches: BatchDownloads;
   /** The sizes of the blobs that the upstream has just reported. */
   readonly #present: Recent<number>;
   /** Copies that were fetched for a batch, whose first read is no hit. */
@@ -49,12 +53,19 @@ export class TierReads {
   readonly #remote: RemoteBlobDeps;
 
   constructor(private readonly deps: TierReadsDeps) {
-    const { counts } = this;
+    const { counts, leaders } = this;
     this.#present = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
     this.#prefetched = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
     this.#downloads = new Downloads({ ...deps, counts });
     this.#remote = { ...deps, counts, downloads: this.#downloads, onRange: (...range) => this.#countRange(...range) };
-    this.values = new ValueLookups(this.#remote);
+    this.values = new ValueLookups(this.#remote, leaders);
+    this.batches = new BatchDownloads({ ...deps, leaders, onFetched: (digest) => this.#countFetched(digest) });
+  }
+
+  #countFetched(digest: Digest): void {
+    this.counts.fetchedBytes += digest.size;
+    this.#prefetched.set(digest.hash, true);
+    this.confirm(digest);
   }
 
   /** A copy pays once the ranges of a blob have cost as much as all of it. */
@@ -91,36 +102,17 @@ export class TierReads {
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     const hasCopy = (hash: BlobHash) => this.hasCopy(hash);
     if (await leavesLookupToWrite(hashes, options, hasCopy)) return hashes.map(() => undefined);
-    const fetching = this.prefetch(options, hasCopy, async ({ blobs }, digests) =>
-      (await blobs.readBatch(digests)).flatMap((bytes, index) => (bytes ? [{ digest: digests[index]!, bytes }] : [])),
-    );
+    const fetching =
+      options.willRead &&
+      this.batches.fetch(options.willRead, {
+        hashName: 'blake3',
+        hasCopy,
+        read: async ({ batches }, digests) =>
+          (await batches.readBatch(digests)).flatMap((bytes, index) =>
+            bytes ? [{ digest: digests[index]!, bytes }] : [],
+          ),
+      });
     return (await Promise.all([this.#stat(hashes, options), fetching]))[0];
-  }
-
-  /** Copies the blobs of `willRead` with one call, as far as they fit a response. Returns the new copies. */
-  async prefetch<Blob extends NamedBlob>(
-    { willRead = [] }: StatOptions,
-    hasCopy: (hash: BlobHash) => Promise<boolean>,
-    read: (link: UpstreamLink, digests: readonly Digest[]) => Promise<Blob[]>,
-  ): Promise<Blob[]> {
-    const { upstream, local, copyBytesMax, onLocalFailure } = this.deps;
-    const wanted = new Map<string, Digest>();
-    let freeBytes = Math.min(callLimits.responseBytesMax, copyBytesMax);
-    for (const digest of willRead) {
-      if (digest.size > freeBytes || wanted.has(hashKey(digest.hash)) || (await hasCopy(digest.hash))) continue;
-      wanted.set(hashKey(digest.hash), digest);
-      freeBytes -= digest.size;
-    }
-    if (wanted.size === 0) return [];
-    // After a failure, each blob's own read reports the error.
-    const blobs = await upstream.call((link) => read(link, [...wanted.values()])).catch((): Blob[] => []);
-    await local.writeMany(blobs).catch(onLocalFailure);
-    for (const { digest } of blobs) {
-      this.counts.fetchedBytes += digest.size;
-      this.#prefetched.set(digest.hash, true);
-      this.confirm(digest);
-    }
-    return blobs;
   }
 
   async #stat(hashes: readonly BlobHash[], { willRead, ...given }: StatOptions): Promise<(BlobStat | undefined)[]> {
@@ -173,6 +165,8 @@ export class TierReads {
     const found = options.arriving ?? (await this.#find(hash, options));
     if (found === undefined) return undefined;
     const isArriving = found instanceof RemoteBlob;
+    const leader = isArriving ? undefined : this.leaders.of(leaderNameOf('blake3', hash));
+    if (leader !== undefined && !(await this.hasCopy(hash))) await leader.ended;
     // `stat` hides a copy that is known to be damaged, which a download then replaces.
     const copy = !isArriving && !this.#downloads.has(hash) && (await local.stat([hash]))[0] && (await local.open(hash));
     if (copy) {
@@ -201,7 +195,7 @@ export class TierReads {
     const found = await this.values.find({
       range,
       asSlice,
-      name: `blake3 ${hashKey(hash)}`,
+      name: leaderNameOf('blake3', hash),
       request: { blake3: hash },
       copies: async () => ((await this.hasCopy(hash)) ? [hash] : []),
       learn: async ({ record }) => {

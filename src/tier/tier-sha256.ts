@@ -2,7 +2,7 @@
 // the SHA-256 before its last bytes, and only then does the alias get a copy. A range relies on the upstream's alias.
 
 import { Interruptible } from '../base/async/interruptible.js';
-import { type BlobHash, type Digest, hashesEqual, hashKey, toDigest } from '../base/digest.js';
+import { type BlobHash, type Digest, hashesEqual, toDigest } from '../base/digest.js';
 import { assert, CairnError, damagedContent } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import type {
@@ -34,6 +34,7 @@ import type { TierKeyRecords } from './tier-key-records.js';
 import { leavesLookupToWrite, type TierReads } from './tier-reads.js';
 import type { TierBlobs } from './tier-store.js';
 import { isUndecided, type Upstream, UpstreamAway } from './upstream.js';
+import { leaderNameOf } from './value-lookups.js';
 
 export interface TierSha256Deps {
   readonly upstream: Pick<Upstream, 'call' | 'failure'>;
@@ -59,19 +60,28 @@ export class TierSha256 implements NamedBlobs {
     const { reads, keyRecords } = this.deps;
     const hasCopy = async (hash: BlobHash) => hashesEqual(hash, emptySha256) || (await this.copyOf(hash)) !== undefined;
     if (await leavesLookupToWrite(hashes, options, hasCopy)) return hashes.map(() => undefined);
-    const fetching = reads.prefetch(options, hasCopy, async ({ storage }, digests) =>
-      (await storage.readBatch(digests))
-        .filter(({ length }) => length > 0)
-        .map((bytes) => ({ digest: digestBlob(bytes), bytes })),
-    );
     const stored = hashes.filter((hash) => !hashesEqual(hash, emptySha256));
     const runs = [...inRunsOf(stored, protocolLimits.keyRecordsInResponseCountMax)].map((run) =>
       this.#stat(run, options),
     );
-    const [fetched, ...found] = await Promise.all([fetching, ...runs]);
-    await keyRecords.keepVerified(
-      fetched.map(({ digest, bytes }) => ({ sha256: sha256Digest(bytes).hash, blob: digest })),
-    );
+    const fetching =
+      options.willRead &&
+      reads.batches.fetch(options.willRead, {
+        hashName: 'sha256',
+        hasCopy,
+        read: async ({ storage }, digests) =>
+          (await storage.readBatch(digests))
+            .filter(({ length }) => length > 0)
+            .map((bytes) => ({ digest: digestBlob(bytes), bytes })),
+        async learn(blobs) {
+          // The lookups show which of the blobs are git-lfs objects.
+          await Promise.allSettled(runs);
+          await keyRecords.keepVerified(
+            blobs.map(({ digest, bytes }) => ({ sha256: sha256Digest(bytes).hash, blob: digest })),
+          );
+        },
+      });
+    const [, ...found] = await Promise.all([fetching, ...runs]);
     const stats = found.flat().values();
     return hashes.map((hash) => (hashesEqual(hash, emptySha256) ? { size: 0 } : stats.next().value));
   }
@@ -107,10 +117,12 @@ export class TierSha256 implements NamedBlobs {
   }
 
   async open(sha256: BlobHash, options: OpenOptions = {}): Promise<BlobHandle | undefined> {
-    const { store, keyRecords } = this.deps;
+    const { store, reads, keyRecords } = this.deps;
     const verified = await keyRecords.verifiedAlias(sha256);
     const { blob, arriving } = await this.#find(sha256, options);
     if (blob === undefined) return undefined;
+    const leader = arriving ? undefined : reads.leaders.of(leaderNameOf('sha256', sha256));
+    if (leader !== undefined) await leader.ended;
     const isVerified = verified !== undefined && hashesEqual(verified.hash, blob.hash);
     const handle = await store.open(blob.hash, { ...options, arriving });
     if (handle === undefined) return undefined;
@@ -145,7 +157,7 @@ export class TierSha256 implements NamedBlobs {
       : await reads.values.find({
           range,
           copies,
-          name: `sha256 ${hashKey(sha256)}`,
+          name: leaderNameOf('sha256', sha256),
           request: { sha256 },
           // A miss must not remove the copy of a cache key whose record key is presented as a SHA-256.
           learn: (result) =>

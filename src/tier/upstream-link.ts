@@ -1,4 +1,5 @@
-// The connections to one address of the upstream. Closing the link ends all its calls immediately.
+// The connections to one address of the upstream. Closing the link ends all its calls immediately. Content has
+// connections of its own, so that probes and short lookups never wait behind it.
 
 import { type Clock, nextTurn, sleep } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
@@ -14,18 +15,22 @@ import type { Credentials } from '../client/transport/connect-options.js';
 
 /** Periods of `upstreamSilenceMillisecondsMax` that a probe may wait behind other data, on a saturated link. */
 const upstreamProbePeriodsCountMax = 5;
+/** On a busy link, a batch waits for the others. The probes notice a server that is silent. */
+const batchSilenceMillisecondsMax = 300_000;
 
 export class UpstreamLink {
   readonly blobs: CairnClient;
+  /** For batches of content. */
+  readonly batches: CairnClient;
   readonly tier: TierClient;
   readonly entries: EntryClient;
   readonly storage: RemoteStorageClient;
   /** Its calls grant no leases. */
   readonly backgroundStorage: RemoteStorageClient;
-  /** A download never restarts to change its compression, because the bytes in flight would cross the link twice. */
   readonly transfers: Pick<ClientTransport, 'read' | 'readSlice' | 'upload'>;
   /** What the last probe found. */
   hasValueCalls = false;
+  readonly #content: ClientTransport;
   readonly #background: ClientTransport;
   readonly #pending = new PendingCalls();
 
@@ -36,18 +41,33 @@ export class UpstreamLink {
     private readonly clock: Clock,
   ) {
     // `Upstream` retries, after it has checked that the server still responds.
-    const transport = openNodeTransport(
-      url,
-      { ...credentials, retryCount: 0, delta: false, retiresWhenFull: true },
-      clock,
-    );
-    this.blobs = new CairnClient(transport);
-    this.tier = new TierClient(transportOver(transport));
-    this.entries = new EntryClient(transport.call);
-    this.storage = new RemoteStorageClient(transportOver(transport));
+    const options = { ...credentials, retryCount: 0, delta: false, retiresWhenFull: true, finishesResponses: true };
+    const lookups = openNodeTransport(url, options, clock);
+    const content = openNodeTransport(url, { ...options, timeoutMilliseconds: batchSilenceMillisecondsMax }, clock);
+    this.#content = content;
+    this.blobs = new CairnClient(lookups);
+    this.batches = new CairnClient(content);
+    const call: ClientTransport['call'] = (method, ...rest) =>
+      (method.endsWith('/WriteValues') ? content : lookups).call(method, ...rest);
+    this.tier = new TierClient(transportOver({ call, open: content.open }));
+    this.entries = new EntryClient(lookups.call);
+    this.storage = new RemoteStorageClient(transportOver(content));
     this.#background = openNodeTransport(url, { ...credentials, retryCount: 0, background: true }, clock);
     this.backgroundStorage = new RemoteStorageClient(transportOver(this.#background));
-    this.transfers = transfersOver(async (call) => ({ ...(await transport.open(call)), isOutdated: () => false }));
+    this.transfers = transfersOver(content.open);
+  }
+
+  /** Grows while content moves in either direction. */
+  get movedBytes(): number {
+    const { sentBytes, receivedBytes } = this.#content.traffic();
+    return sentBytes + receivedBytes;
+  }
+
+  /** Grows while the server sends anything, also if it only grants an upload more window. */
+  get #heardBytes(): number {
+    return (
+      this.blobs.traffic().receivedBytes + this.#content.traffic().receivedBytes + this.#content.socketBytesRead!()
+    );
   }
 
   /** Resolves to undefined if the server runs 0.3. Behind a load balancer, that can differ from call to call. */
@@ -70,11 +90,11 @@ export class UpstreamLink {
     const settled = new AbortController();
     const watch = async () => {
       for (let period = 0; period < upstreamProbePeriodsCountMax; period++) {
-        const { receivedBytes } = this.blobs.traffic();
+        const heardBytes = this.#heardBytes;
         await sleep(this.clock, tierLimits.upstreamSilenceMillisecondsMax, settled.signal);
         // If this thread was blocked, the response may be waiting in the socket.
         await new Promise<void>((resolve) => nextTurn(resolve));
-        if (settled.signal.aborted || this.blobs.traffic().receivedBytes === receivedBytes) break;
+        if (settled.signal.aborted || this.#heardBytes <= heardBytes) break;
       }
       throw new CairnError('timeout', `${this.url} is not responding`);
     };
@@ -84,6 +104,7 @@ export class UpstreamLink {
   close(): void {
     this.#pending.close();
     this.blobs.close();
+    this.batches.close();
     this.#background.close();
   }
 }

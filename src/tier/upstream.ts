@@ -6,6 +6,7 @@ import { Listeners } from '../base/async/listeners.js';
 import type { Clock } from '../base/clock.js';
 import { emptyDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
+import { callLimits } from '../base/limits/call.js';
 import { tierLimits } from '../base/limits/tier.js';
 import type { UpstreamInfo } from '../client/services/tier-client.js';
 import type { Credentials } from '../client/transport/connect-options.js';
@@ -128,6 +129,17 @@ export class Upstream {
       }
     }
   }
+
+  /** Calls `onProgress` after each interval in which content has moved on the link, until the returned function is called. */
+  readonly watch = (onProgress: () => void): (() => void) => {
+    const schedule = (before = this.#link?.movedBytes): (() => void) =>
+      this.deps.clock.after(callLimits.progressReportMilliseconds, () => {
+        cancel = schedule();
+        if (this.#link !== undefined && this.#link.movedBytes !== before) onProgress();
+      });
+    let cancel = schedule();
+    return () => cancel();
+  };
 
   #probe(): Promise<void> {
     this.#cancel();

@@ -1,16 +1,24 @@
 // Looks up a key or a hash and requests its blob in one call, since the digest is known only after a round trip. Of
 // concurrent lookups of one name, only the first requests the whole blob, and the others follow its download.
 
-import type { BlobHash } from '../base/digest.js';
+import { type BlobHash, hashKey } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { clampRange, coversBlob, emptyRange, fullRange } from '../base/range.js';
 import type { OpenOptions } from '../base/store/blob-store.js';
 import type { ValueRequest, ValueResult } from '../client/services/tier-client.js';
 import { decodeTarget } from '../names/cache-key/target.js';
+import type { Leaders } from './leaders.js';
 import { RemoteBlob, type RemoteBlobDeps } from './remote-blob.js';
 import { awaitStatus, type OpenResponse, Transfer } from './transfer.js';
 import { isUndecided } from './upstream.js';
 import type { UpstreamLink } from './upstream-link.js';
+
+export type HashName = 'blake3' | 'sha256';
+
+/** The name under which single reads and batches lead the download of a blob. */
+export function leaderNameOf(hashName: HashName, hash: BlobHash): string {
+  return `${hashName} ${hashKey(hash)}`;
+}
 
 export interface ValueLookup extends Pick<OpenOptions, 'range' | 'asSlice'> {
   /** Equal for lookups of the same name. */
@@ -29,23 +37,19 @@ export interface FoundValue {
 }
 
 export class ValueLookups {
-  /** By name, the lookups in flight that request a whole blob. */
-  readonly #leaders = new Map<string, Promise<unknown>>();
-
-  constructor(private readonly deps: RemoteBlobDeps) {}
+  constructor(
+    private readonly deps: RemoteBlobDeps,
+    private readonly leaders: Leaders,
+  ) {}
 
   /** Undefined if the upstream runs 0.3, or cannot decide. */
   async find(lookup: ValueLookup): Promise<FoundValue | undefined> {
     const { name, range = fullRange, asSlice } = lookup;
     if (asSlice || !coversBlob(range, fullRange.end)) return this.#find(lookup);
-    const leader = this.#leaders.get(name);
-    if (leader !== undefined) {
-      // The leader's result may be older than this lookup.
-      return (await Promise.all([this.#find({ ...lookup, range: emptyRange }), leader.catch(() => {})]))[0];
-    }
-    const finding = this.#find(lookup).finally(() => this.#leaders.delete(name));
-    this.#leaders.set(name, finding);
-    return finding;
+    const leader = this.leaders.of(name);
+    if (leader === undefined) return this.leaders.lead([name], undefined, () => this.#find(lookup));
+    // The leader's result may be older than this lookup.
+    return (await Promise.all([this.#find({ ...lookup, range: emptyRange }), leader.ended]))[0];
   }
 
   async #find({

@@ -113,6 +113,8 @@ export function raceTests(subject: StoreUnderTest): void {
         const expected = announced ? digest : undefined;
         const error = new Error('the source broke');
         const broken = store.write(failingSource([bytes.subarray(0, 5)], error), { expect: expected });
+        // It may fail before the stalled source is read.
+        broken.catch(() => {});
         const wrong = codeOf(store.write(piecesOf([blobOf(size, 1)]), { expect: digest }));
         const controller = new AbortController();
         const stalled = stalledSource([bytes.subarray(0, 5)]);

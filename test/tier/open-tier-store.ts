@@ -41,6 +41,7 @@ export async function openTier(bytesMax = 2 ** 30) {
   });
   const client = connect(central.url);
   return {
+    url: central.url,
     store: blobs,
     sha256: forwardedCalls(blobs, new WholeBlobs()).sha256,
     counts,

@@ -35,8 +35,8 @@ export async function firstHit<T>(
   let cause: MissCause = 'never_stored';
   for (const name of keys) {
     const stored = storedNamesOf(name);
-    // A tier keeps its copy under the request's name. And a write over another protocol cannot see a record under
-    // that name, so it must not hide a write-once value there.
+    // A tier of 0.10.0 has left its latest copy under the request's name. And a write over another protocol cannot see a
+    // record under that name, so it must not hide a write-once value there.
     if (stored.length > 1 && (forwarded || isWriteOnceIn(settings, nameOfKey(name)))) stored.reverse();
     for (const each of stored) {
       const recordKey = recordKeyOf(each);

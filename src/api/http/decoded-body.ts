@@ -43,6 +43,7 @@ export interface UploadedBlob {
 export function uploadedBlob(exchange: Exchange): UploadedBlob {
   const size = declaredBytes(exchange);
   if (encodingOf(exchange) === 'zstd') return { size: undefined, pieces: decodedBody(exchange, { recycles: true }) };
+  if (exchange.isPaced) return { size, pieces: borrowBody(exchange) };
   return { size, pieces: { [Symbol.asyncIterator]: () => readBatches(exchange, size) } };
 }
 

@@ -52,6 +52,8 @@ export class Exchange {
   account = '';
   /** The idle timeout for reading the body. */
   silentMillisecondsMax: number = connectionLimits.stalledBodyMillisecondsMax;
+  /** Whether the body goes to a slow link. It is then not read ahead, so that its client sees the pace of that link. */
+  isPaced = false;
   /** The outcome, for the log: the code of the first failure. */
   code: ErrorCode | 'ok' = 'ok';
   /** For the request's lookups, once it is admitted. */

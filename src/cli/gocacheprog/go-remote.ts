@@ -9,6 +9,7 @@ import { callLimits } from '../../base/limits/call.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { goEntryKey, goOutputKey } from '../../base/names/go-entry.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
+import { progressOption } from '../../base/network/progress-option.js';
 import type { Random } from '../../base/random.js';
 import type { HttpCall, StreamedBody } from '../../client/files/http-call.js';
 import { HttpCaller, type HttpResponse } from '../../client/files/http-caller.js';
@@ -185,7 +186,7 @@ export class GoRemote {
       const { body } = await call(this.#uploader, {
         method: 'PUT',
         path: this.#pathOf(key),
-        headers: { 'content-length': size, ...headers },
+        headers: { 'content-length': size, connection: `keep-alive, ${progressOption}`, ...headers },
         body: read,
         // The server refuses a longer body if it compresses too well.
         partBytes: size <= callLimits.decodedBodyBytesFree ? size : undefined,

@@ -34,6 +34,8 @@ interface ClientCallDeps {
   /** True if the response may start with headers only. */
   readonly mayStartEmpty: boolean;
   readonly isIdempotent: boolean;
+  /** See `SessionOptions.finishesResponses`. */
+  readonly finishesResponse?: boolean;
   readonly link: Link;
   readonly compression: CallCompression;
 }
@@ -56,6 +58,7 @@ export class ClientCall {
   readonly #mayStartEmpty: boolean;
   readonly #isStreaming: boolean;
   readonly #isIdempotent: boolean;
+  readonly #finishesResponse: boolean;
   readonly #link: Link;
   readonly #compression: CallCompression;
   readonly #reader = new MessageReader();
@@ -91,6 +94,7 @@ export class ClientCall {
     this.#mayStartEmpty = mayStartEmpty;
     this.#isStreaming = isStreaming;
     this.#isIdempotent = deps.isIdempotent;
+    this.#finishesResponse = deps.finishesResponse === true;
     this.#link = deps.link;
     this.#compression = deps.compression;
     const stream = requestOn(session, headers);
@@ -161,7 +165,7 @@ export class ClientCall {
 
   /** True if a new call would get its response with a more suitable compression. */
   isOutdated(): boolean {
-    return this.#compression.isResponseOutdated();
+    return !this.#finishesResponse && this.#compression.isResponseOutdated();
   }
 
   /** If the envelope source throws, the call ends and `next` throws the same error. */

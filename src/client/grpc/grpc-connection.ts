@@ -114,6 +114,7 @@ export class GrpcConnection implements GrpcCalls {
           isStreaming: traits.streams === true,
           mayStartEmpty: traits.idle === 'never' && !traits.respondsAtOnce,
           isIdempotent: traits.retry,
+          finishesResponse: this.options.finishesResponses === true,
         };
         response = new ClientCall(session, { headers, signal, idleMilliseconds, link, compression, ...about });
         response.send(envelopes);
@@ -153,6 +154,14 @@ export class GrpcConnection implements GrpcCalls {
     } else if (this.known.protocol === 'grpc' && response?.lacksTrailers) {
       this.known.protocol = 'grpc-web';
     }
+  }
+
+  /** What the open HTTP/2 sessions have read. */
+  get bytesRead(): number {
+    return [...this.#sessions].reduce(
+      (sum, session) => sum + (session instanceof Http2Session ? session.bytesRead : 0),
+      0,
+    );
   }
 
   /** Closes all sessions and their calls. */

@@ -27,6 +27,8 @@ export const clientCanceledStreamsCountMax = 500;
 export interface SessionOptions extends ConnectOptions {
   /** Once the server's limit of streams is reached, later calls get a new session instead of waiting. */
   readonly retiresWhenFull?: boolean;
+  /** A response never restarts to change its compression, because the bytes in flight would cross the link twice. */
+  readonly finishesResponses?: boolean;
   /** Returns the certificates for each new session, in place of the fixed ones. */
   readonly currentTls?: (() => Pick<ConnectOptions, 'ca' | 'cert' | 'key'>) | undefined;
 }
@@ -101,6 +103,10 @@ export class Http2Session implements Session {
   get takesStreams(): boolean {
     // Node emits `close` some time after a session breaks.
     return this.#takesStreams && !this.#isRetired && !this.#session.closed && !this.#session.destroyed;
+  }
+
+  get bytesRead(): number {
+    return this.#session.destroyed ? 0 : this.#session.socket.bytesRead;
   }
 
   /** True if the call failed because the server, its proxy or an interceptor supports only HTTP/1.1. */

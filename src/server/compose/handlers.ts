@@ -203,6 +203,7 @@ function rpcDepsOf(deps: HandlersDeps) {
     recommendedConcurrency,
     admit: deps.tier?.guard.rpc(admit) ?? admit,
     isTier: deps.tier !== undefined,
+    watchUpstream: deps.tier?.upstream.watch,
     watchRevocation: accounts.authorizer.watch,
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),

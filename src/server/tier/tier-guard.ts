@@ -12,6 +12,7 @@ import { permissionOfMethod, rulesOf } from '../../api/rpc/call/method-rules.js'
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { isHashText } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { progressOption } from '../../base/network/progress-option.js';
 import type { Upstream } from '../../tier/upstream.js';
 import { UnknownCaller } from './upstream-callers.js';
 
@@ -53,7 +54,7 @@ function writeRefusal(exchange: Exchange, failure: CairnError): Error {
 }
 
 export class TierGuard {
-  constructor(private readonly upstream: Pick<Upstream, 'writeFailure'>) {}
+  constructor(private readonly upstream: Pick<Upstream, 'writeFailure' | 'watch'>) {}
 
   rpc(admit: Admission): Admission {
     return (method, ...rest) => {
@@ -112,12 +113,26 @@ export class TierGuard {
       ...method,
       handle: async (exchange, ...parts) => {
         this.#refuseWhileAway(exchange);
-        const response = await method.handle(exchange, ...parts);
-        // If the outage began meanwhile, the handler may have taken a local copy for the upstream's.
-        this.#refuseWhileAway(exchange);
-        return response;
+        const stopReports = this.#reportProgress(exchange);
+        try {
+          const response = await method.handle(exchange, ...parts);
+          // If the outage began meanwhile, the handler may have taken a local copy for the upstream's.
+          this.#refuseWhileAway(exchange);
+          return response;
+        } finally {
+          stopReports?.();
+        }
       },
     };
+  }
+
+  /** Socket buffers take megabytes of a body at once, and their client then sees nothing until the upstream has responded. */
+  #reportProgress(exchange: Exchange): (() => void) | undefined {
+    const { response } = exchange;
+    if ('http2' in response || !exchange.header('connection')?.includes(progressOption)) return undefined;
+    return this.upstream.watch(() => {
+      if (!response.headersSent && !response.destroyed) response.writeProcessing();
+    });
   }
 
   #refuseWhileAway(exchange: Exchange): void {

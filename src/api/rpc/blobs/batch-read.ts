@@ -129,6 +129,14 @@ function parse(message: DigestMessage): Planned {
   }
 }
 
+/** The greatest length of a binary response for this many items, whose blobs have `blobBytes` in all. */
+export function batchResponseBytesMax(count: number, blobBytes: number): number {
+  return Math.min(
+    callLimits.responseBytesMax,
+    blobBytes + count * (binaryItemBytes + callLimits.itemMessageCharactersMax),
+  );
+}
+
 /** Selects items in order, and reserves space for every other item to carry the longest error message. */
 function fitIntoResponse(items: readonly Planned[], json: boolean): Planned[] {
   const itemBytes = json ? jsonItemBytes : binaryItemBytes;

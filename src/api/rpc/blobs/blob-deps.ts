@@ -9,6 +9,8 @@ import type { KeptUntil } from './missing-digests.js';
 export interface BlobDeps extends ResumableWriteDeps, Pick<RpcDeps, 'logger' | 'clock' | 'budget'> {
   /** Whether each call of the store costs a round trip to an upstream. */
   readonly isTier?: boolean;
+  /** In a tier: reports that content moves on the link to the upstream, until the returned function is called. */
+  readonly watchUpstream?: ((onProgress: () => void) => () => void) | undefined;
   /** Set only for calls from other nodes. */
   readonly isReplicaDraining?: (() => boolean) | undefined;
   /** The hash trees from which slices are proved. */

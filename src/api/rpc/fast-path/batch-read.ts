@@ -5,6 +5,7 @@
 import { create, toBinary } from '@bufbuild/protobuf';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { callLimits } from '../../../base/limits/call.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { digestLength, EnvelopeWriter, envelopeOf, fieldLength, tags } from '../../../base/network/envelope.js';
 import { BatchReadRequestSchema, BatchReadResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
@@ -13,35 +14,43 @@ import {
   type BatchReadDeps,
   batchRead,
   batchReadResponse,
+  batchResponseBytesMax,
   planBatch,
   type ReadItem,
   readPlanned,
 } from '../blobs/batch-read.js';
+import type { BlobDeps } from '../blobs/blob-deps.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import type { FastPathCall } from './call.js';
 import { DigestList } from './digest-list.js';
+import { respondWithProgress } from './padded-response.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
 const readRequest = messageReader(BatchReadRequestSchema);
 
 export async function serveBatchRead(
-  deps: BatchReadDeps,
+  deps: BatchReadDeps & Pick<BlobDeps, 'watchUpstream'>,
   call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('unary', (bytes, cost) => DigestList.parse(bytes) ?? readRequest(bytes, cost));
   try {
-    if (request instanceof DigestList) return [await readBlobs(deps, request, call)];
-    return [encodeResponse(await batchRead(deps, request, call.batch))];
+    if (!(request instanceof DigestList)) {
+      const responding = batchRead(deps, request, call.batch).then(encodeResponse);
+      return await respondWithProgress(deps, call, () => callLimits.responseBytesMax, responding);
+    }
+    refuseTooMany(request.count, protocolLimits.batchItemsCountMax, 'digests');
+    const requested = Array.from({ length: request.count }, (_, index) => request.at(index));
+    const blobBytes = () => requested.reduce((sum, { size }) => sum + size, 0);
+    const bytesMax = () => batchResponseBytesMax(requested.length, blobBytes());
+    return await respondWithProgress(deps, call, bytesMax, readBlobs(deps, requested, call));
   } finally {
     messages.release();
   }
 }
 
-async function readBlobs(deps: BatchReadDeps, list: DigestList, call: FastPathCall): Promise<Uint8Array> {
-  refuseTooMany(list.count, protocolLimits.batchItemsCountMax, 'digests');
-  const requested = Array.from({ length: list.count }, (_, index) => list.at(index));
+async function readBlobs(deps: BatchReadDeps, requested: readonly Digest[], call: FastPathCall): Promise<Uint8Array> {
   const plan = await planBatch(deps, requested, call.batch);
   const areAllThere = plan.every((item) => !(item instanceof CairnError));
   const laidOut = areAllThere ? layOutBatchRead(requested, call) : undefined;

@@ -5,6 +5,7 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/network/envelope.js';
 import { BatchWriteRequestSchema, BatchWriteResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { DigestSchema } from '../../../gen/zako/v1/digest/digest_pb.js';
+import { batchResponseBytesMax } from '../blobs/batch-read.js';
 import {
   type BatchWritten,
   batchWrite,
@@ -17,9 +18,10 @@ import type { BlobDeps } from '../blobs/blob-deps.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { batchStepCount, type DecodedBatch, decodeBatchWrite, encodeBatchWritten } from './batch-write-wire.js';
 import type { FastPathCall } from './call.js';
+import { respondWithProgress } from './padded-response.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
-type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'lookups'>;
+type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'lookups' | 'watchUpstream'>;
 
 const readRequest = messageReader(BatchWriteRequestSchema);
 
@@ -36,8 +38,12 @@ export async function serveBatchWrite(
     async (bytes, cost) => (await decodeBatchWrite(bytes, betweenSteps)) ?? readRequest(bytes, cost),
   );
   try {
-    if ('blobs' in request) return [await writeBlobs(deps, request, call, betweenSteps)];
-    return [encodeResponse(await batchWrite(deps, request, call.batch))];
+    const [count, responding] =
+      'blobs' in request
+        ? [request.blobs.length, writeBlobs(deps, request, call, betweenSteps)]
+        : [request.items.length, batchWrite(deps, request, call.batch).then(encodeResponse)];
+    // The fields after the items need less than another item.
+    return await respondWithProgress(deps, call, () => batchResponseBytesMax(count + 1, 0), responding);
   } finally {
     messages.release();
   }

@@ -219,6 +219,16 @@ export class FastPathCall implements CallSignal {
     return compressEnvelopes(pieces).then((envelopes) => this.#send(envelopes));
   }
 
+  /** Whether a message may be sent in parts, and a failure can still follow it. */
+  get canSendParts(): boolean {
+    return this.#protocol.hasEnvelopes && this.#protocol.format === undefined;
+  }
+
+  /** Like `send`, for parts of an envelope, which stay uncompressed. */
+  sendParts(parts: readonly Uint8Array[]): Promise<void> {
+    return this.#send(parts, 'writeBody');
+  }
+
   #send(pieces: readonly Uint8Array[], method: 'write' | 'writeBody' = 'write'): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
