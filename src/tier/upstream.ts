@@ -13,7 +13,7 @@ import type { Credentials } from '../client/transport/connect-options.js';
 import { isBrokenConnection, toCairnError } from '../client/transport/error-codes.js';
 import { UpstreamLink } from './upstream-link.js';
 
-/** The upstream does not respond, so the tier may use its local copies. */
+/** The upstream does not respond, or cannot check credentials, so the tier may use its local copies. */
 export class UpstreamAway extends CairnError {
   constructor(cause: Error) {
     super('unavailable', `the upstream is away: ${cause.message}`, { cause, reason: 'upstream_away' });
@@ -44,6 +44,15 @@ export class UpstreamUnusable extends CairnError {
     readonly summary = 'its log has the cause',
   ) {
     super('failed_precondition', message);
+  }
+}
+
+class TokenRefused extends UpstreamUnusable {
+  constructor(url: string, cause: Error) {
+    super(
+      `the upstream ${url} refuses this tier (${cause.message}): put a token that may read into --upstream-token-file`,
+      "the upstream refused this tier's token",
+    );
   }
 }
 
@@ -121,6 +130,8 @@ export class Upstream {
         if (error.reason === 'upstream_away') throw upstreamCutOff();
         const isSuspect = isBrokenConnection(error) || ['unauthenticated', 'unimplemented'].includes(error.code);
         if (link === this.#link && !isSuspect) throw error;
+        // A probe in flight may have been admitted before the token was revoked.
+        if (error.code === 'unauthenticated') await this.#probing;
         if (link === this.#link) await this.#probe();
         if (!isRetry) continue;
         if (this.#failure !== undefined) throw this.#failure;
@@ -157,8 +168,10 @@ export class Upstream {
     const { urls, clock, credentials } = this.deps;
     const current = this.#link;
     let failure: UpstreamAway | UpstreamUnusable | undefined;
-    for (const url of new Set(current ? [current.url, ...urls] : urls)) {
-      let link = url === current?.url ? current : undefined;
+    const candidates = [...(current ? [current] : []), ...urls.filter((url) => url !== current?.url)];
+    for (let next = candidates.shift(); next !== undefined; next = candidates.shift()) {
+      let link = typeof next === 'string' ? undefined : next;
+      const url = typeof next === 'string' ? next : next.url;
       try {
         link ??= new UpstreamLink(url, await credentials(), clock);
         if (this.#isClosed) return;
@@ -170,6 +183,8 @@ export class Upstream {
         return;
       } catch (error) {
         if (link !== current) link?.close();
+        // The file may have a new token by now.
+        else if (current && error instanceof TokenRefused) candidates.unshift(url);
         if (error instanceof UpstreamUnusable) failure = error;
         else if (error instanceof UpstreamAway && !(failure instanceof UpstreamUnusable)) failure = error;
         else failure ??= new UpstreamAway(toCairnError(error));
@@ -202,12 +217,13 @@ export class Upstream {
       .probe(() => link.tier.info())
       .catch((error: Error) => {
         if (!['unauthenticated', 'permission_denied'].includes(errorCode(error))) throw error;
-        throw new UpstreamUnusable(
-          `the upstream ${link.url} refuses this tier (${error.message}): put a token that may read into --upstream-token-file`,
-          "the upstream refused this tier's token",
-        );
+        throw new TokenRefused(link.url, error);
       });
     this.#refuseOtherDeployment(link.url, info);
+    // In its grace period, a node that has just lost the accounts still responds to probes. Its other credentials version
+    // would make the tier forget all callers.
+    if (link !== this.#link && this.#contact !== undefined && info.hasAccounts)
+      await link.probe(() => link.tier.readKeys([]));
     accept(info);
     link.hasValueCalls = info.hasValueCalls === true;
     return { url: link.url, info, tierIds, at: clock.now() };

@@ -2,8 +2,9 @@
 
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { placeholderToken } from '../../src/api/auth/credentials.js';
 import { connect } from '../../src/client/connect.js';
-import { grpcCache, remoteHits } from '../support/build-caches/bazel-workspace.js';
+import { bearer, grpcCache, remoteHits } from '../support/build-caches/bazel-workspace.js';
 import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 import { describeBazel, httpCache } from './bazel-builds.js';
 
@@ -34,6 +35,9 @@ describeBazel('sha256', (bazel) => {
     await access.setNamespace({ namespace: '_bazel', isPublic: true });
     await expectHttpResults(['--config=grpc-anonymous']);
     await expectGrpcResults(['--config=http-anonymous']);
+    // As a fork, by docs/operating/oidc.md.
+    for (const protocol of ['grpc', 'http'])
+      await expectHttpResults([`--config=${protocol}-anonymous`, ...bearer(placeholderToken)]);
   });
 
   it('builds as a reader without storing anything', async () => {

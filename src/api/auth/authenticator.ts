@@ -66,10 +66,11 @@ export class Authenticator {
   readonly #known = boundedMap<string, CacheEntry>(accessLimits.credentialCacheCountMax);
   readonly #inFlight = new SingleFlight<Principal>();
   #isFollowing = false;
-  /** Set when the watch is lost. `graceUntil` is a monotonic time, and `verified` has the cache's principals by credential hash. */
-  #outage: { readonly graceUntil: number; readonly verified: Map<string, Principal> } | undefined;
+  /** Set when the watch is lost. `since` is a monotonic time, and `verified` has the cache's principals by credential hash. */
+  #outage: { readonly since: number; readonly verified: Map<string, Principal> } | undefined;
   /** Counts invalidations, so that a lookup that overlaps one is not cached. */
   #changes = 0;
+  #version = 0;
 
   constructor(private readonly deps: AuthenticatorDeps) {
     this.#secret = deps.random.bytes(32);
@@ -95,9 +96,23 @@ export class Authenticator {
     return this.#changes;
   }
 
+  /** Like `generation`, but the loss of a watch does not change it. Its return does. */
+  get version(): number {
+    return this.#version;
+  }
+
   /** Whether the watch on the accounts is down, and the grace period is over. */
   get isCutOff(): boolean {
-    return this.#outage !== undefined && this.deps.clock.monotonic() >= this.#outage.graceUntil;
+    return this.#isDownFor(this.deps.outageGraceMilliseconds ?? 0);
+  }
+
+  /** Whether the watch on the accounts is down, and has not come back with its first retry. */
+  get lacksAccounts(): boolean {
+    return this.#isDownFor(2 * accessLimits.accountWatchRetryMilliseconds);
+  }
+
+  #isDownFor(milliseconds: number): boolean {
+    return this.#outage !== undefined && this.deps.clock.monotonic() >= this.#outage.since + milliseconds;
   }
 
   #isInGrace({ expiresAt = Number.POSITIVE_INFINITY }: Principal, permission: Permission | undefined): boolean {
@@ -122,6 +137,7 @@ export class Authenticator {
 
   /** Invalidates the account's cache entries. */
   forget(name: string): void {
+    this.#version++;
     this.#changes++;
     this.deps.onInvalidate?.();
     for (const [key, { principal }] of [...this.#known.entries()]) if (principal.name === name) this.#known.delete(key);
@@ -133,6 +149,7 @@ export class Authenticator {
 
   /** Call it when the settings of the issuers have changed. */
   forgetOidc(): void {
+    this.#version++;
     this.expireAll();
     for (const [key, { principal }] of [...this.#known.entries()]) if (principal.issuerStamp) this.#known.delete(key);
     for (const [key, { issuerStamp }] of this.#outage?.verified ?? [])
@@ -144,11 +161,12 @@ export class Authenticator {
     if (isFollowing) this.#outage = undefined;
     else if (this.#isFollowing) this.#beginOutage();
     this.#isFollowing = isFollowing;
-    this.forgetAll();
+    if (isFollowing) this.forgetAll();
+    else this.#emptyCache();
   }
 
   #beginOutage(): void {
-    const { clock, outageGraceMilliseconds: grace = 0 } = this.deps;
+    const { clock } = this.deps;
     const verified = new Map<string, Principal>();
     for (const [key, { principal, until }] of this.#known.entries()) {
       // Workers must not cache the principal, because they would use it for any permission.
@@ -156,18 +174,23 @@ export class Authenticator {
       // An entry that is in use may have run out before the outage was noticed.
       if (until + credentialCacheMilliseconds > clock.now()) verified.set(key, uncached);
     }
-    this.#outage = { graceUntil: clock.monotonic() + grace, verified };
+    this.#outage = { since: clock.monotonic(), verified };
   }
 
   /** Makes every caller be looked up again, but keeps the entries for a grace period that is about to begin. */
   expireAll(): void {
     const entries = [...this.#known.entries()];
-    this.forgetAll();
+    this.#emptyCache();
     const now = this.deps.clock.now();
     for (const [key, { principal, until }] of entries) this.#known.set(key, { principal, until: Math.min(until, now) });
   }
 
   forgetAll(): void {
+    this.#version++;
+    this.#emptyCache();
+  }
+
+  #emptyCache(): void {
     this.#changes++;
     this.deps.onInvalidate?.();
     this.#known.clear();
@@ -185,7 +208,8 @@ export class Authenticator {
     return principal;
   }
 
-  async #lookUp({ authorization, address, certificateName }: Caller): Promise<CacheEntry> {
+  async #lookUp(caller: Caller): Promise<CacheEntry> {
+    const { authorization, address, certificateName, via } = caller;
     const soon = this.deps.clock.now() + credentialCacheMilliseconds;
     if (authorization === undefined) {
       const account = await this.deps.accountStore.get(certificateName ?? '');
@@ -197,17 +221,17 @@ export class Authenticator {
     const credentials = parseAuthorization(authorization);
     if (credentials.scheme === 'bearer') {
       const { token } = credentials;
-      return tokenFormOf(token) === 'foreign' ? this.#lookUpOidc(token, address, soon) : this.#lookUpToken(token, soon);
+      return tokenFormOf(token) === 'foreign' ? this.#lookUpOidc(token, caller, soon) : this.#lookUpToken(token, soon);
     }
-    const account = await this.deps.checkPassword(credentials.name, credentials.password, address);
+    const account = await this.deps.checkPassword(credentials.name, credentials.password, address, via);
     const presented = { credential: 'password', accountStamp: passwordStamp(account) };
     return { principal: { ...principalOf(account, undefined), ...presented }, until: soon };
   }
 
-  async #lookUpOidc(token: string, address: string, soon: number): Promise<CacheEntry> {
+  async #lookUpOidc(token: string, { address, via }: Caller, soon: number): Promise<CacheEntry> {
     const principal = await this.deps.issuers.authenticate(token);
     const { name: account, credential, run, grants } = principal;
-    const details = { ...loginDetails(decodeJwt(token)), grants };
+    const details = { ...loginDetails(decodeJwt(token)), grants, ...via };
     this.deps.audit?.({ event: 'login', account, credential, run, address, method: 'oidc', outcome: 'ok', details });
     return { principal, until: Math.min(soon, principal.expiresAt!) };
   }

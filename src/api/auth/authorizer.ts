@@ -4,7 +4,7 @@
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { Authenticator } from './authenticator.js';
-import type { Caller } from './credentials.js';
+import { type Caller, lacksToken } from './credentials.js';
 import { anonymousPrincipal, authorize, type Permission, type Principal, unrestrictedPrincipal } from './principal.js';
 import { type Readmit, RevocationWatch } from './revocation-watch.js';
 
@@ -39,7 +39,9 @@ export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerD
     admit(caller, permission) {
       if (!isClosed()) return unrestrictedPrincipal;
       if (permission === 'public') return anonymousPrincipal;
-      const principal = authenticator.authenticate(caller, permission);
+      const isTokenless = caller.authorization !== undefined && lacksToken(caller.authorization);
+      const presented = isTokenless ? { ...caller, authorization: undefined } : caller;
+      const principal = authenticator.authenticate(presented, permission);
       if (!(principal instanceof Promise)) return admitted(principal, permission);
       return principal.then((found) => admitted(found, permission), throwNotStarted);
     },

@@ -11,11 +11,28 @@ export interface Caller {
   readonly address: string;
   /** The account name that the verified TLS client certificate stands for. */
   readonly certificateName: string | undefined;
+  /** For the audit log: the account of the tier that presents the credentials, and whether it does so on its own. */
+  readonly via?: { readonly tier: string; readonly recheck?: true } | undefined;
 }
 
 export type Credentials =
   | { readonly scheme: 'bearer'; readonly token: string }
   | { readonly scheme: 'basic'; readonly name: string; readonly password: string };
+
+/** Enough for any account's name, and less than a real token. */
+const tokenlessCharactersMax = 128;
+
+/** For tools that insist on a token. It is too short to be a password. */
+export const placeholderToken = 'public';
+
+/** Whether the header has an empty token or the placeholder, also as a password. It then counts as no credentials. */
+export function lacksToken(authorization: string): boolean {
+  if (authorization.length > tokenlessCharactersMax) return false;
+  const [, scheme, value = ''] = /^(bearer|basic)(?: +(\S*))?\s*$/i.exec(authorization) ?? [];
+  const token =
+    scheme?.toLowerCase() === 'basic' ? /:(.*)$/s.exec(Buffer.from(value, 'base64').toString())?.[1] : value;
+  return scheme !== undefined && (token === '' || token === placeholderToken);
+}
 
 /**
  * Parses `Bearer TOKEN` (RFC 6750) or `Basic BASE64` (RFC 7617). Throws `unauthenticated` for anything else. Many tools

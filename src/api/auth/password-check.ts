@@ -13,6 +13,7 @@ import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { Random } from '../../base/random.js';
 import type { RecordAudit } from '../audit/audit-entry.js';
 import type { Account, AccountStore } from './account-store.js';
+import type { Caller } from './credentials.js';
 import type { FailedLogins } from './failed-logins.js';
 import type { PasswordHasher } from './password-hasher.js';
 
@@ -24,13 +25,13 @@ export interface PasswordCheckDeps {
   readonly audit?: RecordAudit | undefined;
 }
 
-export type CheckPassword = (name: string, password: string, address: string) => Promise<Account>;
+export type CheckPassword = (name: string, password: string, address: string, via?: Caller['via']) => Promise<Account>;
 
 /** The check throws `unauthenticated` for a wrong password, and `overloaded` after too many failures. */
 export function passwordCheck({ accountStore, hasher, failures, random, audit }: PasswordCheckDeps): CheckPassword {
   const secret = random.bytes(32);
   const wrongGuesses = boundedMap<string, true>(accessLimits.failedLoginsRememberedCountMax);
-  return async (name, password, address) => {
+  return async (name, password, address, via) => {
     // An unknown name is not recorded, because it may be a password in the wrong field.
     const record = (outcome: string, known?: Account) =>
       audit?.({
@@ -40,7 +41,7 @@ export function passwordCheck({ accountStore, hasher, failures, random, audit }:
         address,
         method: 'password',
         outcome,
-        details: {},
+        details: { ...via },
       });
     const report = await failures.attempt(name, address).catch((error: unknown) => {
       record(errorCode(error));

@@ -78,7 +78,7 @@ async function stateOf(
   const open = async (cacheKey: LiveCacheKey) => {
     // The `http` gateway accepts every result that another protocol does.
     const widest = { ...cacheKey, ...httpResultName(cacheKey) };
-    const call = { signal, protection: 'none' } as const;
+    const call = { signal, principal, protection: 'none' } as const;
     if (!(await isStored(cacheKey)) || !(await isComplete(forCaller(reading, principal), widest, call)))
       return undefined;
     const output = isGoEntryKey(cacheKey.key) ? await outputKeyOf(reading.blobs, cacheKey) : undefined;

@@ -4,9 +4,8 @@ import { isEntry } from '../../base/names/cache-entry.js';
 import { httpResultName, type LiveCacheKey } from '../../names/cache-key/cache-key.js';
 import { isWholeEntry } from './entry-outputs.js';
 import type { GatewayReading } from './gateway-deps.js';
-import { hasNamedBlobs } from './http-cache/named-blobs.js';
+import { hasNamedBlobs, type OutputsCall } from './http-cache/named-blobs.js';
 import { isCompleteResult } from './remote-execution/action-cache.js';
-import type { Cancelable } from './remote-execution/result-outputs.js';
 
 export async function isHit(deps: GatewayReading, cacheKey: LiveCacheKey): Promise<boolean> {
   const [value] = await deps.blobs.stat([cacheKey.blob.hash], { intent: 'hold' });
@@ -16,7 +15,7 @@ export async function isHit(deps: GatewayReading, cacheKey: LiveCacheKey): Promi
 }
 
 /** Whether the blobs that the key's value names exist. Leases them. */
-export async function isComplete(deps: GatewayReading, cacheKey: LiveCacheKey, call: Cancelable): Promise<boolean> {
+export async function isComplete(deps: GatewayReading, cacheKey: LiveCacheKey, call: OutputsCall): Promise<boolean> {
   const { namespace, key, blob } = cacheKey;
   if (isEntry(cacheKey)) return isWholeEntry(deps.blobs, blob, call);
   const isBazel = namespace.startsWith('bazel/');

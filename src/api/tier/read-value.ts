@@ -161,7 +161,7 @@ async function findKey(
   const { isCounted } = request;
   const forwarded = await deps.forwarded?.findHit(keys, { ...call, ...lookupOf(call), isCounted });
   const open = async (cacheKey: LiveCacheKey) => {
-    const hit = await checkOutputs(deps, cacheKey, call);
+    const hit = await checkOutputs(deps, cacheKey, call, keys.length > 1);
     return hit && openHit(hit, call);
   };
   const outcome = await (forwarded === undefined
@@ -181,8 +181,13 @@ async function openHit({ cacheKey, blobs, outputs }: KeyHit, call: Call): Promis
   return blob && { result, handle: blob.handle };
 }
 
-/** Runs the gateway's check, and collects the blobs that it finds. */
-async function checkOutputs(deps: RecordReading, cacheKey: LiveCacheKey, call: Call): Promise<KeyHit | undefined> {
+/** Runs the gateway's check, and collects the blobs that it finds. `hasFallback` is that of the tier's own caller. */
+async function checkOutputs(
+  deps: RecordReading,
+  cacheKey: LiveCacheKey,
+  call: Call,
+  hasFallback: boolean,
+): Promise<KeyHit | undefined> {
   const { blobs, keyRecords, lfsAccess, authorizer } = deps;
   const outputs: Output[] = [];
   const freeCount = () => protocolLimits.keyRecordsInResponseCountMax - outputs.length;
@@ -202,7 +207,8 @@ async function checkOutputs(deps: RecordReading, cacheKey: LiveCacheKey, call: C
       outputs.push(...aliased.flatMap((blob, index) => (blob ? [{ blob, sha256: oids[index] }] : [])));
     }),
   };
-  if (!(await isComplete(observing, cacheKey, call))) return undefined;
+  if (!(await isComplete(observing, cacheKey, hasFallback ? call : { ...call, principal: undefined })))
+    return undefined;
   return { cacheKey, blobs, outputs: namesLfsObject ? undefined : outputs };
 }
 

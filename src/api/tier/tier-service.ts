@@ -18,6 +18,7 @@ import { refuseMalformed } from '../../names/cache-key/merge-key-records.js';
 import { decodeTarget, encodeAlias } from '../../names/cache-key/target.js';
 import { refusalMark } from '../audit/audit-entry.js';
 import { protectionIn } from '../auth/blob-protection.js';
+import { lacksToken } from '../auth/credentials.js';
 import { allows, allowsAnywhere, type DataOperation } from '../auth/grants.js';
 import { authorizeKey } from '../auth/key-access.js';
 import { isUploaderId, mayReadObject, recordUploads } from '../auth/object-access.js';
@@ -46,6 +47,8 @@ export interface TierServiceDeps extends GatewayDeps, Pick<RecordDeps, 'authoriz
     readonly durability: Durability;
     readonly isCutOff: boolean;
     readonly hasPublicNamespaces: boolean;
+    /** The server cannot reach its accounts, so it can neither confirm a caller nor report a revocation. */
+    readonly lacksAccounts?: boolean;
   };
 }
 
@@ -56,8 +59,10 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
   return rpcService(TierService, {
     listTiers: () => ({ tierIds: [...deps.describe().tierIds] }),
     getUpstreamInfo(_request, { values }) {
-      const { clusterId, credentialsVersion, leaseSeconds, durability, isCutOff, hasPublicNamespaces } =
+      const { clusterId, credentialsVersion, leaseSeconds, durability, isCutOff, hasPublicNamespaces, lacksAccounts } =
         deps.describe();
+      if (lacksAccounts) throw new CairnError('unavailable', 'the metadata database is unavailable');
+      const principal = values.get(principalKey);
       return {
         clusterId,
         credentialsVersion,
@@ -69,17 +74,23 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
         hasAccounts: !authorizer.isOpen(),
         hasPublicNamespaces,
         gateways: [...deps.gateways],
-        operations: operations.filter((each) => allowsAnywhere(values.get(principalKey), each as DataOperation)),
+        // A tier writes only keys and blobs.
+        operations: operations.filter((each) =>
+          allowsAnywhere(principal, each === 'write' ? 'cache' : (each as DataOperation)),
+        ),
       };
     },
-    async getCaller({ authorization }, { values }) {
+    async getCaller({ authorization, isRecheck }, { values }) {
+      const via = { tier: values.get(principalKey).name, ...(isRecheck && { recheck: true as const }) };
+      const isTokenless = authorization === '' || lacksToken(authorization);
       try {
         const caller = {
-          authorization: authorization || undefined,
+          via,
+          authorization: isTokenless ? undefined : authorization,
           address: values.get(callerKey).address,
           certificateName: undefined,
         };
-        const found = await authorizer.admit(caller, authorization === '' ? 'read:name' : 'account');
+        const found = await authorizer.admit(caller, isTokenless ? 'read:name' : 'account');
         const { name, roles, session, grants, settings = [], expiresAt = 0, credential = '', run = '' } = found;
         return {
           account: name,
@@ -96,7 +107,7 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
         if (!(error instanceof CairnError) || !['unauthenticated', 'overloaded'].includes(error.code)) throw error;
         const call = values.get(callStateKey);
         // Any stranger can cause this line, so it must not use up the rate limit of the refusals of known callers.
-        if (call) [call.audit, call.account] = [refusalMark(error, { outcome: error.code, tier: call.account }), ''];
+        if (call) [call.audit, call.account] = [refusalMark(error, { outcome: error.code, ...via }), ''];
         return { refusalCode: error.code, refusalMessage: error.message };
       }
     },

@@ -95,8 +95,8 @@ export class TierClient {
   }
 
   /** Returns, and does not throw, the server's refusal of these credentials. */
-  async caller(authorization: string): Promise<UpstreamCaller | CairnError> {
-    const found = await called(this.#service.getCaller({ authorization }));
+  async caller(authorization: string, isRecheck = false): Promise<UpstreamCaller | CairnError> {
+    const found = await called(this.#service.getCaller({ authorization, isRecheck }));
     if (found.refusalCode !== '') return new CairnError(codeOfName(found.refusalCode), found.refusalMessage);
     const { account, roles, operations, sessionKind: kind, sessionId: id } = found;
     const session = kind === 'login' || kind === 'token' ? ({ kind, id } as const) : undefined;

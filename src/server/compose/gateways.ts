@@ -1,7 +1,7 @@
 // Builds the gateways for build tools, and the SHA-256 index and cache keys that they use. Tiers in front of this
 // server use the same keys.
 
-import type { Authorizer } from '../../api/auth/authorizer.js';
+import type { Accounts } from '../../api/auth/accounts.js';
 import { cacheService } from '../../api/cache-entry/cache-service.js';
 import { storedEntries } from '../../api/cache-entry/stored-entries.js';
 import { isSameEntry } from '../../api/gateway/entry-outputs.js';
@@ -206,9 +206,9 @@ function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']):
 
 /** Builds what TierService needs. A tier passes on what its own upstream has reported. */
 export async function composeTierCalls(
-  { config, kv, random, numbers, tier, namespaces }: Foundation,
+  { config, kv, random, tier, namespaces }: Foundation,
   { keys }: Gateways,
-  authorizer: Authorizer,
+  { authorizer, authenticator }: Pick<Accounts, 'authorizer' | 'authenticator'>,
 ): Promise<TierServiceDeps> {
   const common = { ...keys, authorizer, gateways: config.gateways };
   if (tier !== undefined) {
@@ -225,12 +225,14 @@ export async function composeTierCalls(
     clusterId: await ensureClusterId(kv, random),
     leaseSeconds: Math.min(config.cache?.keepSeconds ?? 0, 2 ** 32 - 1),
   };
-  // The generation starts from 0 in each process.
+  // The version starts from 0 in each process.
   const run = uniqueName(random);
   const describe = () => ({
     ...fixed,
-    hasPublicNamespaces: namespaces.catalog.all.some(({ isPublic }) => isPublic),
-    credentialsVersion: `${run}/${Atomics.load(numbers.credentialGeneration, 0)}`,
+    // An outdated catalog shows none, and a tier would refuse the readers that it knows for the whole outage.
+    hasPublicNamespaces: !namespaces.catalog.isCurrent || namespaces.catalog.all.some(({ isPublic }) => isPublic),
+    credentialsVersion: `${run}/${authenticator.version}`,
+    lacksAccounts: authenticator.lacksAccounts && !authorizer.isOpen(),
   });
   return { ...common, describe };
 }

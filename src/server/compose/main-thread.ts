@@ -344,7 +344,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     pruner,
     reclaimer: cache?.reclaimer ?? backend.disk?.gate,
     readHistory: await composeHistory(base, metrics),
-    tiers: await composeTierCalls(base, gateways, accounts.authorizer),
+    tiers: await composeTierCalls(base, gateways, accounts),
   });
 
   // On a drain, readers and publishers of streams move to other nodes, and this node leaves its cluster.

@@ -7,6 +7,7 @@ import type { RequestListeners } from '../../api/common/request-listener.js';
 import type { GatewayRouteDeps } from '../../api/gateway/gateway-deps.js';
 import { enabledGateways, explainUnknownPath } from '../../api/gateway/gateways.js';
 import { gradleDiscards } from '../../api/gateway/http-cache/gradle-discards.js';
+import { refuseTokenlessUpload } from '../../api/gateway/nx/nx.js';
 import { type HttpDeps, type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { type LinkRoutesDeps, linkRoutes } from '../../api/http/link-routes.js';
 import { type NamedFileDeps, namedFileRoute } from '../../api/http/named-file-route.js';
@@ -81,7 +82,8 @@ export function clientHandlers(thread: ThreadDeps & BlobDeps, deps: ClientDeps):
   const http = httpHandler({
     ...httpDeps,
     explainUnknownPath: (path) => explainUnknownPath(config.gateways, path),
-    respondToFailed: (...failure) => discard(...failure) ?? respondInOutage(metrics, ...failure),
+    respondToFailed: (...failure) =>
+      discard(...failure) ?? refuseTokenlessUpload(...failure) ?? respondInOutage(metrics, ...failure),
     apiRoutes: [...apiRoutes, namedFileRoute(httpDeps), ...linkRoutes(httpDeps), ...gateways.routes(keys)],
   });
   const s3 = s3Handler(httpDeps);

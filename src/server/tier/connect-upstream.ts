@@ -2,6 +2,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
+import { placeholderToken } from '../../api/auth/credentials.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/network/loopback.js';
@@ -24,13 +25,18 @@ export async function connectUpstream({ config, id, clock, saved }: ConnectUpstr
   const { urls, token, tokenFile, caFile } = config.upstream;
   for (const url of urls) refuseOwnAddress(config, url);
   const ca = caFile === undefined ? undefined : await readText(caFile, '--upstream-ca');
-  const credentials = async () => ({ ca, token: tokenFile === undefined ? token : await readToken(tokenFile) });
+  let presented = token;
+  const credentials = async () => {
+    if (tokenFile !== undefined) presented = await readToken(tokenFile);
+    return { ca, token: presented };
+  };
   await credentials();
   const isSameAddress = saved?.urls.some((url) => urls.includes(url)) === true;
   let accepted = isSameAddress ? saved?.contact.info : undefined;
   const accept = (info: UpstreamInfo) => {
     refuseLostAccounts(config, accepted, info);
     refuseExposure(config, info);
+    refuseMissingToken(presented, info);
     accepted = info;
   };
   const upstream = await Upstream.open(
@@ -108,6 +114,15 @@ function refuseExposure({ listen, insecure }: ServerConfig, { hasAccounts }: Ups
     `${exposed.host} can be reached from other machines, and the upstream has no accounts: create one there, ` +
       'or listen on 127.0.0.1, or pass --insecure to serve any client',
     'the upstream has no accounts, although other machines can reach this tier',
+  );
+}
+
+/** An upstream with a public namespace responds to probes without a token, but checks no caller for such a tier. */
+function refuseMissingToken(token: string | undefined, { hasAccounts }: UpstreamInfo): void {
+  if (!hasAccounts || (token && token !== placeholderToken)) return;
+  throw new UpstreamUnusable(
+    'the upstream has accounts, and this tier has no token: put a token that may read into --upstream-token-file',
+    'the upstream has accounts, and this tier has no token',
   );
 }
 

@@ -5,6 +5,7 @@
 
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { anonymousPrincipal, operationOf, type Permission, type Principal } from '../../api/auth/principal.js';
+import { nxPath } from '../../api/gateway/nx/nx.js';
 import type { Exchange } from '../../api/http/exchange.js';
 import { type HttpResponse, jsonResponse, Refusal } from '../../api/http/response.js';
 import type { Route, RouteMethod } from '../../api/http/router.js';
@@ -32,7 +33,6 @@ function notServed(feature: string): CairnError {
 
 const isChange = (need: Permission) => ['write', 'delete'].includes(operationOf(need));
 
-const nxPath = /^(\/nx\/.*)?\/v1\/cache\//;
 const resultPath = /^(?!\/trees\/).*\/ac\/[0-9a-f]{64}$/;
 /** A blob below `cas/` is no key, and is never reported absent without proof. */
 const isKeyPath = (path: string) =>
@@ -113,6 +113,7 @@ export class TierGuard {
       ...method,
       handle: async (exchange, ...parts) => {
         this.#refuseWhileAway(exchange);
+        exchange.isPaced = true;
         const stopReports = this.#reportProgress(exchange);
         try {
           const response = await method.handle(exchange, ...parts);

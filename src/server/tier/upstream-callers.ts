@@ -1,7 +1,7 @@
 // Authenticates a tier's callers with the accounts of its upstream. A result is remembered under the upstream's
 // credentials version, which each probe reports. When the version changes, no earlier result admits anyone, and all
 // are checked again in the background. So a revocation takes effect within one probe, and stays in effect if the
-// upstream goes away afterwards.
+// upstream goes away afterwards. While the upstream cannot decide, the results of its current version hold.
 
 import { createHash } from 'node:crypto';
 import type { Caller } from '../../api/auth/credentials.js';
@@ -17,12 +17,12 @@ import {
 import { Semaphore } from '../../base/async/semaphore.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorReason } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { tierLimits } from '../../base/limits/tier.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { UpstreamCaller } from '../../client/services/tier-client.js';
-import { isUndecided, type Upstream, UpstreamUnusable } from '../../tier/upstream.js';
+import { isUndecided, type Upstream, UpstreamInconclusive, UpstreamUnusable } from '../../tier/upstream.js';
 
 /** Callers whose permissions a tier remembers. */
 const tierCallersCountMax = 4096;
@@ -59,10 +59,14 @@ export function exceedsTier({ contact }: Pick<Upstream, 'contact'>, operation: s
 
 /** Does not name the upstream, since the caller is not authenticated. */
 export class UnknownCaller extends CairnError {
-  constructor() {
-    super('unavailable', 'the upstream is away, and this tier cannot check these credentials without it', {
-      reason: 'upstream_failed',
-    });
+  constructor(failure: unknown) {
+    const { cause } = failure as Error;
+    // Only the upstream's own refusals have a reason. The error of a connection has its address.
+    const message =
+      failure instanceof UpstreamInconclusive && errorReason(cause) !== undefined
+        ? `the upstream cannot check these credentials: ${(cause as Error).message}`
+        : 'the upstream is away, and this tier cannot check these credentials without it';
+    super('unavailable', message, { reason: 'upstream_failed' });
   }
 }
 
@@ -89,8 +93,8 @@ export class UpstreamCallers {
     return withTokens.map(({ key, caller, version }) => ({ key, caller, version }));
   }
 
-  /** Throws `unauthenticated` as the upstream would, and `UnknownCaller` while it is away. */
-  authenticate({ authorization = '' }: Pick<Caller, 'authorization'>): Principal | Promise<Principal> {
+  /** Throws `unauthenticated` as the upstream would, and `UnknownCaller` if it cannot decide. */
+  authenticate({ authorization = '', via }: Pick<Caller, 'authorization' | 'via'>): Principal | Promise<Principal> {
     if (authorization === '' && !this.deps.upstream.contact.info.hasPublicNamespaces)
       throw unauthenticated(noCredentials());
     if (authorization.length > accessLimits.credentialCharactersMax) {
@@ -99,9 +103,9 @@ export class UpstreamCallers {
     const key = createHash('sha256').update(authorization).digest('base64');
     return (
       this.#remembered(key) ??
-      this.#check(key, authorization).catch((error: unknown) => {
+      this.#check(key, authorization, via?.recheck).catch((error: unknown) => {
         if (!isUndecided(error)) throw error;
-        return this.#remembered(key) ?? Promise.reject(new UnknownCaller());
+        return this.#remembered(key, true) ?? Promise.reject(new UnknownCaller(error));
       })
     );
   }
@@ -128,8 +132,9 @@ export class UpstreamCallers {
     this.#isRechecking = true;
     const { credentialsVersion } = upstream.contact.info;
     const outdated = this.#oldestFirst().filter(({ version }) => version !== credentialsVersion);
-    const recheck = async ({ key, checked }: Entry) => {
-      if (checked !== undefined) await this.#rechecks.run(() => this.#check(key, checked.authorization));
+    const recheck = async ({ key, caller, checked }: Entry) => {
+      if (checked !== undefined && !this.#hasExpired(caller))
+        await this.#rechecks.run(() => this.#check(key, checked.authorization, true));
       else if (this.#entries.delete(key)) onChange();
     };
     await Promise.allSettled(outdated.map(recheck));
@@ -140,28 +145,30 @@ export class UpstreamCallers {
     return Array.from(this.#entries.entries(), ([, entry]) => entry).reverse();
   }
 
-  #remembered(key: string): Principal | undefined {
+  #hasExpired({ expiresAt = Number.POSITIVE_INFINITY }: UpstreamCaller): boolean {
+    return expiresAt <= this.deps.clock.now();
+  }
+
+  /** `isUndecidable` if the upstream has just failed to check these credentials. */
+  #remembered(key: string, isUndecidable = false): Principal | undefined {
     const { failure, contact } = this.deps.upstream;
     if (failure instanceof UpstreamUnusable) throw failure;
     const entry = this.#entries.peek(key);
     const now = this.deps.clock.now();
-    if (entry?.version !== contact.info.credentialsVersion) return undefined;
-    if ((entry.caller.expiresAt ?? Number.POSITIVE_INFINITY) <= now) {
-      throw unauthenticated({ message: 'the token has expired' });
-    }
+    if (entry?.version !== contact.info.credentialsVersion || this.#hasExpired(entry.caller)) return undefined;
     const until =
-      failure === undefined
+      failure === undefined && !isUndecidable
         ? (entry.checked?.at ?? 0) + tierLimits.tierCallerRecheckMilliseconds
         : contact.at + tierOfflineAccessMilliseconds;
     return now < until ? entry.principal : undefined;
   }
 
-  #check(key: string, authorization: string): Promise<Principal> {
+  #check(key: string, authorization: string, isRecheck = false): Promise<Principal> {
     const { upstream, clock, onChange } = this.deps;
     // The version from before the call, so that a change during the call outdates the result.
     const version = upstream.contact.info.credentialsVersion;
     return this.#checks.run(`${version} ${key}`, async () => {
-      const caller = await upstream.call(({ tier }) => tier.caller(authorization));
+      const caller = await upstream.call(({ tier }) => tier.caller(authorization, isRecheck));
       const before = this.#entries.peek(key);
       if (caller instanceof CairnError) {
         if (caller.code !== 'unauthenticated') throw caller;

@@ -1,9 +1,11 @@
 // Real, unmodified build tools, configured as docs/guides/build-tools.md says, against one server with accounts. Every
 // build starts without a local cache. A writer stores a result; a reader gets it, and can build what it cannot store.
+// So can a fork, which follows docs/operating/oidc.md.
 
 import { readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { placeholderToken } from '../../../src/api/auth/credentials.js';
 import { hashHex } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
 import { freePorts } from '../../support/network/free-ports.js';
@@ -34,12 +36,15 @@ const read = ({ path }: Workspace, name: string) => readFile(join(path, name), '
 /** Builds an output that contains the input. */
 type Build = (token: string, input: string) => Promise<{ isHit: boolean; output: string }>;
 
-async function expectSharedCache(build: Build): Promise<void> {
+async function expectSharedCache(namespace: string, build: Build): Promise<void> {
   const { ci, developer } = bench.tokens;
   const stored = await build(ci, 'merged');
   expect(stored).toEqual({ isHit: false, output: expect.stringContaining('merged') });
   expect(await build(developer, 'edited')).toEqual({ isHit: false, output: expect.stringContaining('edited') });
   expect(await build(developer, 'merged')).toEqual({ isHit: true, output: stored.output });
+  await bench.publish(namespace);
+  expect(await build(placeholderToken, 'forked')).toEqual({ isHit: false, output: expect.stringContaining('forked') });
+  expect(await build(placeholderToken, 'merged')).toEqual({ isHit: true, output: stored.output });
 }
 
 describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, () => {
@@ -56,7 +61,7 @@ describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, 
         '.moon/workspace.yml': json({
           projects: ['app'],
           telemetry: false,
-          remote: { host, api, auth: { token: 'CAIRN_TOKEN' } },
+          remote: { host, api, auth: { token: 'CAIRN_TOKEN' }, cache: { instanceName: 'moon' } },
         }),
         'app/moon.yml': json({ tasks: { build: { command: 'cp in out', inputs: ['in'], outputs: ['out'] } } }),
         'app/in': input,
@@ -70,7 +75,7 @@ describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, 
       return { isHit: said.includes('cached from remote'), output: await read(place, 'app/out') };
     };
 
-  it.each(['grpc', 'http'])('moon over %s', (api) => expectSharedCache(moon(api)));
+  it.each(['grpc', 'http'])('moon over %s', (api) => expectSharedCache('moon', moon(api)));
 
   it('moon gets no result in JSON whose output is gone', async () => {
     const { ci } = bench.tokens;
@@ -106,7 +111,7 @@ describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, 
   };
 
   it.each([[[]], [['--preflight']]])('Turborepo %j', (flags) =>
-    expectSharedCache(async (token, input) => {
+    expectSharedCache(`web${flags.length}`, async (token, input) => {
       const { place, said } = await turbo(token, `web${flags.length}`, { app: input }, ...flags);
       return { isHit: said.includes('app:build: cache hit'), output: await read(place, 'app/out') };
     }),
@@ -139,7 +144,7 @@ describeWith('build tools from npm', 'Linux on x64', isLinuxOnX64 || undefined, 
   };
 
   it('Nx', () =>
-    expectSharedCache(async (token, input) => {
+    expectSharedCache('web', async (token, input) => {
       const { place, said } = await nx(token, input);
       return { isHit: said.includes('read the output from the cache'), output: await read(place, 'out') };
     }));
@@ -153,7 +158,7 @@ const sourceInC = (input: string) => ({ 'a.c': `const char *input = "${input}";\
 
 describeWith('ccache', 'ccache', installed('ccache'), () => {
   it.each(['flat', 'subdirs', 'bazel'])('with the layout %s', (layout) =>
-    expectSharedCache(async (token, input) => {
+    expectSharedCache(`ccache-${layout}`, async (token, input) => {
       const place = await bench.workspace(sourceInC(input));
       const env = {
         CCACHE_DIR: join(place.path, 'local'),
@@ -170,7 +175,7 @@ describeWith('sccache', 'sccache', installed('sccache'), () => {
   it('over WebDAV', async () => {
     // sccache's keys include the directory.
     const place = await bench.workspace();
-    await expectSharedCache(async (token, input) => {
+    await expectSharedCache('sccache', async (token, input) => {
       await writeFile(join(place.path, 'a.c'), sourceInC(input)['a.c']);
       const [port] = await freePorts(1);
       const env = {
@@ -247,14 +252,14 @@ describeWith('Gradle', 'Gradle 9 or later', hasGradle(), () => {
 
   it('with a token as the password', async () => {
     const home = await bench.workspace();
-    await expectSharedCache(async (token, input) => {
+    await expectSharedCache('gradle', async (token, input) => {
       const place = await bench.workspace({
         'settings.gradle': `rootProject.name = 'app'
           buildCache {
             local { enabled = false }
             remote(HttpBuildCache) {
               url = '${bench.url}/cache/gradle/'
-              push = true
+              push = System.getenv('CAIRN_TOKEN') != '${placeholderToken}'
               credentials { username = 'token'; password = System.getenv('CAIRN_TOKEN') }
             }
           }`,
@@ -274,7 +279,7 @@ describeWith('Gradle', 'Gradle 9 or later', hasGradle(), () => {
 
 describeWith('Maven', 'Maven 3.9 or later', hasVersion(/Maven (3\.9|[4-9])\./, 'mvn', '--version'), () => {
   it('with the build cache extension, and a token as the password', () =>
-    expectSharedCache(async (token, input) => {
+    expectSharedCache('maven', async (token, input) => {
       const place = await bench.workspace({
         '.mvn/extensions.xml': `<extensions><extension>
             <groupId>org.apache.maven.extensions</groupId>
@@ -294,7 +299,7 @@ describeWith('Maven', 'Maven 3.9 or later', hasVersion(/Maven (3\.9|[4-9])\./, '
         [`src/main/resources/${input}.properties`]: input,
       });
       const flags = [
-        '-Dmaven.build.cache.remote.save.enabled=true',
+        `-Dmaven.build.cache.remote.save.enabled=${token !== placeholderToken}`,
         `-Dmaven.build.cache.location=${place.path}/local`,
       ];
       const env = { CAIRN_TOKEN: token, MAVEN_OPTS: '-XX:TieredStopAtLevel=1' };
@@ -309,14 +314,14 @@ describeWith('Maven', 'Maven 3.9 or later', hasVersion(/Maven (3\.9|[4-9])\./, '
 
 describeWith('Go', 'Go 1.24 or later', hasVersion(/go1\.(2[4-9]|[3-9]\d)/, 'go', 'version'), () => {
   it('through cairn gocacheprog', () =>
-    expectSharedCache(async (token, input) => {
+    expectSharedCache('go', async (token, input) => {
       // A package without imports, so that the standard library is not compiled.
       const place = await bench.workspace({
         'go.mod': 'module example.org/app\n\ngo 1.24\n',
         'app.go': `package app\n\nvar Input = "${input}"\n`,
       });
       const env = {
-        GOCACHEPROG: `"${process.execPath}" "${bundledCairn}" gocacheprog`,
+        GOCACHEPROG: `"${process.execPath}" "${bundledCairn}" gocacheprog${token === placeholderToken ? ' --no-upload' : ''}`,
         CAIRN_SERVER: bench.url,
         CAIRN_TOKEN: token,
         XDG_CACHE_HOME: join(place.path, '.cache'),
@@ -353,8 +358,12 @@ describeWith('Nix', 'nix', installed('nix'), () => {
     await nix(['copy', '--to', cache, merged]);
     await become(bench.tokens.developer);
     expect(await nix(['copy', '--to', cache, edited], [1])).toContain('403');
-    await nix(['store', 'delete', merged]);
-    await nix(['copy', '--no-check-sigs', '--from', cache, merged]);
-    expect(await readFile(merged, 'utf8')).toBe('merged');
+    await bench.publish('nix');
+    for (const token of [bench.tokens.developer, placeholderToken]) {
+      await become(token);
+      await nix(['store', 'delete', merged]);
+      await nix(['copy', '--no-check-sigs', '--from', cache, merged]);
+      expect(await readFile(merged, 'utf8')).toBe('merged');
+    }
   });
 });

@@ -19,6 +19,8 @@ export interface Workbench {
   readonly url: string;
   /** By account. None has a password. `ci` and `artist` are writers, and `developer` is a reader. */
   readonly tokens: Readonly<Record<'ci' | 'artist' | 'developer', string>>;
+  /** Lets callers without credentials read this namespace. */
+  publish(namespace: string): Promise<void>;
   /** Makes a new directory with these files. */
   workspace(files?: Readonly<Record<string, string>>): Promise<Workspace>;
   close(): Promise<void>;
@@ -51,6 +53,10 @@ export async function openWorkbench(sizeFlags = ['--max-size', '1GiB']): Promise
   return {
     url: server.url,
     tokens: await createTokens(server.url),
+    async publish(namespace) {
+      const client = connect(server.url, { user: 'root', password });
+      await (await client.access()).setNamespace({ namespace, isPublic: true }).finally(() => client.close());
+    },
     async workspace(files = {}) {
       const path = await mkdtemp(join(directory, 'workspace-'));
       for (const [name, text] of Object.entries(files)) {

@@ -1,8 +1,12 @@
 import { expect, it } from 'vitest';
 import { tierLimits } from '../../../src/base/limits/tier.js';
 import type { UpstreamCaller } from '../../../src/client/services/tier-client.js';
-import { tierOfflineAccessMilliseconds, UpstreamCallers } from '../../../src/server/tier/upstream-callers.js';
-import { type Contact, UpstreamAway } from '../../../src/tier/upstream.js';
+import {
+  tierOfflineAccessMilliseconds,
+  UnknownCaller,
+  UpstreamCallers,
+} from '../../../src/server/tier/upstream-callers.js';
+import { type Contact, UpstreamAway, UpstreamInconclusive } from '../../../src/tier/upstream.js';
 import { HeldClock } from '../../support/access/accounts.js';
 
 function setUp(given: Partial<UpstreamCaller> = {}) {
@@ -52,12 +56,31 @@ it('admits a known caller for a limited time while the upstream is away', async 
   await expect(callers.reauthenticate(principal)).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-it('refuses a token that expires while the upstream is away', async () => {
+it('takes a token for unknown if it expires while the upstream is away', async () => {
   const { clock, authenticate, goAway } = setUp({ expiresAt: new HeldClock().now() + 1000 });
   await authenticate();
   goAway();
   clock.pass(1000);
-  await expect(authenticate()).rejects.toMatchObject({ code: 'unauthenticated' });
+  await expect(authenticate()).rejects.toBeInstanceOf(UnknownCaller);
+});
+
+it('drops an expired caller after accounts have changed, and does not present it again', async () => {
+  const { clock, upstream, callers, authenticate } = setUp({ expiresAt: new HeldClock().now() + 1000 });
+  await authenticate();
+  clock.pass(1000);
+  upstream.contact = { ...upstream.contact, info: { ...upstream.contact.info, credentialsVersion: '2' } };
+  await callers.recheck();
+  expect([upstream.callsCount, callers.saved]).toEqual([1, []]);
+});
+
+it('admits a known caller whom a responding upstream cannot check, unless accounts have changed', async () => {
+  const { clock, upstream, authenticate } = setUp();
+  await authenticate();
+  clock.pass(tierLimits.tierCallerRecheckMilliseconds);
+  upstream.call = () => Promise.reject(new UpstreamInconclusive(new Error('cannot connect to central:9000')));
+  expect(await authenticate()).toMatchObject({ name: 'ci' });
+  upstream.contact = { ...upstream.contact, info: { ...upstream.contact.info, credentialsVersion: '2' } };
+  await expect(authenticate()).rejects.toMatchObject({ message: expect.not.stringContaining('central') });
 });
 
 it('confirms idle callers after accounts have changed, so that they outlast an outage', async () => {

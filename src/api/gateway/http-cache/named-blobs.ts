@@ -8,6 +8,8 @@ import { errorCode, errorReason } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { gatewayLimits } from '../../../base/limits/gateway.js';
 import { type CacheKeyName, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
+import { keysToRead, mayUseKey } from '../../auth/key-access.js';
+import type { Principal } from '../../auth/principal.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
 import type { NamedDigests } from '../remote-execution/named-digests.js';
@@ -15,6 +17,11 @@ import { readEncoded } from '../remote-execution/read-message.js';
 import { type Cancelable, hasOutputs } from '../remote-execution/result-outputs.js';
 import { isResultKey, resultDigests } from './http-result.js';
 import { archiveKeyIn, isArchiveInfoKey } from './output-key.js';
+
+export interface OutputsCall extends Cancelable {
+  /** The caller, whose fallback may have an output. */
+  readonly principal?: Principal | undefined;
+}
 
 export function mayNameBlobs(name: CacheKeyName): boolean {
   return isResultKey(name) || name.key.endsWith('.narinfo');
@@ -24,7 +31,7 @@ export async function hasNamedBlobs(
   deps: GatewayReading,
   name: CacheKeyName,
   value: Digest,
-  call: Cancelable,
+  call: OutputsCall,
 ): Promise<boolean> {
   if (value.size > gatewayLimits.namingValueBytesMax) return true;
   if (isResultKey(name)) return hasOutputsOfValue(deps, name, value, call);
@@ -37,7 +44,7 @@ async function hasOutputsOfValue(
   deps: GatewayReading,
   name: CacheKeyName,
   value: Digest,
-  call: Cancelable,
+  call: OutputsCall,
 ): Promise<boolean> {
   try {
     const result = await readEncoded(deps.blobs, 'ActionResult', value);
@@ -76,7 +83,7 @@ async function hasKeyedOutputs(
   deps: GatewayReading,
   folder: CacheKeyName,
   { files, trees }: NamedDigests,
-  call: Cancelable,
+  call: OutputsCall,
 ): Promise<boolean> {
   const stored = [...files, ...trees].filter(({ size }) => size > 0);
   for (const [index, { hash }] of stored.entries()) {
@@ -86,13 +93,15 @@ async function hasKeyedOutputs(
   return stored.length > 0;
 }
 
+/** Looks wherever the caller's own request for the key would. */
 async function hasValue(
   { blobs, keyRecords }: GatewayReading,
   name: CacheKeyName,
-  { protection }: Cancelable,
+  { protection, principal }: OutputsCall,
 ): Promise<boolean> {
-  const cacheKey = await lookUpCacheKey(keyRecords, name);
-  if (cacheKey === undefined) return false;
-  const [stat] = await blobs.stat([cacheKey.blob.hash], { intent: 'hold', protection });
-  return stat !== undefined;
+  for (const each of principal && mayUseKey(principal, 'read', name) ? keysToRead(principal, name) : [name]) {
+    const cacheKey = await lookUpCacheKey(keyRecords, each);
+    if (cacheKey && (await blobs.stat([cacheKey.blob.hash], { intent: 'hold', protection }))[0]) return true;
+  }
+  return false;
 }

@@ -9,6 +9,7 @@
 
 import type { Eventual } from '../../../base/async/eventual.js';
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
+import { lacksToken } from '../../auth/credentials.js';
 import { publicMessage } from '../../common/error-map.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type DescribeError, describeErrorAsJson, type HttpResponse, Refusal } from '../../http/response.js';
@@ -48,6 +49,15 @@ export function nxRoutes(deps: GatewayRouteDeps): Route[] {
     { path: '/v1/cache/{hash}', methods: methodsFor(0), describeError },
     { path: '/nx/{namespace...}/v1/cache/{hash}', methods: methodsFor(1), describeError },
   ];
+}
+
+export const nxPath = /^(\/nx\/.*)?\/v1\/cache\//;
+
+/** Nx cannot be told to skip its uploads, and a 401 would fail the build of a job that has no token on purpose. */
+export function refuseTokenlessUpload(exchange: Exchange, error: unknown): undefined {
+  const isUpload = errorCode(error) === 'unauthenticated' && exchange.method === 'PUT' && nxPath.test(exchange.path);
+  if (isUpload && lacksToken(exchange.header('authorization') ?? ''))
+    throw new CairnError('permission_denied', 'a caller without a token cannot upload');
 }
 
 /** Nx shows the message of a 401 or 403 only if its type is exactly `text/plain`. */

@@ -1,0 +1,42 @@
+// The build of a fork has no token. It gets hits from a public namespace, directly and through a tier.
+
+import { expect, it } from 'vitest';
+import { placeholderToken } from '../../../src/api/auth/credentials.js';
+import { newOutput, toolJobs } from '../../support/build-caches/build-tool-jobs.js';
+import { directoryWithAccounts, startTiers } from '../../support/servers/tiers.js';
+
+async function start() {
+  const { data, root, office, writer } = await directoryWithAccounts();
+  const { central, tier } = await startTiers({ central: { data }, token: office });
+  await (await central.client(root).access()).setNamespace({ namespace: 'web/main', isPublic: true });
+  await expect.poll(() => tier.get('/cache/web/main/absent')).toBe(404);
+  return { central, tier, writer };
+}
+
+it('gives every tool its hits for the placeholder and for an empty token, and no other namespace', async () => {
+  const { central, tier, writer } = await start();
+  for (const [tool, open] of Object.entries(toolJobs)) {
+    for (const name of ['web/main', 'web/private']) await (await open(central, writer, name)).upload(newOutput());
+    for (const server of [central, tier]) {
+      const isHit = async (token: string, name: string) => (await open(server, token, name)).isHit().catch(() => false);
+      const hits = [isHit(placeholderToken, 'web/main'), isHit('', 'web/main')];
+      const refused = [isHit(placeholderToken, 'web/private'), isHit('wrong', 'web/main')];
+      expect(await Promise.all([...hits, ...refused]), tool).toEqual([true, true, false, false]);
+    }
+  }
+});
+
+it('stores nothing for such a caller, and gives Nx a status on which it continues', async () => {
+  const { central, tier } = await start();
+  for (const server of [central, tier]) {
+    const put = (path: string, authorization: string) =>
+      server.status(path, { method: 'PUT', body: 'poison', headers: { authorization } });
+    for (const authorization of ['Bearer ', `Bearer ${placeholderToken}`])
+      expect([
+        await put('/nx/web/main/v1/cache/1', authorization),
+        await put('/cache/web/main/1', authorization),
+      ]).toEqual([403, 401]);
+    expect(await put('/nx/web/main/v1/cache/1', 'Bearer wrong')).toBe(401);
+    expect([await server.get('/nx/web/main/v1/cache/1'), await server.get('/cache/web/main/1')]).toEqual([404, 404]);
+  }
+});
