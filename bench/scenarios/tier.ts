@@ -1,4 +1,5 @@
-// A real build with Bazel 9 that takes every action from a distant cache, directly and through a warm tier.
+// A real build with Bazel 9 that takes every action from a distant cache, directly and through a warm tier. Then the jobs
+// of `tier-cold.ts`.
 
 import { join } from 'node:path';
 import {
@@ -15,6 +16,7 @@ import { spawnCairn } from '../processes.js';
 import { describeMissing, findProgram } from '../programs.js';
 import { compare } from '../report.js';
 import { largeCache, spawnSecuredCairn } from '../secured-cairn.js';
+import { coldTier } from './tier-cold.js';
 
 const [roundTripMilliseconds, megabitsPerSecond] = [60, 100];
 const about =
@@ -32,6 +34,12 @@ function workloadOf(count: number, kibibytes: number, budget: number) {
 
 /** `scale` is the share of the full amount of work. */
 export async function tier(directory: string, scale: number, effort: Effort): Promise<string> {
+  const warm = await warmTier(directory, scale, effort);
+  const link = { roundTripMilliseconds, megabitsPerSecond };
+  return `${warm}\n${await coldTier(join(directory, 'cold'), link, scale, effort)}`;
+}
+
+async function warmTier(directory: string, scale: number, effort: Effort): Promise<string> {
   const program = findProgram(bazelProgram);
   const workloads = [
     workloadOf(Math.ceil(100 * scale), 4, 1),
