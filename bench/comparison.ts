@@ -55,6 +55,14 @@ const choices: readonly Choice[] = [
     conditions: "From a tree, the slower of Cairn's two buckets. Both check a signature.",
   },
   {
+    headline: 'S3 upload of 1 GiB',
+    job: 'Upload 1 GiB in parts through S3',
+    measure: 'server CPU time per object',
+    format: microsecondsAsMilliseconds,
+    peer: 'MinIO',
+    conditions: 'Both sync, and check a signature and a CRC32. Only Cairn deduplicates.',
+  },
+  {
     headline: 'Replay of DuckDB over TLS',
     job: "Replay DuckDB's 22 requests for 25 MiB of Parquet, over TLS",
     measure: 'elapsed time for all',
@@ -76,6 +84,14 @@ const choices: readonly Choice[] = [
     format: microsecondsAsMilliseconds,
     peer: 'bazel-remote',
     conditions: 'Only Cairn checks a token and checksums.',
+  },
+  {
+    headline: 'Cold tier',
+    job: 'Restore 50 MB in eight jobs through a cold tier, at 100 Mbit/s',
+    measure: 'elapsed time for all',
+    format: withUnit('s'),
+    peer: 'no tier',
+    conditions: 'The same jobs and link, with and without the tier.',
   },
   {
     headline: 'Sync of 4 GiB after a later edit',

@@ -106,6 +106,8 @@ const headlines: readonly Headline[] = [
     'MinIO',
     columns('S3: ranges', '', 'µs of CPU time for a range', '`trees`'),
   ],
+  ['S3 upload of 1 GiB in parts, µs of CPU time', 'lower', 'MinIO', columns('S3: writes', 'µs', 'a checkpoint')],
+  ['Cold tier: eight restores of one entry, seconds', 'lower', 'no tier', rows('Cold tier: restores', '8 jobs', 2)],
   ['Replay of DuckDB over TLS, ms', 'lower', 'nginx', columns('Ranges of real readers, with TLS', 'ms', 'DuckDB')],
   [
     'Sync of 4 GiB after a later edit (not the first), seconds',
@@ -179,8 +181,8 @@ export function summarize(results: string): string {
 }
 
 /** For a table with a row for each program. Titles and rows are given by their first words. */
-function rows(title: string, ours: string): Lookup {
-  return (results, peer) => [ours, peer].map((name) => cellsOf(tableOf(results, title, ''), name)[1]);
+function rows(title: string, ours: string, column = 1): Lookup {
+  return (results, peer) => [ours, peer].map((name) => cellsOf(tableOf(results, title, ''), name)[column]);
 }
 
 /** For a table with a row for each step and program. */

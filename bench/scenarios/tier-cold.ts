@@ -1,4 +1,4 @@
-// Jobs that start together behind a tier that has seen none of their content, beside one such job without the tier.
+// Jobs that start together behind a tier that has seen none of their content, beside the same jobs without the tier.
 
 import { execFile } from 'node:child_process';
 import { hash, randomBytes, randomUUID } from 'node:crypto';
@@ -78,6 +78,7 @@ export async function coldTier(
         { name: 'one job without a tier', url: far.url, jobsCount: 1 },
         { name: 'one job through a cold tier', url: near.url, jobsCount: 1, ratioMax: 1.1 },
         { name: `${many.jobsCount} jobs through a cold tier`, url: near.url, ...many },
+        { name: `no tier for ${many.jobsCount} jobs`, url: far.url, jobsCount: many.jobsCount },
       ];
       const samples = rows.map(() => ({ seconds: [] as number[], megabytes: [] as number[] }));
       for (let round = -warmUps; round < runs; round++) {
