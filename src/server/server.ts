@@ -188,7 +188,7 @@ function checkS3Listener({ listen, upstream, s3Writes }: ServerConfig): void {
   if (s3Writes && !servesS3)
     throw new CairnError(
       'invalid_argument',
-      'writes through S3 need a listener for S3: add --listen s3=HOST:PORT, or the option s3Port',
+      'writes through S3 need a listener for S3: add --listen s3=HOST:PORT (s3Port in an embedded server)',
     );
   if (upstream === undefined || !servesS3) return;
   const message = 'a tier has no files and no named trees, so it cannot serve --listen s3=: set that on its upstream';

@@ -1,6 +1,7 @@
 // PUT and DELETE under /files. They do what the form and the deletion by id do, and respond in the same format.
 
 import { type TSchema, Type } from '@sinclair/typebox';
+import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import type { StoredFile } from '../../names/file/file-info.js';
@@ -44,6 +45,7 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
       const name = authorizedName(exchange, 'write', call.path('name'));
       const contentType = exchange.header('content-type') || undefined;
       refuseOtherThanContent(exchange, contentType);
+      refuseOtherS3Call(exchange);
       const expectedSize = isEncoded(exchange) ? undefined : declaredBytes(exchange);
       // Node's parser delivers a body that has arrived with its head only after the handler has begun.
       await Promise.resolve();
@@ -92,6 +94,15 @@ function authorizedName({ path, principal }: Exchange, operation: 'write' | 'del
   checkFileName(name);
   authorizeName(principal, operation, name);
   return name;
+}
+
+/** An S3 client with the wrong port reaches this route. Only its plain Put means the same here. */
+function refuseOtherS3Call(exchange: Exchange): void {
+  if (exchange.header('x-amz-date') === undefined) return;
+  const isOtherCall = [...exchange.query.keys()].some((name) => !name.startsWith('x-') && name !== 'if_exists');
+  if (!isOtherCall && exchange.header('x-amz-copy-source') === undefined) return;
+  const message = 'this is a call of S3, which has a listener of its own: use the port of --listen s3=HOST:PORT';
+  throw new CairnError('invalid_argument', message);
 }
 
 /** Such a body would replace the file with something that the client did not mean to store. */

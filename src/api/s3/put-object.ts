@@ -4,6 +4,7 @@ import { encodeLeaf } from '../../format/chunk/manifest-node.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { FileInfo } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
+import type { UploadOptions } from '../../names/file/pending-version.js';
 import type { S3Headers } from '../../names/file/s3-headers.js';
 import { allows, namespacesOf } from '../auth/grants.js';
 import type { HttpResponse, ResponseHeaders } from '../http/response.js';
@@ -23,12 +24,26 @@ export async function putObject(files: Files, request: WriteRequest): Promise<Ht
   if (!isImplied) authorizeKey(exchange, 'write', key);
   const source = await sourceOf(payload);
   if (isImplied) return { status: 200, headers: { etag: objectTag(digestBlob(encodeLeaf([]))) } };
-  const existing = isMarker ? await files.findByName(key) : undefined;
-  const file =
-    existing?.size === 0 && existing.contentType === options.contentType && isEmpty(existing.s3Headers)
-      ? existing
-      : await withMissingKey(files, request, files.upload(key, source, { expectedSize: payload.size, ...options }));
+  const upload = (more?: UploadOptions) =>
+    withMissingKey(files, request, files.upload(key, source, { expectedSize: payload.size, ...options, ...more }));
+  const file = await (isMarker ? putMarker(files, key, options, upload) : upload());
   return { status: 200, headers: { ...versionHeaders(file), ...checksumHeaders(payload) } };
+}
+
+/** Succeeds without a new version if the marker exists, also in a write-once namespace, and if several Puts race. */
+async function putMarker(
+  files: Files,
+  key: string,
+  { contentType }: UploadOptions,
+  upload: (more: UploadOptions) => Promise<FileInfo>,
+): Promise<FileInfo> {
+  try {
+    return await upload({ skipsIfEqualAfter: 0 });
+  } catch (error) {
+    const existing = await files.findByName(key);
+    if (existing?.size === 0 && existing.contentType === contentType && isEmpty(existing.s3Headers)) return existing;
+    throw error;
+  }
 }
 
 function isEmpty(headers: S3Headers = {}): boolean {

@@ -230,10 +230,14 @@ async function restoreNames(
 ): Promise<void> {
   const { clock } = context;
   const { filesInFolder, findFile, findTree } = await import('../../backup/restore-name.js');
-  const find = async (text: string, only?: string) => ({
-    tree: only === 'file' ? undefined : await findTree(store, snapshot, text),
-    file: only === 'tree' ? undefined : await findFile(store, snapshot, text, clock),
-  });
+  const find = async (text: string, only?: string) => {
+    const file = only === 'tree' ? undefined : await findFile(store, snapshot, text, clock);
+    return {
+      tree: only === 'file' ? undefined : await findTree(store, snapshot, text),
+      // The empty marker that an S3 tool writes for a folder is restored with that folder.
+      file: text.endsWith('/') && file?.size === 0 ? undefined : file,
+    };
+  };
   // Chunks come first, because the server forgets those of a blob that is restored whole.
   const digests: string[] = [];
   for (const text of names.filter(isHashText)) if (!Object.values(await find(text)).some(Boolean)) digests.push(text);

@@ -115,7 +115,7 @@ export interface DoneRow {
   readonly parts?: string | undefined;
 }
 
-/** A session as clients see it. The next part starts at `offset`. */
+/** A session as clients see it. The next part starts at `offset`. Numbered parts count in it. */
 export type UploadInfo = Required<
   Omit<
     UploadRow,

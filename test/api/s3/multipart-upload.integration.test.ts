@@ -139,7 +139,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(await outcome(writer.put('quota/b', first))).toBe('403 QuotaExceeded');
     // A session of the same name must not take its place.
     expect(await member.status('POST /api/v1/uploads', { file_name: 'quota/a', file_size: first.length })).toBe(507);
-    expect(await cairn('file', 'uploads')).toContain('quota/a');
+    expect(await cairn('file', 'uploads')).toMatch(/\s5242880\s+5242880\s.*quota\/a/);
     expect(await outcome(writer.abort('quota/a', uploadId))).toBe('204');
     expect(await outcome(writer.abort('quota/a', uploadId))).toBe('404 NoSuchUpload');
     expect(await outcome(writer.put('quota/b', first))).toBe('200');

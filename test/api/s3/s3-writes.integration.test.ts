@@ -205,6 +205,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
 
     it('obeys write-once and quotas', async () => {
       await cairn('namespace', 'set', 'once', '--write-once', '--quota', '100KiB', '--yes');
+      const markers = await Promise.all(Array.from({ length: 20 }, () => outcome(s3.put('once/folder/', ''))));
+      expect(new Set(markers)).toEqual(new Set(['200']));
       expect(await outcome(s3.put('once/a', 'a'))).toBe('200');
       expect(await outcome(s3.put('once/a', 'b'))).toBe('403 AccessDenied');
       expect(await outcome(s3.create('once/a'))).toBe('403 AccessDenied');
@@ -306,5 +308,14 @@ it('writes to the embedded server, which needs a port for that', async () => {
   expect(await client.outcome('files/a', chunkedPut(Buffer.from(digits), { chunkBytes: 4, secret: 'any' }))).toBe(
     '200',
   );
+  // The main listener has the same paths, and must not take such calls for the upload of their bodies.
+  const misled = new S3Client(server.url, { accessKeyId: 'any', secretAccessKey: 'any' });
+  onTestFinished(() => misled.close());
+  for (const request of [
+    { headers: { 'x-amz-copy-source': 'files/b' } },
+    { query: { tagging: '' }, body: '<Tagging/>' },
+  ])
+    expect((await misled.send('files/a', { method: 'PUT', ...request })).text).toContain('--listen s3=');
+  expect(await misled.outcome('files/b', { method: 'PUT', query: { 'x-id': 'PutObject' }, body: 'b' })).toBe('201');
   expect(await (await fetch(`${server.url}/files/a`)).text()).toBe(digits);
 });

@@ -44,6 +44,11 @@ it('restores the files in and below a folder', async () => {
   await run('file', 'rm', '-r', '--yes', 'a/');
   expect(await run('restore', repository, 'a/')).toMatchObject({ code: 0, stdout: 'file\ta/sub/y\t1\nfile\ta/x\t1\n' });
   expect(await server.get('/files/a/sub/y')).toBe('a/sub/y');
+  // S3 tools write an empty marker for a folder.
+  await server.status('/files/a%2F', { method: 'PUT', body: '' });
+  await run('backup', repository);
+  await run('file', 'rm', '-r', '--yes', 'a/');
+  expect((await run('restore', repository, 'a/')).stdout).toBe('file\ta/\t1\nfile\ta/sub/y\t1\nfile\ta/x\t1\n');
   expect(await run('restore', repository, 'none/')).toMatchObject({ code: exitCodes.notFound });
 });
 

@@ -683,7 +683,7 @@ export class UploadSessions {
       uploadId,
       name,
       size,
-      offset,
+      offset: row.partsCount === undefined ? offset : size,
       partBytesMax,
       contentType,
       createdAt,
