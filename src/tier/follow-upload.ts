@@ -29,7 +29,7 @@ export interface Follower {
 
 /**
  * Returns the result of the leader, or undefined if the caller must look for another one, or send by itself. A leader whose
- * own client is slow loses the name. `differs` if the leader has other bytes.
+ * own client is slow loses the name. `differs` if the leader has other bytes, or may have.
  */
 export async function followUpload(
   { clock, leaders }: { readonly clock: Pick<Clock, 'after'>; readonly leaders: Leaders<LeadingUpload> },
@@ -41,6 +41,8 @@ export async function followUpload(
   let equalBytes: number | undefined = 0;
   while (leaders.of(name) === leader) {
     throwIfCanceled(signal);
+    // It could compare the rest only by reading it, and could then no longer send it.
+    if (mayDiffer && body?.isKept === false) return 'differs';
     if ((ahead?.waitedMilliseconds ?? 0) - waitedBefore >= tierLimits.leaderPatienceMilliseconds) leaders.depose(name);
     else if (body?.isKept && body.digest === undefined && body.length <= (ahead?.length ?? 0)) await body.advance();
     else await Promise.race([leader.ended, sleep(clock, followStepMilliseconds)]);

@@ -24,7 +24,7 @@ import { leaderNameOf, ValueLookups } from './value-lookups.js';
 
 export interface TierReadsDeps extends CopyDeps {
   readonly upstream: Pick<Upstream, 'call' | 'failure'>;
-  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly clock: Pick<Clock, 'monotonic' | 'after'>;
 }
 
 /** The store stack passes these on unchanged. */
@@ -39,7 +39,7 @@ export class TierReads {
   /** Reads of existing blobs that found a local copy, that found none, and the bytes fetched for the latter. */
   readonly counts = { hits: 0, misses: 0, fetchedBytes: 0 };
   /** The lookups and batches that have requested whole blobs. After one has ended, its blobs have copies or downloads. */
-  readonly leaders = new Leaders();
+  readonly leaders: Leaders;
   readonly values: ValueLookups;
   readonly batches: BatchDownloads;
   /** The sizes of the blobs that the upstream has just reported. */
@@ -53,6 +53,7 @@ export class TierReads {
   readonly #remote: RemoteBlobDeps;
 
   constructor(private readonly deps: TierReadsDeps) {
+    this.leaders = new Leaders(deps.clock);
     const { counts, leaders } = this;
     this.#present = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
     this.#prefetched = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
@@ -166,7 +167,7 @@ export class TierReads {
     if (found === undefined) return undefined;
     const isArriving = found instanceof RemoteBlob;
     const leader = isArriving ? undefined : this.leaders.of(leaderNameOf('blake3', hash));
-    if (leader !== undefined && !(await this.hasCopy(hash))) await leader.ended;
+    if (leader !== undefined && !(await this.hasCopy(hash))) await this.leaders.waitBriefly(leader);
     // `stat` hides a copy that is known to be damaged, which a download then replaces.
     const copy = !isArriving && !this.#downloads.has(hash) && (await local.stat([hash]))[0] && (await local.open(hash));
     if (copy) {

@@ -122,7 +122,7 @@ export class TierSha256 implements NamedBlobs {
     const { blob, arriving } = await this.#find(sha256, options);
     if (blob === undefined) return undefined;
     const leader = arriving ? undefined : reads.leaders.of(leaderNameOf('sha256', sha256));
-    if (leader !== undefined) await leader.ended;
+    if (leader !== undefined && !(await reads.hasCopy(blob.hash))) await reads.leaders.waitBriefly(leader);
     const isVerified = verified !== undefined && hashesEqual(verified.hash, blob.hash);
     const handle = await store.open(blob.hash, { ...options, arriving });
     if (handle === undefined) return undefined;

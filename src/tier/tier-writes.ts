@@ -60,7 +60,7 @@ export class TierWrites {
   readonly #following: { readonly clock: TierWritesDeps['clock']; readonly leaders: Leaders<LeadingUpload> };
 
   constructor(private readonly deps: TierWritesDeps) {
-    this.#following = { clock: deps.clock, leaders: new Leaders() };
+    this.#following = { clock: deps.clock, leaders: new Leaders(deps.clock) };
   }
 
   async write(source: BlobSource, options: TierWriteOptions): Promise<WriteResult> {
@@ -272,8 +272,8 @@ function leaderNameOf(name: BlobName, { copiesMin = 0 }: Pick<WriteOptions, 'cop
 }
 
 /** Checks the bytes of a blob that the upstream will not see. */
-function mismatchOf({ bytes }: NamedBlob, { digest }: WriteResult): CairnError | undefined {
-  if (hashesEqual(hashBytes(bytes), digest.hash)) return undefined;
+function mismatchOf({ bytes, digest }: NamedBlob, stored: WriteResult): CairnError | undefined {
+  if (hashesEqual(hashBytes(bytes), digest.hash) && hashesEqual(digest.hash, stored.digest.hash)) return undefined;
   return new CairnError('digest_mismatch', `the content does not match ${formatHash(digest.hash)}`);
 }
 

@@ -1,5 +1,5 @@
 // The connections to one address of the upstream. Closing the link ends all its calls immediately. Content has
-// connections of its own, so that probes and short lookups never wait behind it.
+// connections of its own, so that probes and presence checks never wait behind it.
 
 import { type Clock, nextTurn, sleep } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';

@@ -49,7 +49,7 @@ export class ValueLookups {
     const leader = this.leaders.of(name);
     if (leader === undefined) return this.leaders.lead([name], undefined, () => this.#find(lookup));
     // The leader's result may be older than this lookup.
-    return (await Promise.all([this.#find({ ...lookup, range: emptyRange }), leader.ended]))[0];
+    return (await Promise.all([this.#find({ ...lookup, range: emptyRange }), this.leaders.waitBriefly(leader)]))[0];
   }
 
   async #find({

@@ -15,7 +15,8 @@ import { openTier } from './open-tier-store.js';
 
 const size = 10_000;
 
-async function start(hashName: 'blake3' | 'sha256', count: number) {
+async function start(hashName: 'blake3' | 'sha256', count: number, leaderPatienceMilliseconds = 3_600_000) {
+  lowerLimits(tierLimits, { leaderPatienceMilliseconds });
   const tier = await openTier();
   onTestFinished(async () => {
     vi.restoreAllMocks();
@@ -73,6 +74,15 @@ it.each(['blake3', 'sha256'] as const)('fetches overlapping batches and single r
     blobs.slice(2),
   ]);
   expect(counts.fetchedBytes).toBe(6 * size);
+});
+
+it.each(['blake3', 'sha256'] as const)('lets a single read overtake a slow batch (%s)', async (hashName) => {
+  const { store, blobs, digests, batches, release } = await start(hashName, 2, 20);
+  const slow = readBatch(store, digests);
+  await expect.poll(() => batches.mock.calls.length).toBe(1);
+  expect(await read(store, digests[0]!)).toEqual(blobs[0]);
+  release();
+  expect(await slow).toEqual(blobs);
 });
 
 it('gives the followers their blobs if the leading batch fails', async () => {

@@ -28,6 +28,7 @@ const has = async (server: TestServer, path: string, bytes: Buffer) =>
 /** Begins uploads in order, and sends half of each body. Resolves when the tier is writing all of them. */
 async function beginUploads({ url }: TestServer, path: string, bodies: readonly Buffer[]) {
   const writes = vi.spyOn(TierWrites.prototype, 'write');
+  writes.mockClear();
   const uploads = [];
   for (const body of bodies) {
     const upload = request(url + path, { method: 'PUT', headers: { 'content-length': body.length } });
@@ -175,6 +176,9 @@ it('passes uploads on while its own disk is full, and does not blame the upstrea
     true,
     true,
   ]);
+  const other = Buffer.concat([bytes.subarray(0, -1), Buffer.of(~bytes.at(-1)!)]);
+  const values = await beginUploads(tier, '/cache/web/contested', [bytes, other]);
+  expect(await Promise.all(values.map((value) => value.end()))).toEqual([200, 200]);
   // The upstream needs the digest before the bytes.
   const unnamed = await tier.request('/blobs', { method: 'POST', body: randomBytes(size) });
   expect([unnamed.status, await unnamed.text()]).toEqual([507, expect.stringContaining('the disk of this tier')]);

@@ -40,7 +40,8 @@ export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerD
       if (!isClosed()) return unrestrictedPrincipal;
       if (permission === 'public') return anonymousPrincipal;
       const isTokenless = caller.authorization !== undefined && lacksToken(caller.authorization);
-      const presented = isTokenless ? { ...caller, authorization: undefined } : caller;
+      // A request with the header never acts by its certificate. Workers and the origin check rely on that.
+      const presented = isTokenless ? { ...caller, authorization: undefined, certificateName: undefined } : caller;
       const principal = authenticator.authenticate(presented, permission);
       if (!(principal instanceof Promise)) return admitted(principal, permission);
       return principal.then((found) => admitted(found, permission), throwNotStarted);

@@ -161,7 +161,12 @@ async function findKey(
   const { isCounted } = request;
   const forwarded = await deps.forwarded?.findHit(keys, { ...call, ...lookupOf(call), isCounted });
   const open = async (cacheKey: LiveCacheKey) => {
-    const hit = await checkOutputs(deps, cacheKey, call, keys.length > 1);
+    const hit = await checkOutputs(
+      deps,
+      cacheKey,
+      call,
+      keys.length > 1 && nameOfKey(cacheKey) === nameOfKey(keys[0]!),
+    );
     return hit && openHit(hit, call);
   };
   const outcome = await (forwarded === undefined
@@ -181,7 +186,7 @@ async function openHit({ cacheKey, blobs, outputs }: KeyHit, call: Call): Promis
   return blob && { result, handle: blob.handle };
 }
 
-/** Runs the gateway's check, and collects the blobs that it finds. `hasFallback` is that of the tier's own caller. */
+/** Runs the gateway's check, and collects the blobs that it finds. `hasFallback` if the tier's own caller would look beyond this key's namespace. */
 async function checkOutputs(
   deps: RecordReading,
   cacheKey: LiveCacheKey,

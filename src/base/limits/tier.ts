@@ -15,7 +15,7 @@ export const tierLimits = {
   tierSizeFactorMin: 4,
   /** The bytes of batch reads that a tier has requested at once. They fill a link of 1 Gbit/s with a round trip of 130 ms. */
   batchedDownloadsBytesMax: 16 * mib,
-  /** An upload takes over from one of the same content after that has waited this long for its own client. */
+  /** An upload takes over from one of the same content after that has waited this long for its own client. A single read waits this long for a batch. */
   leaderPatienceMilliseconds: 2000,
   /** A tier presents the credentials of an active caller to the upstream at least this often. */
   tierCallerRecheckMilliseconds: 60_000,

@@ -105,7 +105,11 @@ export class UpstreamCallers {
       this.#remembered(key) ??
       this.#check(key, authorization, via?.recheck).catch((error: unknown) => {
         if (!isUndecided(error)) throw error;
-        return this.#remembered(key, true) ?? Promise.reject(new UnknownCaller(error));
+        const principal = this.#remembered(key, true);
+        if (principal === undefined) throw new UnknownCaller(error);
+        // Otherwise each of its requests would wait for a check that fails.
+        this.#entries.set(key, { ...this.#entries.peek(key)!, checked: { authorization, at: this.deps.clock.now() } });
+        return principal;
       })
     );
   }

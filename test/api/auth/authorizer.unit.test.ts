@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { createAuthorizer } from '../../../src/api/auth/authorizer.js';
 import { unrestrictedPrincipal } from '../../../src/api/auth/principal.js';
 import { noLeader } from '../../../src/meta/raft/proposal-outcome.js';
@@ -20,4 +20,16 @@ it('marks a call as not started only if its first check fails', async () => {
     'reason',
     'not_started',
   );
+});
+
+it('does not let the placeholder token act by a certificate, because workers cache the result under that token', () => {
+  const authenticate = vi.fn(() => unrestrictedPrincipal);
+  const authorizer = createAuthorizer({
+    authenticator: { authenticate, reauthenticate: async () => unrestrictedPrincipal, generation: 0 },
+    clock: new ManualClock(),
+    isClosed: () => true,
+  });
+  void authorizer.admit({ authorization: 'Bearer public', address: '', certificateName: 'ci' }, 'read:name');
+  const nobody = { authorization: undefined, address: '', certificateName: undefined };
+  expect(authenticate).toHaveBeenCalledWith(nobody, 'read:name');
 });

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { tierLimits } from '../../../src/base/limits/tier.js';
 import type { UpstreamCaller } from '../../../src/client/services/tier-client.js';
 import {
@@ -79,6 +79,9 @@ it('admits a known caller whom a responding upstream cannot check, unless accoun
   clock.pass(tierLimits.tierCallerRecheckMilliseconds);
   upstream.call = () => Promise.reject(new UpstreamInconclusive(new Error('cannot connect to central:9000')));
   expect(await authenticate()).toMatchObject({ name: 'ci' });
+  const call = vi.spyOn(upstream, 'call');
+  await authenticate();
+  expect(call).not.toHaveBeenCalled();
   upstream.contact = { ...upstream.contact, info: { ...upstream.contact.info, credentialsVersion: '2' } };
   await expect(authenticate()).rejects.toMatchObject({ message: expect.not.stringContaining('central') });
 });

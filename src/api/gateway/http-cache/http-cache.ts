@@ -8,6 +8,7 @@
 
 import { type BlobHash, parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { nameOfKey } from '../../../names/cache-key/cache-key.js';
 import { authorizeKey } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { HttpResponse } from '../../http/response.js';
@@ -40,7 +41,12 @@ export function httpCacheRoutes(deps: GatewayRouteDeps): Route[] {
             const visible = forCaller(deps, exchange.principal);
             if (hash === undefined) {
               return readValue(deps, exchange, name, {
-                isUsable: (key) => hasNamedBlobs(visible, key, key.blob, exchange),
+                isUsable(key) {
+                  const { signal, protection } = exchange;
+                  // A request does not reach the fallback of its fallback.
+                  const principal = nameOfKey(key) === nameOfKey(name) ? exchange.principal : undefined;
+                  return hasNamedBlobs(visible, key, key.blob, { signal, protection, principal });
+                },
               });
             }
             authorizeKey(exchange.principal, 'read', name);
