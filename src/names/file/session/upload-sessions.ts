@@ -323,11 +323,19 @@ export class UploadSessions {
     const { kv } = this.deps;
     if (name !== undefined) {
       checkFileName(name);
-      const named = isWithin(within, name) ? await this.#index.named(name) : [];
+      const named = isWithin(within, name) ? await this.#namedOnceSaved(name) : [];
       return { sessions: named.sort((a, b) => Math.sign(b.row.offset) - Math.sign(a.row.offset)), count: undefined };
     }
     if (within !== undefined) return this.#index.within(within);
     return { sessions: scanUploads(kv, ''), count: () => kv.count(prefixRange(uploadKeys.sessions())) };
+  }
+
+  /** A client that resumes starts over if the offset advances after it has read this list. */
+  async #namedOnceSaved(name: string): Promise<HeldUpload[]> {
+    const named = await this.#index.named(name);
+    if (!named.some(({ row }) => this.#leases.isHeld(row.uploadId))) return named;
+    await Promise.all(named.map(({ row }) => this.#leases.untilSaved(row.uploadId)));
+    return this.#index.named(name);
   }
 
   /** See `receivedChunks`. */

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
 import { deferred } from '../../../../src/base/async/deferred.js';
+import { errorCode } from '../../../../src/base/errors.js';
 import { fileLimits } from '../../../../src/base/limits/file.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { systemRandom } from '../../../../src/base/random.js';
@@ -311,6 +312,17 @@ describe('upload sessions', () => {
       { clock },
     );
   });
+
+  it('are listed by name with the bytes of a broken part that is still being saved', () =>
+    withProcess(async ({ sessions }) => {
+      const { uploadId } = await sessions.create('name', 4);
+      const [broken, client] = [stalling(Buffer.from('ab')), new AbortController()];
+      const failure = sessions.append(uploadId, 0, broken.source, { signal: client.signal }).catch(errorCode);
+      await broken.started;
+      client.abort();
+      expect((await sessions.list({ name: 'name' })).items).toMatchObject([{ offset: 2 }]);
+      expect(await failure).toBe('canceled');
+    }));
 
   it('are not granted to a waiting request when the server stops', async () => {
     const clock = new ManualClock();
