@@ -83,7 +83,7 @@ export interface OpenedMetadata {
   /** Set for a Raft group. */
   readonly changedKeys?: RaftThread['changedKeys'] | undefined;
   /** Set for a Raft group with mutual TLS. */
-  readonly peerCertificates?: Pick<CertificateFiles, 'validity' | 'reload'> | undefined;
+  readonly peerCertificates?: Pick<CertificateFiles, 'validity' | 'hasFailed' | 'reload'> | undefined;
   /** Resolves when the database has lost commits, and `kv` is unusable. Only PostgreSQL detects that. */
   readonly rolledBack?: Promise<Rollback> | undefined;
   /** Set together with `rolledBack`: where the metadata is. */

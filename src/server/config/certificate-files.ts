@@ -59,6 +59,11 @@ export class CertificateFiles {
     return this.#validity;
   }
 
+  /** Whether the latest reload has failed. */
+  get hasFailed(): boolean {
+    return this.#loggedFailure !== undefined;
+  }
+
   /** Never rejects: failures are logged. */
   async reload(): Promise<void> {
     const current = await fingerprint(this.deps.files);

@@ -25,15 +25,17 @@ const certificates = {
 
 export function certificateCheck(
   presentedTo: keyof typeof certificates,
-  files: Pick<CertificateFiles, 'validity'>,
+  files: Pick<CertificateFiles, 'validity' | 'hasFailed'>,
   clock: Pick<Clock, 'now'>,
 ): HealthCheck {
   const { part, codes, name, effect, flags } = certificates[presentedTo];
-  const advice = `replace the files of ${flags}: the server reloads them within ten seconds`;
   return {
     part,
     read() {
-      const { validity } = files;
+      const { validity, hasFailed } = files;
+      const advice = hasFailed
+        ? `repair the files of ${flags}: the server cannot load them, and its log says why`
+        : `replace the files of ${flags}: the server reloads them within ten seconds`;
       if (validity.to <= clock.now()) {
         const message = `the ${name} expired on ${validity.toText}, so ${effect}`;
         return [{ code: codes.past, state: 'failing', message, advice }];

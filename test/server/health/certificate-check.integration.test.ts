@@ -23,7 +23,8 @@ it.each([
   { lifetime: 825, left: 0, want: ['peer_certificate_expired failing'] },
 ])('reports $want with $left of $lifetime days left', async ({ lifetime, left, want }) => {
   const validity = { from: 0, to: lifetime * day, toText: 'some day' };
-  const found = await certificateCheck('peers', { validity }, { now: () => (lifetime - left) * day }).read(false);
+  const clock = { now: () => (lifetime - left) * day };
+  const found = await certificateCheck('peers', { validity, hasFailed: false }, clock).read(false);
   expect(found.map(({ code, state }) => `${code} ${state}`)).toEqual(want);
 });
 
@@ -68,6 +69,10 @@ it('a node reports its expired peer certificate, and presents the renewed one wi
   expect(await status()).toContain('"peer_certificate_expired"');
   expect(await secondsLeft()).toBeLessThanOrEqual(0);
   expect(await presentedName()).toBe('CERT_HAS_EXPIRED');
+
+  put({ ...renewed, key: authority.issue('other/OU=node', { days: 90 }).key });
+  server.child.kill('SIGHUP');
+  await expect.poll(status).toContain('the server cannot load them');
 
   put(renewed);
   server.child.kill('SIGHUP');
