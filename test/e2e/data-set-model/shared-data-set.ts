@@ -192,6 +192,11 @@ class SharedDataSet {
       if (hasConflict) expect(mine.some(meets), 'a conflict has a cause').toBe(true);
       if (!this.#prunes) expect(said, 'the refusal of an update').not.toContain('cannot tell');
     }
+    // To keep one's file in place of their directory, or the reverse, is to remove their entries.
+    for (const displaced of side === 'mine' ? theirs.keys() : []) {
+      const isInTheWay = (own: string) => own.startsWith(`${displaced}/`) || displaced.startsWith(`${own}/`);
+      if ([...after.keys()].some((own) => copy.touched?.has(own) && isInTheWay(own))) copy.touched?.add(displaced);
+    }
     if (isSuccess) Object.assign(copy, { version, base: theirs, hasConflict: false });
     else if (hasConflict) Object.assign(copy, { version, base: undefined, hasConflict });
     else if (mishap !== undefined) Object.assign(copy, { base: undefined, hasConflict: false });
