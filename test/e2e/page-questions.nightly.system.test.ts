@@ -410,9 +410,11 @@ const unaskedCalls = {
   'content/content-url.ts HEAD': 'reads',
   'content/content-url.ts post': 'starts a download',
   'content/content-url.ts remove': 'of an element',
+  'docs/docs-view.tsx replace': 'of a string',
   'files/file-folder.ts delete': 'of a Set',
   'files/file-versions.tsx restore': 'adds a version, and a notice states what a keep rule will remove a day later',
   'files/folder-view.tsx snapshot': 'adds a version, and its dialog mentions keep rules',
+  'files/named-view.tsx replace': 'of the location',
   'files/rename.tsx rename': 'overwrites nothing, and a notice states what a keep rule will remove a day later',
   'state/remembered.ts delete': 'of a Map',
   'state/session.ts revokeToken': 'logs out',
@@ -431,8 +433,13 @@ it('has a case for each call of the web UI that can destroy something', async ()
     ...text.matchAll(/^ {2}(?:override |async |abstract )*\*?(\w+)[(<]/gm),
   ]);
   const methods = new Set(declared.map(([, name]) => name).filter((name) => !harmlessMethods.includes(name!)));
+  const ofStrings = /\.replace\(\s*[/']/g;
   const calls = (await sourcesIn('src/web', /\.tsx?$/)).flatMap(([file, text]) =>
-    [...text.matchAll(/\.(\w+)\(|(?<!function )\b(confirmAction|storeFiles)\(|\bmethod: ['"`](\w+)/g)]
+    [
+      ...text
+        .replace(ofStrings, '')
+        .matchAll(/\.(\w+)\(|(?<!function )\b(confirmAction|storeFiles)\(|\bmethod: ['"`](\w+)/g),
+    ]
       .filter(([, method]) => method === undefined || methods.has(method))
       .map(([, method, other, verb]) => `${file} ${method ?? other ?? verb}`),
   );

@@ -33,6 +33,7 @@ const otherKeys = [
   ...[
     'TimeoutStopSec',
     'Restart',
+    'RestartForceExitStatus',
     'RestartSec',
     'LimitNOFILE',
     'Nice',

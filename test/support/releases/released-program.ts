@@ -29,7 +29,7 @@ export function findRelease(release: Release): Release | undefined {
 
 /**
  * Returns the path of a release's command, which is compiled on first use. It uses this checkout's node_modules;
- * packages that only a release needs are dev dependencies.
+ * packages that only a release needs are dev dependencies, as `@fastify/busboy` is for 0.1.0.
  */
 export async function compileRelease(release: Release): Promise<string> {
   const home = join(projectRoot, 'dist-test/releases', commits[release]);
