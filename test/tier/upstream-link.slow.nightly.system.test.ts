@@ -108,11 +108,12 @@ it("stores Go's outputs although the link needs longer for them than the program
 describeWith('Bazel over HTTP', 'Bazel 9', findProgram(bazelProgram), () => {
   it('stores an output for which the link needs twice its idle timeout', async () => {
     const { central, token, coldTier } = await start(8);
-    const actions = [{ name: 'large', script: 'head -c 12000000 /dev/urandom > "$0"' }];
+    // The sockets take several megabytes at the end, during which Bazel sees no progress. The timeout must cover those.
+    const actions = [{ name: 'large', script: 'head -c 30000000 /dev/urandom > "$0"' }];
     const bazel = await BazelWorkspace.create(findProgram(bazelProgram)!, await testDirectory(), actions);
     onTestFinished(() => bazel.close());
     const buildAt = ({ url }: TestServer) =>
-      bazel.build({ salt: 'slow', flags: [`--remote_cache=${url}/web`, '--remote_timeout=6', ...bearer(token)] });
+      bazel.build({ salt: 'slow', flags: [`--remote_cache=${url}/web`, '--remote_timeout=15', ...bearer(token)] });
     await buildAt(await coldTier());
     await bazel.clean();
     expect(remoteHits(await buildAt(central))).toBe(1);
