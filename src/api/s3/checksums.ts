@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 import type { IHasher } from 'hash-wasm';
 import { CairnError } from '../../base/errors.js';
 import { crc32, nativeCrc32c } from '../../base/node/crc32.js';
+import { crcPolynomials } from './combine-crcs.js';
 import { S3Error } from './s3-error.js';
 
 export interface Checksum {
@@ -22,8 +23,10 @@ const idleHashersCountMax = 16;
 
 const algorithms: Record<string, () => Checksum | Promise<Checksum>> = {
   crc32: () => crcOf(crc32),
-  crc32c: nativeCrc32c ? crcOf.bind(undefined, nativeCrc32c) : pooled((wasm) => wasm.createCRC32(0x82f63b78)),
-  crc64nvme: pooled((wasm) => wasm.createCRC64('9a6c9329ac4bc9b5')),
+  crc32c: nativeCrc32c
+    ? crcOf.bind(undefined, nativeCrc32c)
+    : pooled((wasm) => wasm.createCRC32(Number(crcPolynomials.crc32c))),
+  crc64nvme: pooled((wasm) => wasm.createCRC64(crcPolynomials.crc64nvme.toString(16))),
   md5: () => createHash('md5'),
   sha1: () => createHash('sha1'),
   sha256: () => createHash('sha256'),

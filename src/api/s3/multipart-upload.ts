@@ -15,6 +15,7 @@ import { sessionOptions } from '../http/v1/upload-options.js';
 import { whenFile } from '../http/v1/when-file.js';
 import { objectTag } from './bucket.js';
 import { type Checksums, checksumOf, checksumsIn, knownAlgorithm, wrongChecksum } from './checksums.js';
+import { combineCrcs, isCrc } from './combine-crcs.js';
 import { checksumHeaders, openPayload, readDocument } from './payload.js';
 import { partNumberOf } from './query.js';
 import { S3Error } from './s3-error.js';
@@ -174,10 +175,14 @@ async function verifyObject(
   parts: readonly PartRow[],
   read: ReadPart,
 ): Promise<void> {
+  const ofParts: { checksum: Buffer; size: number }[] = [];
+  for (const part of type !== 'FULL_OBJECT' || isCrc(algorithm) ? parts : [])
+    ofParts.push({ checksum: Buffer.from(await partChecksum(algorithm, part, read), 'base64'), size: part.size });
   if (type !== 'FULL_OBJECT') {
-    const ofParts: Uint8Array[] = [];
-    for (const part of parts) ofParts.push(Buffer.from(await partChecksum(algorithm, part, read), 'base64'));
-    const composite = await checksumOf(algorithm, ofParts);
+    const composite = await checksumOf(
+      algorithm,
+      ofParts.map(({ checksum }) => checksum),
+    );
     if (stated === composite || stated === `${composite}-${parts.length}`) return;
     if (type === 'COMPOSITE' || stated.includes('-'))
       throw wrongChecksum(algorithm, stated, `${composite}-${parts.length}`);
@@ -185,6 +190,9 @@ async function verifyObject(
   async function* bytes() {
     for (const part of parts) yield* read(part);
   }
+  const whole = isCrc(algorithm)
+    ? combineCrcs(algorithm, ofParts).toString('base64')
+    : await checksumOf(algorithm, bytes());
   // The caller may not have sent the parts, so it must not learn their digest.
-  if ((await checksumOf(algorithm, bytes())) !== stated) throw wrongChecksum(algorithm, stated, 'another');
+  if (whole !== stated) throw wrongChecksum(algorithm, stated, 'another');
 }

@@ -128,6 +128,32 @@ describe.each([0, 2])('with %i workers', (workers) => {
     }
   });
 
+  it("verifies the object's CRC without reading its parts", async () => {
+    const headersOf = (bytes: Uint8Array) => ({ 'x-amz-checksum-crc32': crcOf(bytes).toString('base64') });
+    const uploadId = await s3.begin('combined');
+    const parts = await Promise.all(
+      [first, second].map((body, index) => s3.add('combined', uploadId, index + 1, { body, headers: headersOf(body) })),
+    );
+    const { complete } = UploadSessions.prototype;
+    const read = vi.fn();
+    const spy = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(function (
+      this: UploadSessions,
+      id,
+      options,
+    ) {
+      const choice = options!.parts!;
+      return complete.call(this, id, {
+        ...options,
+        parts: { ...choice, select: (stored) => choice.select(stored, read) },
+      });
+    });
+    onTestFinished(() => spy.mockRestore());
+    const completeAs = (bytes: Uint8Array) =>
+      outcome(s3.complete('combined', uploadId, parts, { 'x-amz-checksum-type': 'FULL_OBJECT', ...headersOf(bytes) }));
+    expect([await completeAs(first), await completeAs(content)]).toEqual(['400 BadDigest', '200']);
+    expect([spy.mock.calls.length, read.mock.calls.length]).toEqual([2, 0]);
+  });
+
   it('counts its parts in the quota until a writer aborts it', async () => {
     await cairn('namespace', 'set', 'quota', '--quota', '8MiB', '--yes');
     const member = await teams.scoped({ quota: ['write'] });
