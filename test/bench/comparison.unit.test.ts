@@ -50,7 +50,7 @@ it('draws a loss and a win by the same factor equally long, on the two sides of 
 });
 
 it('has a chart of the recorded results', () => {
-  expect(recorded).toHaveLength(10);
+  expect(recorded).toHaveLength(12);
   expect(readProjectFile(chartFile)).toBe(drawChart(recorded));
 });
 
