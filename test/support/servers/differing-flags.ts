@@ -66,6 +66,7 @@ export const withoutRow = {
     '--peer-advertise --peer-tls-cert --peer-tls-key --peer-tls-ca --tls-cert --tls-key',
   'only decide which clients this server admits':
     '--tls-client-ca --tls-client-account --require-accounts --oidc --outage-grace',
+  "only decide which calls this server's own S3 listener accepts": '--s3-writes',
   'make a tier, which shares no metadata': '--upstream --upstream-token-file --upstream-ca',
   'are another name of a flag': '--no-lane',
 };
