@@ -2,10 +2,8 @@
 // A value is in base64, and a CRC is big-endian.
 
 import { createHash } from 'node:crypto';
-import type { IHasher } from 'hash-wasm';
 import { CairnError } from '../../base/errors.js';
 import { crc32, nativeCrc32c } from '../../base/node/crc32.js';
-import { crcPolynomials } from './combine-crcs.js';
 import { S3Error } from './s3-error.js';
 
 export interface Checksum {
@@ -18,15 +16,11 @@ export interface Checksum {
 export type Checksums = Record<string, string>;
 
 export const checksumPrefix = 'x-amz-checksum-';
-/** WebAssembly instances that a thread keeps for each algorithm. */
-const idleHashersCountMax = 16;
 
 const algorithms: Record<string, () => Checksum | Promise<Checksum>> = {
   crc32: () => crcOf(crc32),
-  crc32c: nativeCrc32c
-    ? crcOf.bind(undefined, nativeCrc32c)
-    : pooled((wasm) => wasm.createCRC32(Number(crcPolynomials.crc32c))),
-  crc64nvme: pooled((wasm) => wasm.createCRC64(crcPolynomials.crc64nvme.toString(16))),
+  crc32c: nativeCrc32c ? crcOf.bind(undefined, nativeCrc32c) : inWasm('crc32c'),
+  crc64nvme: inWasm('crc64nvme'),
   md5: () => createHash('md5'),
   sha1: () => createHash('sha1'),
   sha256: () => createHash('sha256'),
@@ -85,18 +79,10 @@ function crcOf(crc: (bytes: Uint8Array, before: number) => number): Checksum {
   };
 }
 
-/** A new instance costs more than the checksum of a small object. */
-function pooled(create: (wasm: typeof import('./wasm-crc.js')) => Promise<IHasher>): () => Promise<Checksum> {
-  const idle: IHasher[] = [];
+function inWasm(algorithm: 'crc32c' | 'crc64nvme'): () => Promise<Checksum> {
+  let loaded: Promise<() => Checksum> | undefined;
   return async () => {
-    const hasher = idle.pop()?.init() ?? (await create(await import('./wasm-crc.js')));
-    return {
-      update: (bytes) => hasher.update(bytes),
-      digest() {
-        const bytes = Buffer.from(hasher.digest('binary'));
-        if (idle.length < idleHashersCountMax) idle.push(hasher);
-        return bytes;
-      },
-    };
+    loaded ??= import('./wasm-crc.js').then(({ loadCrc }) => loadCrc(algorithm));
+    return (await loaded)();
   };
 }
