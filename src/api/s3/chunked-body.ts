@@ -19,7 +19,7 @@ export interface ChunkedBodyOptions {
 
 /** Yields views of the body's pieces. A chunk's signature is verified after its bytes, so only the end confirms the content. */
 export async function* decodeChunks(
-  body: AsyncIterable<Uint8Array>,
+  body: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   { verify, trailers }: ChunkedBodyOptions,
 ): AsyncGenerator<Uint8Array> {
   let expected: 'size' | 'break' | 'trailers' = 'size';

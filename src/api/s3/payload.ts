@@ -6,7 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import { kib, mib } from '../../base/units.js';
 import { parseXml, type XmlElement } from '../../lib/object-store/s3/xml.js';
 import { HeldBytes } from '../flow/held-bytes.js';
-import { borrowBody, declaredBytes, holdBody } from '../http/request-body.js';
+import { borrowBody, declaredBytes, holdBody, takeBufferedBody } from '../http/request-body.js';
 import type { ResponseHeaders } from '../http/response.js';
 import {
   type Checksum,
@@ -106,9 +106,9 @@ function openBody({ exchange, amz, signed }: WriteRequest, checksums: Checksums)
     const trailers = new Map<string, string>();
     const verify = mode.includes('UNSIGNED') ? undefined : signed?.verifyChunk;
     let received = 0;
-    for await (const piece of isChunked
-      ? decodeChunks(borrowBody(exchange), { verify, trailers })
-      : borrowBody(exchange)) {
+    const whole = takeBufferedBody(exchange, declaredBytes(exchange));
+    const body = whole ? [whole] : borrowBody(exchange);
+    for await (const piece of isChunked ? decodeChunks(body, { verify, trailers }) : body) {
       received += piece.length;
       if (received > (size ?? received)) throw new S3Error('IncompleteBody', `the content exceeds its ${size} bytes`);
       for (const sum of sums.values()) sum.update(piece);
