@@ -40,7 +40,7 @@ export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
     token,
     tracer,
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
-    currentTls: currentPeerTls(tls),
+    currentTls: currentPeerTls(tls, (message) => logger.warn(message)),
   });
   nodes.onChange(() => peers.closeOutdated());
   return {

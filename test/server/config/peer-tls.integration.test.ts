@@ -93,3 +93,15 @@ it('a CA alone verifies another server, and the error without one names the flag
   await expect(call(authority.ca)).rejects.toThrow('reached');
   await expect(call(undefined)).rejects.toThrow(/unknown CA.*--peer-tls-ca/);
 });
+
+it('a CA file without a certificate gets a warning, and is used once it has one', () => {
+  const [ca, warnings] = [`${authority.ca}.later`, [] as string[]];
+  const open = () => currentPeerTls({ tls: undefined, ca }, (message) => warnings.push(message))!;
+  expect(open).toThrow('cannot be read');
+  writeFileSync(ca, '');
+  const current = open();
+  expect(warnings).toEqual([expect.stringContaining('--peer-tls-ca has no effect')]);
+  expect(current()).toEqual({ ca: '' });
+  writeFileSync(ca, readFileSync(authority.ca));
+  expect(current().ca).toBe(readFileSync(authority.ca, 'utf8'));
+});
