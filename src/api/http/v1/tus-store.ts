@@ -7,11 +7,8 @@ import { DataStore, Upload } from '@tus/server';
 import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
-import type {
-  CompletedUpload,
-  CreateUploadOptions,
-  UploadSessions,
-} from '../../../names/file/session/upload-sessions.js';
+import type { CompletedUpload } from '../../../names/file/session/upload-completer.js';
+import type { CreateUploadOptions, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 import type { UploadInfo } from '../../../names/file/upload-rows.js';
 
 /** What tus needs of the upload sessions, in any thread. */

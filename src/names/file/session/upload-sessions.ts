@@ -9,65 +9,49 @@ import { Semaphore } from '../../../base/async/semaphore.js';
 import { agreedTime } from '../../../base/clock.js';
 import { type Digest, emptyDigest } from '../../../base/digest.js';
 import { CairnError, errorCode, quotaRefusal, rethrowWithoutDigests } from '../../../base/errors.js';
-import { fileLimits } from '../../../base/limits/file.js';
 import { isWithin, rowCost, type Within } from '../../../base/names/namespace.js';
 import { decodeWriter, encodeWriter, isSameWriter, type Writer } from '../../../base/names/writer.js';
-import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { mib } from '../../../base/units.js';
 import { prefixRange } from '../../../meta/keys.js';
-import { checkSha256 } from '../check-sha256.js';
 import type { FilePiece } from '../chunk-writer.js';
 import { FileCatalog } from '../file-catalog.js';
-import type { PageOf, PageRequest, StoredFile } from '../file-info.js';
+import type { PageOf, PageRequest } from '../file-info.js';
 import { checkContentType, checkFileName } from '../file-name.js';
-import { manifestsReferrer } from '../file-roots.js';
-import { firstChunks } from '../list-chunks.js';
 import { withMinReplicas } from '../min-replicas-store.js';
-import { refuseMissingChunks } from '../missing-chunks.js';
 import type { NamedFilesDeps } from '../named-files.js';
 import { resolvePage } from '../page.js';
-import type { ExtraTxn } from '../put-versions.js';
 import { checkS3Headers } from '../s3-headers.js';
 import {
   decodeDoneRow,
   decodeUploadRow,
-  encodeUploadRow,
-  type PartRow,
   type UploadInfo,
   type UploadMetadata,
   type UploadRow,
   uploadKeys,
 } from '../upload-rows.js';
-import type { VersionAttributes } from '../version-attributes.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
-import { joinParts, readPart } from './join-parts.js';
-import {
-  type NewPart,
-  type NumberedPartSink,
-  NumberedParts,
-  readParts,
-  readUploadInParts,
-  refuseLostParts,
-} from './numbered-parts.js';
-import { type PartOptions, type PartSink, receivePart, withResumedWriter } from './receive-part.js';
+import { type NewPart, type NumberedPartSink, NumberedParts, readUploadInParts } from './numbered-parts.js';
+import { type PartOptions, type PartSink, receivePart } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks, withClaimant } from './received-chunks.js';
+import { type CompletedUpload, type CompleteUploadOptions, UploadCompleter } from './upload-completer.js';
 import { ignoreNotFound, isOverQuota, UploadCreator, type UploadPlacement } from './upload-creator.js';
 import { type FoundUploads, findUploads, scanUploads, UploadIndex } from './upload-index.js';
 import { type UploadLease, UploadLeases } from './upload-leases.js';
-import { copyOf, expiryOf, isSupersededByCopy, unreservedBytes, withWholeSize } from './upload-quota.js';
-import { checkRepeated, hashTerms, UploadRepeats } from './upload-repeats.js';
-import { deletesOf, dropUpload, rewindUpload, sweepUploads } from './upload-sweep.js';
+import { copyOf, expiryOf, isSupersededByCopy, unreservedBytes } from './upload-quota.js';
+import { UploadRepeats } from './upload-repeats.js';
+import { dropUpload, rewindUpload, sweepUploads } from './upload-sweep.js';
 import {
   changedByAnother,
+  checkSender,
   type HeldUpload,
-  incompleteUpload,
   isUploadId,
   noSuchUpload,
   otherOffset,
   putUpload,
   readUpload,
+  refuseUploadInParts,
   UploadWriter,
   type UploadWriterDeps,
   uploadUnchanged,
@@ -101,10 +85,6 @@ export interface UploadQuery extends PageRequest, Within {
   readonly name?: string | undefined;
 }
 
-export interface CompletedUpload extends StoredFile {
-  readonly metadata: UploadMetadata | undefined;
-}
-
 /** The namespaces in which a caller may list sessions, and those in which it may abort them. Undefined stands for all. */
 export interface SessionRights {
   readonly lists: Within['within'];
@@ -121,23 +101,6 @@ export interface CreateUploadOptions extends Omit<VersionOptions, 'when'>, Uploa
   readonly metadata?: UploadMetadata | undefined;
   /** With these, the refusal by a quota names the sessions that the caller can abort to make room. */
   readonly rights?: SessionRights | undefined;
-}
-
-/** These apply in addition to the session's options. The attributes are those of the session. */
-export interface CompleteUploadOptions extends Omit<VersionOptions, keyof VersionAttributes> {
-  /** See `NewVersion`. */
-  readonly isRestored?: boolean | undefined;
-  /** Throws `conflict` unless the last sender had this name. */
-  readonly sender?: string | undefined;
-  /** Required for a session that takes numbered parts. Any other then counts as missing. */
-  readonly parts?: PartsChoice | undefined;
-}
-
-export interface PartsChoice extends Pick<NewPart, 'name'> {
-  /** Identifies the choice. Only a retry with the same one gets the result of an earlier completion. */
-  readonly id: string;
-  /** Returns the parts of the file, in order. If it throws, nothing is changed. `read` yields the bytes of a part. */
-  select(stored: readonly PartRow[], read: (part: PartRow) => AsyncIterable<Uint8Array>): Promise<readonly PartRow[]>;
 }
 
 export interface AppendOptions extends PartOptions {
@@ -158,6 +121,7 @@ export class UploadSessions {
   readonly #index: UploadIndex;
   readonly #leases: UploadLeases;
   readonly #creator: UploadCreator;
+  readonly #completer: UploadCompleter;
   readonly #parts: NumberedParts;
   /** A grace period after startup, since clients could not resume while the server was down. */
   readonly #expiresFrom: number;
@@ -177,6 +141,12 @@ export class UploadSessions {
       leases: this.#leases,
       abort: (uploadId) => this.abort(uploadId),
       append: ({ uploadId, offset, sender }, bytes) => this.append(uploadId, offset, bytes, { sender }),
+      checkOpen: () => this.#checkOpen(),
+    });
+    this.#completer = new UploadCompleter({
+      ...deps,
+      catalog: this.#catalog,
+      openWriter: (held) => this.#openWriter(held),
       checkOpen: () => this.#checkOpen(),
     });
     this.#parts = new NumberedParts(deps);
@@ -227,7 +197,7 @@ export class UploadSessions {
       throw noSize('chunk_size', partBytesMax);
     }
     await this.#catalog.checkNew({ name, ifExists, idempotencyKey });
-    if (copiesMin) await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
+    if (copiesMin) await withMinReplicas(this.deps.store, copiesMin).stat([emptyDigest.hash], { intent: 'hold' });
     const { rules, chunking, disk } = this.deps;
     rules.checkSize?.(size);
     const by = encodeWriter(writer);
@@ -442,105 +412,12 @@ export class UploadSessions {
    * A session whose content lacks the checksum with which it was created is deleted.
    */
   async complete(uploadId: string, options: CompleteUploadOptions = {}): Promise<CompletedUpload> {
-    return this.#working(uploadId, async () => {
-      const done = await this.findDone(uploadId, options);
-      if (done !== undefined) return done;
-      try {
-        const [{ kv }, { parts }] = [this.deps, options];
-        const held = await (parts ? readUploadInParts(kv, uploadId, parts.name) : readUpload(kv, uploadId));
-        return await this.#complete(held, options);
-      } catch (error) {
-        // The client may be retrying after a lost connection to another server, which has since completed the upload.
-        const doneThere = await this.findDone(uploadId, options).catch(() => undefined);
-        return doneThere ?? rethrowWithoutDigests(error);
-      }
-    });
+    return this.#working(uploadId, () => this.#completer.complete(uploadId, options));
   }
 
-  /** Returns the earlier result of `complete`, if there is one. Throws if it is not what the options ask for. */
-  async findDone(
-    uploadId: string,
-    { sender, expectedSha256, copiesMin, parts }: CompleteUploadOptions = {},
-  ): Promise<CompletedUpload | undefined> {
-    const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
-    if (item === undefined) return undefined;
-    const done = decodeDoneRow(item.value);
-    if (done.parts !== parts?.id) throw noSuchUpload(uploadId);
-    const { fileId, version, metadata, sha256, sender: last = sender } = done;
-    checkSender({ uploadId, sender: last ?? undefined }, sender);
-    const { info, manifest } = await this.#catalog.find(fileId, version);
-    checkRepeated(uploadId, done, info.size);
-    try {
-      if (expectedSha256 !== sha256) await checkSha256(this.deps, manifest, expectedSha256);
-      if (copiesMin) await refuseMissingChunks(this.#storeFor({ copiesMin }), manifest);
-      return { ...info, chunks: await firstChunks(this.deps.store, manifest), metadata };
-    } catch (error) {
-      return rethrowWithoutDigests(error);
-    }
-  }
-
-  async #complete(held: HeldUpload, options: CompleteUploadOptions): Promise<CompletedUpload> {
-    const { kv, store, staging, budget } = this.deps;
-    const { row } = held;
-    const { sender, when, ifExists, copiesMin, expectedSha256, idempotencyKey, isRestored, parts, ...others } = options;
-    others satisfies NoOptions;
-    checkSender(row, sender);
-    const { uploadId, size, offset, tail, name, contentType, s3Headers, metadata } = row;
-    if (parts === undefined) refuseUploadInParts(row);
-    if (parts === undefined && offset < size) throw incompleteUpload(row);
-    const joinDeps = { ...this.deps, checkOpen: () => this.#checkOpen() };
-    const stored = parts ? await readParts(kv, uploadId) : [];
-    const chosen = (await parts?.select(stored, (part) => readPart(joinDeps, part))) ?? [];
-    if (parts) await this.#catalog.checkNew({ name, when, ifExists: row.ifExists });
-    const writer = await this.#openWriter(held);
-    try {
-      const manifest = await withResumedWriter(writer, budget, async (rest) => {
-        await joinParts(joinDeps, rest, chosen).catch(async (error: unknown) => {
-          if (['conflict', 'corrupt'].includes(errorCode(error))) await refuseLostParts(store, chosen);
-          throw error;
-        });
-        return writer.finish(await rest.finish());
-      });
-      const { deletedCount } = this.deps.retention;
-      try {
-        await refuseMissingChunks(this.#storeFor({ copiesMin }), manifest);
-        await checkSha256(this.deps, manifest, row.expectedSha256);
-      } catch (error) {
-        // Only a new upload can replace the blobs. Drop the session, or clients would keep resuming it.
-        if (!parts && ['conflict', 'digest_mismatch'].includes(errorCode(error))) await dropUpload(this.deps, held);
-        throw error;
-      }
-      if (expectedSha256 !== row.expectedSha256) await checkSha256(this.deps, manifest, expectedSha256);
-      const extra = this.#endOf(held, expectedSha256 ?? row.expectedSha256, parts?.id);
-      const added = {
-        name,
-        manifest,
-        attributes: { contentType, writer: decodeWriter(row.by), s3Headers },
-        when,
-        extra,
-        isRestored,
-        deletedCount,
-        ifExists: ifExists === 'fail' ? ifExists : row.ifExists,
-        idempotencyKey: row.idempotencyKey ?? idempotencyKey,
-      };
-      const info = await withWholeSize(this.deps, row, () => this.#catalog.addCharged(added));
-      if (this.deps.rules.keepRuleOf(row.name) || info.size < size) this.deps.rules.onFreed?.(row.name);
-      // If the key has found an earlier version, nothing has ended the session yet.
-      if (added.idempotencyKey !== undefined)
-        await kv.txn({ compares: extra.compares, success: extra.operations(info) });
-      if (tail !== undefined) await staging.remove(tail.name);
-      return { ...info, chunks: await firstChunks(store, manifest), metadata };
-    } finally {
-      await writer.close();
-      // The file does not have the chunks at the seams.
-      if (parts)
-        this.deps.retention.release(
-          manifestsReferrer(
-            store,
-            stored.map(({ manifest }) => manifest.root),
-          ),
-        );
-    }
+  /** See `UploadCompleter.findDone`. */
+  findDone(uploadId: string, options?: CompleteUploadOptions): Promise<CompletedUpload | undefined> {
+    return this.#completer.findDone(uploadId, options);
   }
 
   /**
@@ -637,50 +514,16 @@ export class UploadSessions {
 
   /** If staged bytes were lost, rewinds the session's offset and throws `conflict`. */
   async #openWriter(held: HeldUpload): Promise<UploadWriter> {
-    const writer = await UploadWriter.open({ ...this.deps, store: this.#storeFor(held.row) }, held).catch(
-      rethrowWithoutDigests,
-    );
+    const writer = await UploadWriter.open(
+      { ...this.deps, store: withMinReplicas(this.deps.store, held.row.copiesMin) },
+      held,
+    ).catch(rethrowWithoutDigests);
     if (!writer.hasLostTail) return writer;
     try {
       throw otherOffset(await writer.save({ chunks: [], bytes: new Uint8Array(0) }, undefined));
     } finally {
       await writer.close();
     }
-  }
-
-  #storeFor({ copiesMin }: Pick<UploadRow, 'copiesMin'>): BlobStore {
-    return withMinReplicas(this.deps.store, copiesMin);
-  }
-
-  /** The writes that end the session atomically with the commit of its version. */
-  #endOf(held: HeldUpload, sha256: string | undefined, parts: string | undefined): ExtraTxn {
-    const { uploadId, metadata, by, sender = null } = held.row;
-    const { kv, clock } = this.deps;
-    const expiresAt = agreedTime(clock).now + fileLimits.uploadLifetimeMilliseconds;
-    return {
-      compares: [uploadUnchanged(held)],
-      operations: ({ fileId, version }) => [
-        ...deletesOf(held.row),
-        {
-          kind: 'put',
-          key: uploadKeys.done(uploadId),
-          value: encodeUploadRow({
-            fileId,
-            version,
-            expiresAt,
-            metadata,
-            sender,
-            sha256,
-            by,
-            terms: hashTerms(held.row),
-            parts,
-          }),
-        },
-      ],
-      check: async () => {
-        if ((await readUpload(kv, uploadId)).revision !== held.revision) throw changedByAnother(uploadId);
-      },
-    };
   }
 
   #info(row: UploadRow): UploadInfo {
@@ -704,20 +547,6 @@ export class UploadSessions {
       namesChunks: row.claimedBy !== undefined,
     };
   }
-}
-
-function checkSender({ uploadId, sender }: Pick<UploadRow, 'uploadId' | 'sender'>, expected: string | undefined): void {
-  if (expected === undefined || sender === expected) return;
-  throw new CairnError('conflict', 'the upload belongs to another sender', {
-    subject: { kind: 'upload', id: uploadId },
-  });
-}
-
-function refuseUploadInParts({ uploadId, partsCount }: UploadRow): void {
-  if (partsCount === undefined) return;
-  throw new CairnError('failed_precondition', 'this is a multipart upload, which only an S3 client can continue', {
-    subject: { kind: 'upload', id: uploadId },
-  });
 }
 
 function noSize(parameter: string, value: number): CairnError {

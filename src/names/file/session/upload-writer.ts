@@ -267,3 +267,20 @@ export function otherOffset({ uploadId, offset }: Pick<UploadRow, 'uploadId' | '
   const subject = { kind: 'upload', id: uploadId } as const;
   return new CairnError('conflict', `the upload must resume at offset ${offset}`, { subject });
 }
+
+export function checkSender(
+  { uploadId, sender }: Pick<UploadRow, 'uploadId' | 'sender'>,
+  expected: string | undefined,
+): void {
+  if (expected === undefined || sender === expected) return;
+  throw new CairnError('conflict', 'the upload belongs to another sender', {
+    subject: { kind: 'upload', id: uploadId },
+  });
+}
+
+export function refuseUploadInParts({ uploadId, partsCount }: UploadRow): void {
+  if (partsCount === undefined) return;
+  throw new CairnError('failed_precondition', 'this is a multipart upload, which only an S3 client can continue', {
+    subject: { kind: 'upload', id: uploadId },
+  });
+}
