@@ -33,6 +33,8 @@ export function takeBufferedBody(exchange: Exchange, size: number | undefined): 
   if (!size || request.readableLength !== size || request.destroyed) return undefined;
   // The reader that takes over confirms again, and reports a refusal.
   if (exchange.confirm()?.catch(() => {}) !== undefined) return undefined;
+  // A revocation from now on leaves the write time to respond.
+  exchange.onRevoked = () => {};
   exchange.bytesIn += size;
   return request.read(size);
 }

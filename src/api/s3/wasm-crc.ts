@@ -45,7 +45,7 @@ function foldedCrc(polynomial: bigint, hasher: IHasher, distances: readonly numb
         }
       },
       digest(): Buffer {
-        // The words of the tail have nothing after them to fold into, so the loop runs backward and undoes their folds.
+        // The words of the tail stay in the message, so the loop runs backward and undoes their folds into each other.
         memory.fill(0, 0, tailBytes).set(tail, tailBytes);
         fold(tailBytes - wordBytes, -wordBytes, -wordBytes);
         const folded = memory.subarray(tailBytes, 2 * tailBytes);
@@ -66,7 +66,10 @@ function initialBytes(polynomial: bigint, size: number): Buffer {
   return Buffer.from(register.toString(16).padStart(2 * size, '0'), 'hex').reverse();
 }
 
-/** For each position from `start` up to `end`, `fold` XORs the word at `tailBytes + position` with those at the distances before it. */
+/**
+ * For each position from `start` to `end`, exclusive, `fold` XORs the word at `tailBytes + position` with those at the distances
+ * before it. `end` must be a whole number of steps away, and at least one.
+ */
 function foldLoop(distances: readonly number[], tailBytes: number) {
   const load = (distance: number) => [0x20, 0x00, 0x29, 0x03, ...unsignedLeb(tailBytes - wordBytes * distance)];
   // biome-ignore format: an instruction or two to a line

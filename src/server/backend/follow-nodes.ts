@@ -24,8 +24,8 @@ export interface NodeView {
   close(): Promise<void>;
 }
 
-/** Rejects if the metadata cannot be read. */
-export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
+/** Rejects if the metadata cannot be read. Only one caller in a server passes `warnOfCa`. */
+export async function followNodes(deps: FollowNodesDeps, warnOfCa?: (message: string) => void): Promise<NodeView> {
   const { logger, kv, clock, random, token, durability, tls, tracer } = deps;
   const rows = await FollowedRows.open({
     kv,
@@ -40,7 +40,7 @@ export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
     token,
     tracer,
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
-    currentTls: currentPeerTls(tls, (message) => logger.warn(message)),
+    currentTls: currentPeerTls(tls, warnOfCa),
   });
   nodes.onChange(() => peers.closeOutdated());
   return {

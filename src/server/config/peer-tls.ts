@@ -54,7 +54,10 @@ export function currentPeerTls(
     if (tls !== undefined) throw error;
     // A deployment's template may pass an empty file, although its servers need no private CA.
     current = { ca: readPem(caFile) };
-    warn(`--peer-tls-ca has no effect until its file has a certificate: ${(error as Error).message}`);
+    const trusted = current.ca === '' ? 'the public CAs' : 'no CA';
+    warn(
+      `until --peer-tls-ca has a certificate, this server trusts ${trusted} for its peers: ${(error as Error).message}`,
+    );
   }
   return () => {
     try {

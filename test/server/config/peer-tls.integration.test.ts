@@ -98,9 +98,11 @@ it('a CA file without a certificate gets a warning, and is used once it has one'
   const [ca, warnings] = [`${authority.ca}.later`, [] as string[]];
   const open = () => currentPeerTls({ tls: undefined, ca }, (message) => warnings.push(message))!;
   expect(open).toThrow('cannot be read');
+  writeFileSync(ca, '\n');
+  open();
   writeFileSync(ca, '');
   const current = open();
-  expect(warnings).toEqual([expect.stringContaining('--peer-tls-ca has no effect')]);
+  expect(warnings).toEqual([expect.stringContaining('trusts no CA'), expect.stringContaining('trusts the public CAs')]);
   expect(current()).toEqual({ ca: '' });
   writeFileSync(ca, readFileSync(authority.ca));
   expect(current().ca).toBe(readFileSync(authority.ca, 'utf8'));
