@@ -39,13 +39,15 @@ assert(blob.equals(await files.download('linked')));
 console.log('links');
 
 mkdirSync('from/folder', { recursive: true });
-writeFileSync('from/large', bytesOf('tree'));
+// A checkout makes a hole of the zeros.
+const sparse = bytesOf('tree').fill(0, 100_000, 400_000);
+writeFileSync('from/large', sparse);
 for (const text of ['first', 'the second']) {
   for (let index = 0; index < 2500; index++) writeFileSync(`from/folder/é${index}`, text + index);
   await client.checkout((await client.sync('from')).tree, 'to', { delete: true });
   assert.equal(readFileSync('to/folder/é7', 'utf8'), `${text}7`);
 }
-assert(bytesOf('tree').equals(readFileSync('to/large')));
+assert(sparse.equals(readFileSync('to/large')));
 console.log('directories');
 client.close();
 

@@ -31,7 +31,8 @@ function firstRun(pieces: readonly Uint8Array[]) {
     for (let at = 0; at < piece.length; at += zeros.length) {
       const length = Math.min(zeros.length, piece.length - at);
       const mayBeZero = piece[at] === 0 && (isHole === true || length === zeros.length);
-      const isZero = mayBeZero && zeros.compare(piece, at, at + length, 0, length) === 0;
+      // Deno's `compare` refuses a range that ends beyond the shorter buffer.
+      const isZero = mayBeZero && zeros.subarray(0, length).equals(piece.subarray(at, at + length));
       isHole ??= isZero;
       if (isZero !== isHole) return { isHole, run: [...run, piece.subarray(0, at)], bytes: bytes + at };
     }
