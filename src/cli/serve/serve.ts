@@ -3,7 +3,6 @@
 
 import { statSync } from 'node:fs';
 import { resolve as resolvePath } from 'node:path';
-import { isatty } from 'node:tty';
 import { MessageChannel } from 'node:worker_threads';
 import type { Command } from 'commander';
 import { systemClock } from '../../base/clock.js';
@@ -15,6 +14,7 @@ import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { explainBazelRemoteFlags } from './bazel-remote-flags.js';
+import { hangUpSignal } from './hang-up.js';
 import { readOidcFile } from './oidc-file.js';
 import { addServerFlags, configOf } from './server-flags.js';
 import { collectSooner, restartWithSmallHeaps } from './small-heaps.js';
@@ -38,18 +38,19 @@ export function addServeCommand(program: Command): void {
     try {
       const config = configOf(serve);
       restartWithSmallHeaps(Object.values(serve.opts()), config);
-      await run(config, serve.getOptionValue('oidc'));
+      await run(config, serve.opts());
     } finally {
       release();
     }
   });
 }
 
-async function run(config: ServerConfig, oidcFile: string | undefined): Promise<void> {
+async function run(config: ServerConfig, flags: { oidc?: string; surviveSighup?: boolean }): Promise<void> {
+  const { oidc: oidcFile, surviveSighup = false } = flags;
   const signal = stopSignal();
   // A pipe can be read only once.
   const followsIssuers = oidcFile !== undefined && statSync(oidcFile, { throwIfNoEntry: false })?.isFile() !== false;
-  const onHangUp = hangUpSignal(followsIssuers || (config.tls ?? config.raft.tls) !== undefined);
+  const onHangUp = hangUpSignal(surviveSighup || followsIssuers || (config.tls ?? config.raft.tls) !== undefined);
   let server: RunningServer | undefined;
   // A node that is still waiting for its Raft peers has nothing to drain.
   void signal.then(() => {
@@ -102,22 +103,6 @@ function stopSignal(): Promise<void> {
     // Keep serving if the reader of standard output exits.
     process.stdout.on('error', () => {});
   });
-}
-
-/**
- * Handles SIGHUP from now on, and returns a function that sets its action. A signal that arrives before that is delivered then.
- * SIGHUP still ends a server on a terminal that has nothing to reload. `nohup` leaves no output on the terminal.
- */
-function hangUpSignal(hasFilesToReload: boolean): (action: () => void) => void {
-  let isPending = false;
-  let handle = () => {
-    isPending = true;
-  };
-  if (hasFilesToReload || ![1, 2].some(isatty)) process.on('SIGHUP', () => handle());
-  return (action) => {
-    handle = action;
-    if (isPending) action();
-  };
 }
 
 function hint(

@@ -120,6 +120,7 @@ export function addServerFlags(command: Command): void {
   command.option('--s3-writes', 'let S3 clients write and delete in the bucket "files"; needs --listen s3=HOST:PORT');
   command.option('--no-ui', 'disable the web UI');
   option('--drain-seconds <count>', 'time allowed at shutdown for requests in flight (default: 10)', drainSeconds);
+  command.option('--survive-sighup', 'keep running after SIGHUP, even with nothing to reload');
   const levels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'];
   choice('--log-level <level>', `minimum log level (default: ${defaults.logLevel}; warn on a terminal)`, levels);
   option(
