@@ -84,7 +84,7 @@ async function run(directory: string, disk: SmallDisk, { seed, seconds }: Chaos)
   const hosts = await makeHosts(3);
   const { env, stall } = makeStallingDisks(directory);
   await symlink(disk.directory, join(directory, 'master-1'));
-  const group = await RaftProcesses.startOn(hosts, directory, { env, program: await compileRelease('0.10.0') });
+  const group = await RaftProcesses.startOn(hosts, directory, { env, program: await compileRelease('0.11.0') });
   const blockCalls = (at: number) => {
     const ends = hosts.toSpliced(at, 1).map((other) => losePackets(hosts[at]!, other, 9000));
     return () => {
@@ -143,7 +143,7 @@ if (isInOwnNetwork) {
     await withDirectory((directory) => run(directory, disk, chaos)).finally(() => disk.remove());
   });
 } else {
-  const isPossible = ownNetworks && smallDisks && stallingDisks && findRelease('0.10.0');
+  const isPossible = ownNetworks && smallDisks && stallingDisks && findRelease('0.11.0');
   describeWith('in a network namespace', 'root, unshare, ip, cc and the whole git history', isPossible, () => {
     itChaos(title, defaultSeconds, async (chaos) => {
       expect(await runInOwnNetwork(import.meta.filename, chaos)).toBe(0);

@@ -78,7 +78,7 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
   });
 });
 
-describeWith('a group of the last release', 'the whole git history', findRelease('0.10.0'), (release) => {
+describeWith('a group of the last release', 'the whole git history', findRelease('0.11.0'), (release) => {
   it('loses nothing, and fails no request, in a rolling upgrade', () =>
     withDirectory(async (directory) => {
       const group = await RaftProcesses.start(directory, 3, { program: await compileRelease(release) });

@@ -11,7 +11,7 @@ import { describeWith } from '../support/runner/shared.js';
 import { testDirectory } from '../support/servers/tiers.js';
 import { seededRandom } from '../support/simulation/random.js';
 
-describeWith('a directory of this version', 'the whole git history', findRelease('0.10.0'), (release) => {
+describeWith('a directory of this version', 'the whole git history', findRelease('0.11.0'), (release) => {
   it.each([
     { kind: 'store', signal: 'SIGTERM' },
     { kind: 'store', signal: 'SIGKILL' },

@@ -17,6 +17,7 @@ const commits = {
   '0.8.0': 'fa3d08ae',
   '0.9.0': '2eb8fde4',
   '0.10.0': '1a7bd455',
+  '0.11.0': '2a80872f',
 } as const;
 
 type Release = keyof typeof commits;
