@@ -39,7 +39,8 @@ async function respondSmall(stream: ServerHttp2Stream): Promise<void> {
 
 const server = createServer({ settings: { initialWindowSize: mib, maxFrameSize: mib } });
 server.on('session', (session) => session.setLocalWindowSize(16 * mib));
-server.on('stream', (stream, headers) => {
+server.on('stream', (opened, headers) => {
+  const stream = opened as ServerHttp2Stream;
   stream.on('error', () => stream.destroy());
   if (headers[':method'] === 'GET') {
     void send(stream).catch(() => stream.destroy());

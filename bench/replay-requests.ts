@@ -3,7 +3,6 @@
 
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, createSecureContext } from 'node:tls';
-import { type Deferred, deferred } from '../src/base/async/deferred.js';
 import { mib } from '../src/base/units.js';
 
 export interface EncodedRequest {
@@ -47,7 +46,7 @@ export function headerOf(head: string, name: string): string {
 export class Connection {
   readonly #socket: Socket;
   #request: EncodedRequest | undefined;
-  #response: Deferred<string> | undefined;
+  #response: PromiseWithResolvers<string> | undefined;
   #head = '';
   /** Undefined until the head is complete. */
   #bodyBytes: number | undefined;
@@ -74,7 +73,12 @@ export class Connection {
   /** Resolves with the response's head. Calls must not overlap. */
   send(request: EncodedRequest): Promise<string> {
     if (this.#socket.destroyed) throw new Error(`the server closed the connection after ${this.#head}`);
-    [this.#request, this.#response, this.#head, this.#bodyBytes] = [request, deferred(), '', undefined];
+    [this.#request, this.#response, this.#head, this.#bodyBytes] = [
+      request,
+      Promise.withResolvers<string>(),
+      '',
+      undefined,
+    ];
     this.#socket.cork();
     for (const piece of request.pieces) this.#socket.write(piece);
     this.#socket.uncork();

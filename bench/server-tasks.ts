@@ -13,7 +13,7 @@ export async function readTask(url: string, name: string): Promise<ListedTask> {
 /** Resolves when the task has run again, and has then been idle without a backlog for a second. */
 export async function untilTaskRests(url: string, name: string): Promise<void> {
   const first = await readTask(url, name);
-  for (let before = first; ; ) {
+  for (let before = first; ;) {
     await sleep(1000);
     const task = await readTask(url, name);
     if (task.runs > first.runs && task.runs === before.runs && task.state === 'idle' && !task.backlog) return;

@@ -27,7 +27,7 @@ jobs:
     timeout-minutes: 180
     # `.ci/run` needs Debian, and root with the right to create namespaces and mount small disks.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     env:
       RUN: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
@@ -40,7 +40,7 @@ jobs:
       - run: git config --system --add safe.directory '*'
       - uses: actions/setup-go@v5
         with:
-          go-version: stable
+          go-version-file: sdk/go/go.mod
           cache: false
       - uses: dtolnay/rust-toolchain@stable
         with:

@@ -81,7 +81,7 @@ function targetOf(nodes: readonly DataNode[]): PlacementTarget {
 
 /** Iterates the placement until it converges. Backfills and hand-offs complete instantly. */
 function settled(placement: Placement, nodes: readonly DataNode[]): Placement {
-  for (let now = placement; ; ) {
+  for (let now = placement; ;) {
     const next = nextPlacement(now, targetOf(nodes));
     if (next === now) return now;
     const partitions = next.partitions.map((partition) =>

@@ -183,7 +183,7 @@ function listing(bucket: Bucket, { keysCount }: S3Sizes): Subject {
     server: bucket.server,
     async run() {
       let count = 0;
-      for (let token: string | undefined = ''; token !== undefined; ) {
+      for (let token: string | undefined = ''; token !== undefined;) {
         const query = new URLSearchParams({ 'list-type': '2', 'encoding-type': 'url', prefix: `${prefix}/` });
         if (token !== '') query.set('continuation-token', token);
         const request = {

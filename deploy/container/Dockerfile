@@ -1,6 +1,6 @@
 # Builds an image from this checkout's release archive. In its root, run `docker build -f deploy/container/Dockerfile -t cairn .`
 
-FROM node:24-bookworm-slim AS build
+FROM node:26-trixie-slim AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
 # Native modules ship prebuilt for this platform.
@@ -8,7 +8,9 @@ RUN npm ci --ignore-scripts
 COPY . .
 RUN npm run release && mkdir /app && tar -xzf dist-release/*.tar.gz -C /app --strip-components 1
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
+# Node needs this library.
+RUN apt-get update && apt-get install -y --no-install-recommends libatomic1 && rm -r /var/lib/apt/lists
 WORKDIR /app
 COPY --from=build /app ./
 RUN ln -s /app/bin/cairn /app/runtime/node /usr/local/bin/ \

@@ -63,7 +63,7 @@ export async function* fingerprintsOf(deps: FingerprintDeps, signal: AbortSignal
 async function ofBlobs({ store }: FingerprintDeps, collectableOnly: true | undefined, signal: AbortSignal) {
   const fingerprint = new Fingerprint();
   const limit = protocolLimits.listPageCountMax;
-  for (let after: BlobHash | undefined; ; ) {
+  for (let after: BlobHash | undefined; ;) {
     throwIfCanceled(signal);
     const page = await store.list({ after, limit, collectableOnly });
     for (const blob of page) fingerprint.addBlob(blob);
@@ -74,7 +74,7 @@ async function ofBlobs({ store }: FingerprintDeps, collectableOnly: true | undef
 
 async function ofKeyRecords({ listKeyRecords }: FingerprintDeps, signal: AbortSignal) {
   const fingerprint = new Fingerprint();
-  for (let after: BlobHash | undefined; ; ) {
+  for (let after: BlobHash | undefined; ;) {
     throwIfCanceled(signal);
     const page = await listKeyRecords(after, protocolLimits.keyRecordsInResponseCountMax);
     if (page.length === 0) return fingerprint.finish();

@@ -360,7 +360,7 @@ export class BackupRepository {
   async *list(): AsyncGenerator<NamedTree> {
     if ((await this.deps.kv.get(treeNameKeys.name(backupName))) === undefined) return;
     let before: number | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await this.#names.versions(backupName, { before, limit: fileLimits.filesPageCountMax });
       yield* page;
       before = page.at(-1)?.version;

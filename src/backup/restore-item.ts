@@ -64,7 +64,7 @@ async function rowsIn(kv: Pick<KvStore, 'range'>, ranges: readonly KeyRange[]): 
   const rows: KeyValue[] = [];
   for (const range of ranges) {
     let after: Uint8Array | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await kv.range(range, { after });
       for (const row of page.items) rows.push(row);
       after = page.items.at(-1)?.key;

@@ -118,9 +118,7 @@ export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
     const handle = await this.store.open(hash);
     if (handle === undefined) throw new CairnError('corrupt', `metadata page ${formatHash(hash)} is missing`);
     try {
-      const pieces: Uint8Array[] = [];
-      for await (const piece of blobPieces(handle)) pieces.push(piece);
-      const rows = decodePage(concatBytes(pieces));
+      const rows = decodePage(concatBytes(await Array.fromAsync(blobPieces(handle))));
       this.#latest = { index, rows };
       return rows;
     } finally {

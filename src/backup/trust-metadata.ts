@@ -2,7 +2,6 @@
 
 import { formatTime } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import type { NamedTree } from '../names/tree/tree-name-rows.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { findUnlisted } from './find-unlisted.js';
 import { summarizeNames } from './left-out.js';
@@ -11,8 +10,7 @@ import { type BackupRepository, newRepositoryAdvice } from './repository.js';
 /** Throws `corrupt` if the metadata lacks a snapshot, or still has a damaged file. */
 export async function trustMetadata(repository: BackupRepository, kinds: DataKinds): Promise<void> {
   if (!repository.isDistrusted) return;
-  const listed: NamedTree[] = [];
-  for await (const each of repository.list()) listed.push(each);
+  const listed = await Array.fromAsync(repository.list());
   const unlisted = await findUnlisted(repository.store, kinds, listed, 0);
   if (unlisted.length === 0) return repository.trust();
   const times = summarizeNames(unlisted.map(({ storedAt }) => formatTime(storedAt)));

@@ -37,7 +37,7 @@ export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
   after(milliseconds, callback, keepsAlive = false) {
-    // Node 24 prints a warning for a time that has already passed.
+    // Node prints a warning for a time that has already passed.
     const timer = setTimeout(callback, Math.max(0, milliseconds));
     // In browsers the timer is a number.
     if (!keepsAlive && typeof timer === 'object') timer.unref();

@@ -43,50 +43,27 @@ export function parseHash(text: string): BlobHash {
   throw new CairnError('invalid_argument', `invalid digest ${JSON.stringify(text)}: expected blake3:<64 hex digits>`);
 }
 
-/** Undefined unless the text is 64 hex digits. It checks them as it decodes them, which is faster than a regular expression. */
+/** Undefined unless the text is 64 hex digits. */
 export function hashOfHex(hex: string): BlobHash | undefined {
   if (hex.length !== 2 * hashLength) return undefined;
+  // `fromHex` is five times slower, because it allocates outside V8's heap.
   const hash = new Uint8Array(hashLength);
-  for (let i = 0; i < hashLength; i++) {
-    const byte = ((valueOfDigit[hex.charCodeAt(2 * i)] ?? -1) << 4) | (valueOfDigit[hex.charCodeAt(2 * i + 1)] ?? -1);
-    if (byte < 0) return undefined;
-    hash[i] = byte;
+  try {
+    hash.setFromHex(hex);
+    return hash as BlobHash;
+  } catch {
+    return undefined;
   }
-  return hash as BlobHash;
 }
-
-/** Maps an ASCII code to the value of that hex digit, in either case, or to -1. */
-const valueOfDigit = Int8Array.from({ length: 128 }, (_, code) =>
-  '0123456789abcdef'.indexOf(String.fromCharCode(code).toLowerCase()),
-);
-const codeOfDigit = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
 
 /** Whether the text is meant as a digest, valid or not. */
 export function isHashText(text: string): boolean {
   return text.startsWith(textPrefix) || hashOfHex(text) !== undefined;
 }
 
-/** Scratch space for `toHex`. */
-const hexCodes = Array.from({ length: 2 * hashLength }, () => 0);
-
-/** Encodes bytes as hex. Builds 32 bytes' worth per call, since concatenating byte by byte would create a rope. */
-export function toHex(bytes: Uint8Array): string {
-  let hex = '';
-  for (let start = 0; start < bytes.length; start += hashLength) {
-    const codes = bytes.length - start < hashLength ? hexCodes.slice(0, 2 * (bytes.length - start)) : hexCodes;
-    for (let i = 0; i < codes.length; i += 2) {
-      const byte = bytes[start + (i >> 1)]!;
-      codes[i] = codeOfDigit[byte >> 4]!;
-      codes[i + 1] = codeOfDigit[byte & 15]!;
-    }
-    hex += String.fromCharCode(...codes);
-  }
-  return hex;
-}
-
 /** 64 hex digits. */
 export function hashHex(hash: BlobHash): string {
-  return toHex(hash);
+  return hash.toHex();
 }
 
 /** Returns a Map or Set key for a hash, one character per byte. A single call avoids allocating a string per byte. */

@@ -189,7 +189,7 @@ export function withMessage(cause: unknown, message: string): CairnError {
 
 /** Also true for an error from another realm. In a test runner's sandbox, Node's own errors are such errors. */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || /^\[object (Error|DOMException)\]$/.test(Object.prototype.toString.call(value));
+  return value instanceof Error || Error.isError(value);
 }
 
 export function errorReason(error: unknown): ErrorReason | undefined {

@@ -22,5 +22,5 @@ export const systemRandom: Random = {
 
 /** Returns a random identifier of 32 hex digits. */
 export function uniqueName(random: Random): string {
-  return Array.from(random.bytes(16), (byte) => byte.toString(16).padStart(2, '0')).join('');
+  return random.bytes(16).toHex();
 }

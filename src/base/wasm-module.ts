@@ -15,7 +15,7 @@ interface WasmFunction {
 /** The subset of the WebAssembly API used here, which Node's types lack. */
 interface WasmApi {
   readonly Module: new (code: Uint8Array) => object;
-  readonly Instance: new (module: object) => { readonly exports: unknown };
+  readonly Instance: new (module: object, imports: object) => { readonly exports: unknown };
   readonly instantiate: (code: Uint8Array) => Promise<{ readonly instance: { readonly exports: unknown } }>;
 }
 
@@ -30,8 +30,13 @@ export interface WasmInstance<Function> {
 
 /** For small modules only: many browsers refuse to compile more than 4 KiB synchronously. */
 export function instantiateNow<Function>(wanted: WasmFunction): WasmInstance<Function> {
+  return exportsOf(assembled(wanted)) as WasmInstance<Function>;
+}
+
+/** Compiles and instantiates any module synchronously. */
+export function exportsOf(code: Uint8Array, imports: object = {}): unknown {
   assert(wasm !== undefined, 'WebAssembly is available');
-  return new wasm.Instance(new wasm.Module(assembled(wanted))).exports as WasmInstance<Function>;
+  return new wasm.Instance(new wasm.Module(code), imports).exports;
 }
 
 export async function instantiate<Function>(wanted: WasmFunction): Promise<WasmInstance<Function>> {

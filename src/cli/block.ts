@@ -153,7 +153,7 @@ async function* inBlocks(input: AsyncIterable<Buffer>, size: number): AsyncGener
   let block = Buffer.allocUnsafe(size);
   let filled = 0;
   for await (const piece of input) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const copied = piece.copy(block, filled, at);
       at += copied;
       filled += copied;

@@ -193,7 +193,7 @@ export class BlobWriter {
     });
     const wasClosed = this.pending.begin();
     const outcomes: (boolean | CairnError)[] = [];
-    for (let start = 0; start < blobs.length; ) {
+    for (let start = 0; start < blobs.length;) {
       let end = start;
       for (let bytes = 0; end < blobs.length && end - start < protocolLimits.batchItemsCountMax; end++) {
         bytes += blobs[end]!.bytes.length;

@@ -33,8 +33,7 @@ export function bytesArgument(value: BytesInput, name: string): Uint8Array {
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
   if (isArrayBuffer(value)) return new Uint8Array(value);
   if (typeof value !== 'string') throw wrongType(name, 'bytes or a string', value);
-  if (/\p{Surrogate}/u.test(value))
-    throw wrongArgument(name, 'contains an unpaired surrogate, which UTF-8 cannot encode');
+  if (!value.isWellFormed()) throw wrongArgument(name, 'contains an unpaired surrogate, which UTF-8 cannot encode');
   return encoder.encode(value);
 }
 

@@ -6,5 +6,5 @@ import { type HashInput, hashArgument } from './arguments.js';
 /** Returns `blake3:<64 hex digits>` for a hash or a digest. */
 export function formatHash(hash: HashInput): string {
   const isBytes = ArrayBuffer.isView(hash) || Array.isArray(hash);
-  return formatBytes(isBytes ? (hash as BlobHash) : hashArgument(hash, 'hash'));
+  return formatBytes(isBytes ? (Uint8Array.from(hash as BlobHash) as BlobHash) : hashArgument(hash, 'hash'));
 }

@@ -147,11 +147,10 @@ class PeerStore extends RemoteStore {
     // A check reads its blobs, which would delay the other lookups.
     if (options.verifies) return super.stat(hashes, options);
     const name = Object.values(statFlagsOf(options)).join();
-    let batch = this.#lookups.get(name);
-    if (batch === undefined) {
-      batch = new BatchedCalls((all) => super.stat(all, options), { countMax: protocolLimits.batchItemsCountMax });
-      this.#lookups.set(name, batch);
-    }
+    const batch = this.#lookups.getOrInsertComputed(
+      name,
+      () => new BatchedCalls((all) => super.stat(all, options), { countMax: protocolLimits.batchItemsCountMax }),
+    );
     return batch.add(hashes.map(copyOf));
   }
 

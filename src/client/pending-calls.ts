@@ -20,7 +20,6 @@ export function closedError(cause?: unknown): CairnError {
 }
 
 export class PendingCalls {
-  /** Not listeners on one AbortSignal, because Node warns when a signal has more than ten. */
   readonly #callbacks = new Set<() => void>();
   #closeCount = 0;
 

@@ -16,7 +16,7 @@ export async function hasClusterAt(kv: Pick<KvStore, 'get'>, prefix: string): Pr
 /** Fails with `failed_precondition` if another cluster is nested in this etcd prefix. Scans all keys. */
 export async function refuseInnerCluster(kv: Pick<KvStore, 'get' | 'range'>): Promise<void> {
   let after: Uint8Array | undefined;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(everyKey, { after, keysOnly: true });
     for (const key of page.items.map((item) => keyText(item.key))) {
       const rest = key.endsWith(clusterIdKey) ? key.slice(0, -clusterIdKey.length) : '';

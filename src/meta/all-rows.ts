@@ -7,7 +7,7 @@ import type { KeyValue, KvStore } from './kv.js';
 export async function* allRows(kv: Pick<KvStore, 'range'>, atRevision?: number): AsyncGenerator<KeyValue, undefined> {
   let after: Uint8Array | undefined;
   let revision = atRevision;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(everyKey, { after, revision });
     yield* page.items;
     after = page.items.at(-1)?.key ?? after;

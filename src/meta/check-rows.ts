@@ -35,7 +35,7 @@ function isIntact(decode: () => unknown): boolean {
 async function eachStep(db: RowReader, bounds: RowBounds, visit: (rows: readonly Row[]) => Promise<void>) {
   const cursor = db.cursor(bounds);
   try {
-    for (let rows = await cursor.next(storeLimits.indexStepRowsMax); rows.length > 0; ) {
+    for (let rows = await cursor.next(storeLimits.indexStepRowsMax); rows.length > 0;) {
       await visit(rows);
       rows = await cursor.next(storeLimits.indexStepRowsMax);
     }

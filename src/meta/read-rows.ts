@@ -57,7 +57,7 @@ export function nextValuesCount(last: readonly (Uint8Array | undefined)[]): numb
  * value is missing although the head is unchanged.
  */
 export async function readKey(reader: RowReader, key: Uint8Array): Promise<KeyValue | undefined> {
-  for (let missing: number | undefined; ; ) {
+  for (let missing: number | undefined; ;) {
     const [head] = await readHeads(reader, [headKey(key)]);
     if (head === undefined) return undefined;
     if (head.revision === missing) throw new CairnError('corrupt', 'the value of a metadata key is missing');

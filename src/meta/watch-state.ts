@@ -21,7 +21,7 @@ export async function* watchState(
     state.refuseWhenClosed();
   };
   try {
-    for (let next = from; ; ) {
+    for (let next = from; ;) {
       throwIfEnded();
       state.refuseCompacted(next);
       if (next > state.revision) {

@@ -54,7 +54,7 @@ export async function readRows(
   { after, limit = Number.POSITIVE_INFINITY }: Pick<PageOptions, 'after' | 'limit'> = {},
 ): Promise<KeyValue[]> {
   const rows: KeyValue[] = [];
-  for (let more = true; more && rows.length < limit; ) {
+  for (let more = true; more && rows.length < limit;) {
     const page = await kv.range(range, {
       after: rows.at(-1)?.key ?? after,
       limit: Math.min(limit - rows.length, metadataLimits.kvPageCountMax),
@@ -68,7 +68,7 @@ export async function readRows(
 /** Yields the rows of the ranges, page by page. */
 export async function* rowsIn(kv: Pick<KvStore, 'range'>, ...ranges: readonly KeyRange[]): AsyncGenerator<KeyValue> {
   for (const range of ranges) {
-    for (let after: Uint8Array | undefined, more = true; more; ) {
+    for (let after: Uint8Array | undefined, more = true; more;) {
       const page = await kv.range(range, { after });
       yield* page.items;
       after = page.items.at(-1)?.key;

@@ -177,7 +177,7 @@ export class ClaimTracker {
 
   async *#chunkedBlobs(): AsyncGenerator<BlobHash> {
     const { store } = this.deps.backend;
-    for (let after: BlobHash | undefined; store.chunkedCount > 0; ) {
+    for (let after: BlobHash | undefined; store.chunkedCount > 0;) {
       const { blobs, next } = await store.listStored({ after, chunkedOnly: true });
       for (const { hash } of blobs) yield hash;
       if (next === undefined) return;

@@ -1,7 +1,7 @@
 // The entry point of a request worker thread. It serves the connections that the main thread passes to it, and forwards
 // the requests that it cannot handle. If it dies, its connections close and the main thread replaces it.
 
-import { workerData } from 'node:worker_threads';
+import { type MessagePort, workerData } from 'node:worker_threads';
 import type { DiskState } from '../api/common/serving-state.js';
 import type { RoutePath } from '../api/http/router.js';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
@@ -30,7 +30,7 @@ import { Forwarder } from './threads/forwarder.js';
 import { kvProxy } from './threads/kv-proxy.js';
 import { LocalReplicaProxy, replicaKeyRecordsProxy } from './threads/local-replica-proxy.js';
 import type { BudgetShares, SharedNumbers } from './threads/shared-numbers.js';
-import { receiveSockets } from './threads/socket-pipe.js';
+import { receiveSockets } from './threads/socket-port.js';
 import type { WorkerChannel } from './threads/worker-services.js';
 import { ownThreadPath } from './threads/worker-watch.js';
 
@@ -43,8 +43,8 @@ export interface WorkerStart {
   readonly allPaths: readonly RoutePath[];
   /** The path of the main thread's forwarding socket, for each listen address. */
   readonly forwardingSockets: readonly string[];
-  /** The path of the pipe that delivers connections, each with the index of its address in `config.listen`. */
-  readonly sockets: string;
+  /** Delivers connections, each with the index of its address in `config.listen`. */
+  readonly sockets: MessagePort;
   /** The number of connections of each worker, by index. */
   readonly held: Int32Array;
   /** The disk's state at the start. A message could arrive after the first connections. */
@@ -143,11 +143,8 @@ async function run(start: WorkerStart): Promise<void> {
       });
       listeners.push(listener);
     }
-    await receiveSockets(sockets, (socket, at) => {
-      const gone = () => Atomics.sub(connectionCounts, index, 1);
-      if (socket === undefined) gone();
-      else listeners[at]!.accept(socket.once('close', gone));
-    });
+    const ended = () => Atomics.sub(connectionCounts, index, 1);
+    receiveSockets(sockets, (socket, at) => listeners[at]!.accept(socket), ended);
   } catch (error) {
     channel.notifier('startup').failed(toPlainError(error));
     return;

@@ -6,11 +6,10 @@
 // stuck, and never waits for one that is silent.
 
 import type { Socket } from 'node:net';
-import type { Worker } from 'node:worker_threads';
+import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import type { DiskState, ServingState } from '../api/common/serving-state.js';
 import { type Snapshot, sumOfCounters } from '../api/metrics/metrics.js';
 import { backoff } from '../base/async/backoff.js';
-import { deferred } from '../base/async/deferred.js';
 import { unlessCanceled } from '../base/async/interruptible.js';
 import { resultWithin } from '../base/async/result-within.js';
 import { type Clock, sleep } from '../base/clock.js';
@@ -22,7 +21,7 @@ import type { WorkerConfig } from './compose/worker.js';
 import type { ServerConfig } from './config/config.js';
 import type { WorkerStart } from './request-worker.js';
 import { fromPlainError, type Remote, startThread, toPlainError } from './threads/channel.js';
-import { openSocketPipe, type SocketSender } from './threads/socket-pipe.js';
+import { sendSocket } from './threads/socket-port.js';
 import {
   type MainThreadChannel,
   type Sharing,
@@ -58,6 +57,8 @@ const requestWorkerScript = new URL(
 interface WorkerThread {
   readonly thread: Worker;
   readonly remote: Remote<WorkerServices['worker']>;
+  /** Carries connections to the thread. */
+  readonly sockets: MessagePort;
   /** Resolves with its `ownThreadPath` when the thread can accept connections, and rejects if it fails before that. */
   readonly ready: Promise<string | undefined>;
   /** Resolves with the cause when the thread has ended and all that it held is released. */
@@ -65,7 +66,6 @@ interface WorkerThread {
 }
 
 interface RunningWorker extends WorkerThread {
-  readonly sender: SocketSender;
   readonly watch: WorkerWatch;
   /** Aborts when the pool has given the worker up. */
   readonly removed: AbortController;
@@ -107,34 +107,29 @@ export class RequestWorkers {
   }
 
   async #start(index: number): Promise<void> {
-    const { config, serving } = this.deps;
-    const pipe = await openSocketPipe(config.data);
-    let started: WorkerThread | undefined;
+    const { serving } = this.deps;
+    const { disk } = serving;
+    const started = this.#spawn(index, disk);
     try {
-      const { disk } = serving;
-      started = this.#spawn(index, pipe.path, disk);
       const threadPath = await started.ready;
-      const sender = await pipe.sender;
       if (started.thread.threadId === -1) throw await started.ended;
-      this.#add(index, started, sender, threadPath);
+      this.#add(index, started, threadPath);
       // `setDisk` skips a worker that is starting. This call fails only if the worker has died.
       if (serving.disk !== disk) started.remote.setDisk(serving.disk).catch(() => {});
     } catch (error) {
-      void pipe.sender.then((sender) => sender.close());
-      await started?.thread.terminate();
+      await started.thread.terminate();
       throw error;
-    } finally {
-      await pipe.close();
     }
   }
 
-  #spawn(index: number, sockets: string, disk: DiskState): WorkerThread {
+  #spawn(index: number, disk: DiskState): WorkerThread {
     const { config, sharing, forwardingSockets, logger, script = requestWorkerScript } = this.deps;
     const shared = shareWithWorker(sharing);
+    const { port1: sockets, port2: received } = new MessageChannel();
     const workerData: WorkerStart = {
       index,
       forwardingSockets,
-      sockets,
+      sockets: received,
       disk,
       config: workerConfig(config),
       held: this.#connectionCounts,
@@ -145,14 +140,14 @@ export class RequestWorkers {
     };
     // V8 counts two semi-spaces, and a third for large objects.
     const resourceLimits = { maxYoungGenerationSizeMb: 3 * memoryLimits.semiSpaceMebibytes };
-    const options = { resourceLimits, name: `request worker ${index + 1}` };
+    const options = { resourceLimits, name: `request worker ${index + 1}`, transferList: [received] };
     const { thread, channel }: { thread: Worker; channel: MainThreadChannel } = startThread(
       script,
       workerData,
       options,
     );
     shared.serve(channel);
-    const start = deferred<string | undefined>();
+    const start = Promise.withResolvers<string | undefined>();
     channel.expose('startup', { ready: start.resolve, failed: (error) => start.reject(fromPlainError(error)) });
     let thrown: unknown;
     thread.on('error', (error) => {
@@ -166,14 +161,14 @@ export class RequestWorkers {
       await shared.release().catch((err) => logger.warn({ err }, "cannot remove a dead worker's temporary files"));
       return error;
     });
-    return { thread, remote: channel.proxy('worker'), ready: start.promise, ended };
+    return { thread, remote: channel.proxy('worker'), sockets, ready: start.promise, ended };
   }
 
-  #add(index: number, started: WorkerThread, sender: SocketSender, threadPath: string | undefined): void {
+  #add(index: number, started: WorkerThread, threadPath: string | undefined): void {
     const { clock, serving } = this.deps;
     const { thread, remote, ended } = started;
     if (this.#isStopping) {
-      void thread.terminate().then(() => sender.close());
+      void thread.terminate();
       return;
     }
     const watch = new WorkerWatch({
@@ -192,7 +187,7 @@ export class RequestWorkers {
         );
       },
     });
-    const worker: RunningWorker = { ...started, sender, watch, removed: new AbortController(), snapshot: [] };
+    const worker: RunningWorker = { ...started, watch, removed: new AbortController(), snapshot: [] };
     this.#workers[index] = worker;
     thread.once('exit', () =>
       this.#remove(
@@ -205,12 +200,11 @@ export class RequestWorkers {
   }
 
   /** `ended` resolves with the cause when the replacement may start. */
-  #remove(index: number, { sender, watch, removed, snapshot }: RunningWorker, ended: Promise<unknown>): void {
+  #remove(index: number, { watch, removed, snapshot }: RunningWorker, ended: Promise<unknown>): void {
     if (removed.signal.aborted) return;
     removed.abort();
     watch.stop();
     this.#workers[index] = undefined;
-    sender.close();
     this.#retired = this.#retired.then((retired) => sumOfCounters([retired, snapshot]));
     Atomics.store(this.#connectionCounts, index, 0);
     if (this.#isStopping) return;
@@ -262,7 +256,7 @@ export class RequestWorkers {
     else if (chosen === undefined) this.#waiting.push({ socket: socket.on('error', () => {}), address });
     else {
       this.#last = chosen;
-      if (this.#workers[chosen]!.sender.send(socket, address)) Atomics.add(connectionCounts, chosen, 1);
+      if (sendSocket(this.#workers[chosen]!.sockets, socket, address)) Atomics.add(connectionCounts, chosen, 1);
     }
   }
 
@@ -309,10 +303,9 @@ export class RequestWorkers {
     await Promise.allSettled(
       this.#running().map(({ remote, removed }) => unlessCanceled(remote.drain(milliseconds), removed.signal)),
     );
-    for (const { thread, sender, watch } of this.#running()) {
+    for (const { thread, watch } of this.#running()) {
       watch.stop();
       thread.unref();
-      sender.unref();
     }
   }
 }

@@ -4,7 +4,6 @@ import type { Socket } from 'node:net';
 import type { Accounts } from '../api/auth/accounts.js';
 import { createListener, type Listener } from '../api/listener/acceptor.js';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
-import { deferred } from '../base/async/deferred.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/monitoring/logger.js';
@@ -108,7 +107,7 @@ export async function startServer(
     throw error;
   });
   const started: Started = { composition, listeners, clock, deadline, tracing, acceptors: [] };
-  const { promise: failed, resolve: fail } = deferred<Error>();
+  const { promise: failed, resolve: fail } = Promise.withResolvers<Error>();
   void composition.failed.then((error) => {
     logger.fatal({ err: error }, 'the server must be started again');
     fail(error);

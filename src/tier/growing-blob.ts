@@ -1,7 +1,6 @@
 // The bytes of a blob that is passing through a tier. One writer appends, and any number of readers follow at their own
 // pace. The first block stays in memory, and the rest goes to a temporary file, which is never synced.
 
-import { deferred } from '../base/async/deferred.js';
 import { targetFor } from '../base/bytes.js';
 import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
@@ -18,7 +17,7 @@ export class GrowingBlob {
   readonly #reads = new Set<Promise<number>>();
   #length = 0;
   #state: 'growing' | 'complete' | 'stopped' | 'removed' = 'growing';
-  #changed = deferred();
+  #changed = Promise.withResolvers<void>();
 
   constructor(
     private readonly temporary: Pick<TemporaryFiles, 'create' | 'remove'>,
@@ -50,7 +49,7 @@ export class GrowingBlob {
 
   #wake(): void {
     this.#changed.resolve();
-    this.#changed = deferred();
+    this.#changed = Promise.withResolvers<void>();
   }
 
   /** Waits for this many bytes. False if they will never arrive. */
@@ -75,7 +74,7 @@ export class GrowingBlob {
 
   /** Yields all bytes as they arrive. Throws instead of ending unless the blob is complete. Each piece reuses `scratch`. */
   async *pieces(scratch?: Uint8Array): AsyncGenerator<Uint8Array> {
-    for (let start = 0; await this.reaches(start + 1); ) {
+    for (let start = 0; await this.reaches(start + 1);) {
       const end = Math.min(this.#length, start + callLimits.downloadMessageBytesMax);
       yield await this.read({ start, end }, scratch);
       start = end;

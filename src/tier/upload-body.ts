@@ -130,7 +130,7 @@ export class UploadBody {
 
   /** Yields the body from its start, and throws instead of ending unless it is valid. Each piece is valid until the next. */
   async *pieces(): AsyncGenerator<Uint8Array> {
-    for (let start = 0; start < this.length || this.digest === undefined; ) {
+    for (let start = 0; start < this.length || this.digest === undefined;) {
       const end = Math.min(this.length, start + callLimits.downloadMessageBytesMax);
       const lastStart = this.length - this.#last.length;
       if (start === end) await this.advance();

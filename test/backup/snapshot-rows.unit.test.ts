@@ -19,7 +19,7 @@ itRandom('reads back the rows from which its pages were built', 3, async (random
   const pages = [];
   async function* all() {
     let after: Uint8Array | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await kv.range(everyKey, { after });
       yield* page.items;
       after = page.items.at(-1)?.key;

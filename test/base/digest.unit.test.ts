@@ -12,7 +12,6 @@ import {
   parseHash,
   toDigest,
   toHash,
-  toHex,
 } from '../../src/base/digest.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
@@ -124,9 +123,4 @@ describe('emptyDigest', () => {
     expect(emptyDigest.size).toBe(0);
     expect(hashHex(emptyDigest.hash)).toBe(hashHex(hashBytes(new Uint8Array(0))));
   });
-});
-
-itRandom('toHex agrees with Node for any length', 100, (random) => {
-  const bytes = random.bytes(random.below(100));
-  expect(toHex(bytes)).toBe(Buffer.from(bytes).toString('hex'));
 });

@@ -19,8 +19,7 @@ function readStage(name: string): Stage {
 const all = readdirSync(directory).flatMap((file) =>
   file.endsWith('.exit') ? readStage(basename(file, '.exit')) : [],
 );
-const repeats = all.filter(({ name }) => name.startsWith('node-'));
-const stages = all.filter((stage) => stage.name !== 'retry' && !repeats.includes(stage));
+const stages = all.filter(({ name }) => name !== 'retry');
 
 if (command === 'retriable') {
   for (const file of retriableFiles(stages)) console.log(file);
@@ -29,7 +28,6 @@ if (command === 'retriable') {
     isAll: command === 'all',
     selected,
     stages,
-    repeats,
     retry: all.find(({ name }) => name === 'retry'),
     filesOnDisk: readdirSync('test', { encoding: 'utf8', recursive: true })
       .filter((path) => /\.(test|spec)\.[cm]?[jt]sx?$/.test(path))

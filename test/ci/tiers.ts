@@ -26,10 +26,6 @@ export function tierOf(file: string): Tier | undefined {
   return tiers.find((tier) => file.endsWith(`.${tier}.test.ts`));
 }
 
-export function isInNpmTest(file: string): boolean {
-  return tierOf(file) === 'unit' || coreFiles.includes(file);
-}
-
 /** Only `.ci/run --all` runs such a file. */
 export function isNightly(file: string): boolean {
   return /\.nightly\.(system|multi-server)\.test\.ts$/.test(file);

@@ -3,7 +3,7 @@
 // run once more. If it then passes, so does the run, and the verdict names the file as flaky.
 
 import { formatListedTest, type ListedTest, replayTitle } from './test-lists.js';
-import { isInNpmTest, isNightly, sharedSkipTitle, tierOf } from './tiers.js';
+import { isNightly, sharedSkipTitle, tierOf } from './tiers.js';
 import type { FileResult, Report, TestResult } from './vitest-report.js';
 
 export interface Stage {
@@ -21,8 +21,6 @@ export interface Run {
   readonly stages: readonly Stage[];
   /** The second run of the `retriableFiles`. */
   readonly retry?: Stage | undefined;
-  /** The runs of `npm test` on other Nodes. Their failures count, but no test counts as passed twice. */
-  readonly repeats?: readonly Stage[];
   readonly filesOnDisk: readonly string[];
   readonly allowedSkips: readonly ListedTest[];
   readonly failedSeeds: readonly ListedTest[];
@@ -77,7 +75,6 @@ export function judge(run: Run): Verdict {
       ...staleLines(run, files),
       ...miscountedFiles(run, files),
       ...(retry === undefined ? stages : [...stages, retry]).flatMap(stageFailures),
-      ...(run.repeats ?? []).flatMap((stage) => repeatFailures(run, stage)),
     ],
     slowestFiles: files.toSorted((a, b) => b.seconds - a.seconds).slice(0, listedFilesCountMax),
   };
@@ -94,18 +91,6 @@ export function formatVerdict({ passedCount, skips, flakes, failures, slowestFil
     ...failures.map((failure) => `FAILED ${failure}\n`),
     `${passedCount} passed, ${failures.length} failed, ${skips.length} skipped`,
   ].join('\n');
-}
-
-function repeatFailures({ filesOnDisk, allowedSkips, failedSeeds }: Run, stage: Stage): string[] {
-  const isRepeated = ({ file }: ListedTest) => isInNpmTest(file);
-  const { failures } = judge({
-    isAll: false,
-    stages: [stage],
-    filesOnDisk: filesOnDisk.filter(isInNpmTest),
-    allowedSkips: allowedSkips.filter(isRepeated),
-    failedSeeds: failedSeeds.filter(isRepeated),
-  });
-  return failures.map((failure) => `on ${stage.name}: ${failure}`);
 }
 
 function filesOf(stages: readonly Stage[]): FileResult[] {

@@ -31,7 +31,6 @@ function run(second = stage([file(b)]), more: Partial<Run> = {}): Run {
 const withStatus = (status: TestResult['status']) => stage([file(b, { works: status })]);
 const allowedSkips = [{ file: b, title: 'works', value: 'a reason' }];
 const failedSeeds = [{ file: b, title: 'works', value: '7' }];
-const onNode20 = (...files: FileResult[]) => run(undefined, { repeats: [stage(files, { name: 'node-20' })] });
 const lastLine = (run: Run) => formatVerdict(judge(run)).split('\n').at(-1);
 
 describe('a run passes', () => {
@@ -47,7 +46,6 @@ describe('a run passes', () => {
       run: run(undefined, { stages: [stage([file(b)])], selected: ['multi-server'] }),
       want: '1 passed, 0 failed, 0 skipped',
     },
-    { name: 'if `npm test` passes on another Node too', run: onNode20(file(a)), want: '2 passed, 0 failed, 0 skipped' },
     {
       name: 'with an allowed skip',
       run: run(withStatus('skipped'), { allowedSkips }),
@@ -131,16 +129,6 @@ describe('a run fails', () => {
       name: 'if a selected stage did not run',
       run: run(undefined, { stages: [], selected: ['plain'] }),
       want: [/did not run \(1\): test\/a/],
-    },
-    {
-      name: 'if a test fails only on another Node',
-      run: onNode20(file(a, { works: 'failed' })),
-      want: [/^on node-20: test\/a.*works\nthe cause/],
-    },
-    {
-      name: 'if a file did not run on another Node',
-      run: onNode20(),
-      want: [/^on node-20: .*did not run \(1\): test\/a/],
     },
     { name: 'if a file ran twice', run: run(stage([file(a), file(b)])), want: [/more than once \(1\): test\/a/] },
     {

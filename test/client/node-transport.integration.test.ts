@@ -50,7 +50,8 @@ async function listening(server: Server): Promise<string> {
 
 function serverWith(reply: (stream: ServerHttp2Stream) => void): Promise<string> {
   const server = createServer();
-  server.on('stream', (stream, { ':path': path }) => {
+  server.on('stream', (opened, { ':path': path }) => {
+    const stream = opened as ServerHttp2Stream;
     asked.push(path!);
     stream.on('error', () => {}).resume();
     reply(stream);

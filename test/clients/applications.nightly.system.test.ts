@@ -6,7 +6,6 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { manifestOf } from '../../tools/project.js';
 import { type CairnServerProcess, startCairnServer } from '../support/processes/cairn-process.js';
-import { oldestNode } from '../support/processes/node-versions.js';
 import { projectRoot } from '../support/runner/project-root.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { run } from './toolchains.js';
@@ -157,7 +156,7 @@ describe('a project with tools', () => {
       const output = join(work, format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
       const flags = ['--bundle', '--platform=node', `--format=${format}`, `--outfile=${output}`, '--log-level=warning'];
       expect((await execute('node_modules/.bin/esbuild', ['program.js', ...flags])).stderr).toBe('');
-      return (await execute(oldestNode ?? process.execPath, [output], work)).stdout;
+      return (await execute(process.execPath, [output], work)).stdout;
     }
 
     it.each(packages)('%s stores and reads, and names the setting that directories need', async (name) => {

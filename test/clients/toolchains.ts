@@ -28,7 +28,7 @@ export async function run(
   where: Pick<ExecFileOptions, 'cwd' | 'env'> = {},
 ): Promise<Ran> {
   const options = { maxBuffer: 2 ** 28, ...where };
-  if (program === 'npm' || args.some((arg) => arg.includes('npm install'))) {
+  if (program === 'npm' || args.some((arg) => /npm (ci|install)/.test(arg))) {
     options.env = { ...(where.env ?? process.env), NODE_EXTRA_CA_CERTS: process.env.NPM_EXTRA_CA_CERTS || undefined };
   }
   return new Promise((resolve, reject) => {

@@ -207,7 +207,7 @@ export async function expectAbsent(store: BlobStore, ...digests: Digest[]): Prom
 /** Hashes of all blobs, in the order listed. */
 export async function listAll(store: BlobStore, limit = 1000): Promise<string[]> {
   const all: string[] = [];
-  for (let after: BlobHash | undefined; ; ) {
+  for (let after: BlobHash | undefined; ;) {
     const page = await store.list({ after, limit });
     expect(page.length).toBeLessThanOrEqual(limit);
     all.push(...page.map(({ hash }) => hashHex(hash)));

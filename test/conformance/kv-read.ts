@@ -116,7 +116,7 @@ export function readTests(subject: KvUnderTest): void {
       await kv.txn({ success: [{ kind: 'put', key: key(name), value }] });
     const seen: string[] = [];
     let after: Uint8Array | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await kv.range(all(), { after });
       const bytes = page.items.reduce((sum, item) => sum + item.value.length, 0);
       expect(bytes).toBeGreaterThan(0);

@@ -3,7 +3,6 @@
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { rulesOf } from '../../src/api/rpc/call/method-rules.js';
-import { deferred } from '../../src/base/async/deferred.js';
 import type { AccountClient } from '../../src/client/services/account-client.js';
 import { RetentionService } from '../../src/gen/cairn/v1/retention_service_pb.js';
 import { content, namedOperations, textOf, treeNode } from '../support/access/named-operations.js';
@@ -86,11 +85,11 @@ describe.each([0, 3])('with %i workers', (workers) => {
   it.each(columns)('decides the calls that meet %s', async (_, steps, passes) => {
     const accounts = await teams.root.client.accounts();
     const account = await addAccount(accounts);
-    const changed = deferred<void>();
+    const changed = Promise.withResolvers<void>();
     const outcomes: Promise<string>[] = [];
     const expected: string[] = [];
     for (const { rule, create, attempt } of changes.filter(({ rule }) => !withoutBody.test(rule))) {
-      const [name, caller, admitted] = [`team/x${++count}`, teams.as(account.token), deferred<void>()];
+      const [name, caller, admitted] = [`team/x${++count}`, teams.as(account.token), Promise.withResolvers<void>()];
       const id = await create(teams.root, name);
       caller.beforeBody = () => {
         admitted.resolve();

@@ -4,7 +4,6 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Authenticator } from '../../src/api/auth/authenticator.js';
-import { deferred } from '../../src/base/async/deferred.js';
 import { protocolLimits } from '../../src/base/limits/protocol.js';
 import { rowCost } from '../../src/base/names/namespace.js';
 import { Holds } from '../../src/store/gc/holds.js';
@@ -112,11 +111,11 @@ describe.each([0, 3])('with %i workers', (workers) => {
 
     /** Makes two writes. Neither sends a body before the server has admitted the same step of the other. */
     race(condition?: Condition): Promise<string[]> {
-      const ended = deferred<void>();
+      const ended = Promise.withResolvers<void>();
       let waiting: (() => void) | undefined;
       const meet = () => {
         const other = waiting;
-        const met = deferred<void>();
+        const met = Promise.withResolvers<void>();
         waiting = other ? undefined : met.resolve;
         other?.();
         return other ? Promise.resolve() : Promise.race([met.promise, ended.promise]);

@@ -146,6 +146,8 @@ if (isInOwnNetwork) {
   const isPossible = ownNetworks && smallDisks && stallingDisks && findRelease('0.11.0');
   describeWith('in a network namespace', 'root, unshare, ip, cc and the whole git history', isPossible, () => {
     itChaos(title, defaultSeconds, async (chaos) => {
+      // The namespace cannot reach the registry.
+      await compileRelease('0.11.0');
       expect(await runInOwnNetwork(import.meta.filename, chaos)).toBe(0);
     });
   });

@@ -90,7 +90,7 @@ async function exercise(url: string): Promise<string> {
       expect(outcome.case).toBe('upload');
       lmof.sendMessage('DOWNLOAD', 3n, DownloadRequestSchema, { fileId: file_id });
       const parts: Uint8Array[] = [];
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         const { response, content } = await lmof.receiveMessage();
         if (response.outcome.case !== 'download') throw new Error(`${response.outcome.case}`);
         parts.push(content);

@@ -6,12 +6,11 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { findRuntime, platform } from '../../tools/release/node-runtime.js';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { platform } from '../../tools/release/node-runtime.js';
 import { run } from '../clients/toolchains.js';
-import { testedNodes } from '../support/processes/node-versions.js';
 import { projectRoot } from '../support/runner/project-root.js';
 import { describeWith } from '../support/runner/shared.js';
 import { projectFiles, readProjectFile } from '../support/runner/source-tree.js';
@@ -103,15 +102,17 @@ function compile(cwd: string, ...args: string[]) {
   return run(join(projectRoot, 'node_modules/.bin/tsc'), [...flags, ...args], [0], { cwd });
 }
 
-const portableNode = process.env.PATH?.split(delimiter)
-  .map((folder) => join(folder, 'node'))
-  .find((node) => {
-    try {
-      return findRuntime(node, '20.19');
-    } catch {
-      return false;
-    }
-  });
+const isOfficialNode = !Object.entries(process.config.variables).some(
+  ([name, value]) => name.startsWith('node_shared') && value === true,
+);
+
+/** This Node in the layout of an official archive. An installation may lack the license, so a line stands for it. */
+async function unpackedNode(): Promise<string> {
+  const node = join(work, 'node/bin/node');
+  await cp(process.execPath, node);
+  await writeFile(join(work, 'node/LICENSE'), 'The license of Node.js');
+  return node;
+}
 
 /** Copies the files that `docker build` receives, and adds the installed packages. */
 async function copyImageContext(directory: string): Promise<void> {
@@ -127,8 +128,8 @@ async function copyImageContext(directory: string): Promise<void> {
 describeWith(
   "the release archive, built from the image's context",
   'an official build of Node',
-  portableNode,
-  (node) => {
+  isOfficialNode || undefined,
+  () => {
     let archive: string;
     let home: string;
     let bin: string;
@@ -144,6 +145,7 @@ describeWith(
     beforeAll(async () => {
       const cwd = join(work, 'context');
       await copyImageContext(cwd);
+      const node = await unpackedNode();
       const { stdout } = await run('npm', ['run', '--silent', 'release', '--', '--node', node, '--output', work], [0], {
         cwd,
       });
@@ -193,13 +195,19 @@ describeWith(
     });
 
     it.each([
-      ['is older', { version: '18.20.0' }],
+      ['is older', { version: '24.22.0' }],
       ['is for aix-ppc64', { platform: 'aix-ppc64' }],
       ['needs shared libraries', { variables: { node_shared_openssl: true } }],
       ['has no LICENSE', {}],
     ])('is not built with a Node that %s', async (reason, difference) => {
       const binary = join(await mkdtemp(join(work, 'node-')), 'node');
-      const description = JSON.stringify({ binary, version: '24.1.0', platform, variables: {}, ...difference });
+      const description = JSON.stringify({
+        binary,
+        version: process.versions.node,
+        platform,
+        variables: {},
+        ...difference,
+      });
       await writeFile(binary, `#!/bin/sh\necho '${description}'`, { mode: 0o755 });
       const release = [join(projectRoot, 'dist-tools/release/release.js'), '--node', binary, '--output', 'refused'];
       expect((await run(process.execPath, release, [1], { cwd: work })).stderr).toContain(reason);
@@ -231,17 +239,10 @@ describe('the npm package, packed from a git URL', () => {
     expect(1024 * Number.parseInt(stdout, 10)).toBeLessThan(bytesMax);
   });
 
-  it.each(testedNodes)(
-    'installs with %s, and has the command, the library, the server and the descriptors',
-    async (node) => {
-      vi.stubEnv('PATH', `${dirname(node)}${delimiter}${process.env.PATH}`);
-      onTestFinished(() => void vi.unstubAllEnvs());
-      const project = await projectWith(tarball);
-      expect((await run('node', ['--version'])).stdout).toBe((await run(node, ['--version'])).stdout);
-      await expectWorkingCommand(join(project, 'node_modules/.bin/cairn'), process.env.PATH!);
-      await expectWorkingLibrary(project);
-    },
-  );
+  it('has the command, the library, the server and the descriptors', async () => {
+    await expectWorkingCommand(join(cwd, 'node_modules/.bin/cairn'), process.env.PATH!);
+    await expectWorkingLibrary(cwd);
+  });
 
   it('runs the example for vitest', async () => {
     await cp(join(projectRoot, 'examples/vitest'), cwd, { recursive: true });

@@ -40,7 +40,7 @@ itRandom('loses no acknowledged write', 1, async (random) => {
       const client = connect(server.url);
       const kv = await client.metadata();
       const found = new Map<string, number>();
-      for (let more = true, after: Uint8Array | undefined; more; ) {
+      for (let more = true, after: Uint8Array | undefined; more;) {
         const page = await kv.range(ours, { after });
         for (const { key, revision } of page.items) found.set(Buffer.from(key).toString(), revision);
         ({ more } = page);

@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { freePorts } from '../support/network/free-ports.js';
-import { oldestNode } from '../support/processes/node-versions.js';
 import { ShellTerminal, terminalProgram } from '../support/processes/shell-terminal.js';
 import { projectRoot } from '../support/runner/project-root.js';
 import { describeWith } from '../support/runner/shared.js';
@@ -16,14 +15,13 @@ import { describeWith } from '../support/runner/shared.js';
 const some = '…';
 
 function screenful(text: string): RegExp {
-  const literal = (part: string) => part.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
-  return new RegExp(`^\\s*${text.trim().split(some).map(literal).join('[^\\n]+')}\\s*$`);
+  return new RegExp(`^\\s*${text.trim().split(some).map(RegExp.escape).join('[^\\n]+')}\\s*$`);
 }
 
 const license = 'blake3:3833fc3c91a379ff509b431db1f7fd40dea69a6614249f420ec62398957087b1';
 const first = 'blake3:1770073e237993293492862d9168356b43b5de10db3c289b3fd63ea27dbdf051';
 
-describeWith('a new user', 'script of util-linux, and Node 20', terminalProgram && oldestNode, (node) => {
+describeWith('a new user', 'script of util-linux', terminalProgram, () => {
   let checkout: string;
   let webServer: Server;
   let server: ShellTerminal;
@@ -47,7 +45,7 @@ describeWith('a new user', 'script of util-linux, and Node 20', terminalProgram 
     [taken, free] = (await freePorts(2)) as [number, number];
     webServer = createServer((_, reply) => reply.end('<h1>Something else</h1>')).listen(taken, '127.0.0.1');
     const env = {
-      PATH: `${dirname(node)}:${process.env.PATH}`,
+      PATH: `${dirname(process.execPath)}:${process.env.PATH}`,
       HOME: checkout,
       NO_UPDATE_NOTIFIER: '1',
       AWS_EC2_METADATA_DISABLED: 'true',

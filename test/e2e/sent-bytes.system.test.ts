@@ -1,5 +1,4 @@
-// The server reuses the memory of its responses. Whatever a reader does, no reader may get a wrong byte. Node's streams
-// differ between versions, so the server runs on each Node of CAIRN_NODES.
+// The server reuses the memory of its responses. Whatever a reader does, no reader may get a wrong byte.
 
 import { once } from 'node:events';
 import * as http from 'node:http';
@@ -9,11 +8,10 @@ import { connect as connectTcp } from 'node:net';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
-import { beforeAll, describe, expect } from 'vitest';
+import { beforeAll, expect } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { useAuthority } from '../support/network/certificates.js';
 import { startCairnServer } from '../support/processes/cairn-process.js';
-import { testedNodes } from '../support/processes/node-versions.js';
 import { type Download, storeForDownloads } from '../support/protocols/content-routes.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { itRandom, roundsFor } from '../support/simulation/it-random.js';
@@ -151,22 +149,20 @@ const servers = {
   "Node's HTTP/2 and the general handler": () => ['--http2', 'node', '--no-fast-path'],
 };
 
-describe.each(testedNodes)('on %s', (node) => {
-  for (const [name, flags] of Object.entries(servers)) {
-    itRandom(`a server with ${name} sends no wrong byte`, roundsFor({ usual: 1, all: 3 }), async (random) => {
-      const server = await startCairnServer([...commonFlags(), ...flags()], { ownProcess: true, node });
-      try {
-        const read = (reader: Reader) => findWrong(new URL(server.url), reader, seededRandom(random.below(2 ** 32)));
-        const readers = [pipeline, canceledPipeline, rangesInTurn, rangesInTurn, http2].map(read);
-        await Promise.allSettled(readers);
-        expect((await Promise.all(readers)).flat()).toEqual([]);
-      } catch (error) {
-        await server.stop('SIGKILL');
-        throw new Error(`the server logged: ${server.stderr()}`, { cause: error });
-      }
-      // A handler that had missed the end of its connection would keep the server from stopping cleanly.
-      expect(await server.stop()).toBe(0);
-      expect(server.stderr()).not.toMatch(/"level":(?!.*expires soon)/);
-    });
-  }
-});
+for (const [name, flags] of Object.entries(servers)) {
+  itRandom(`a server with ${name} sends no wrong byte`, roundsFor({ usual: 1, all: 3 }), async (random) => {
+    const server = await startCairnServer([...commonFlags(), ...flags()], { ownProcess: true });
+    try {
+      const read = (reader: Reader) => findWrong(new URL(server.url), reader, seededRandom(random.below(2 ** 32)));
+      const readers = [pipeline, canceledPipeline, rangesInTurn, rangesInTurn, http2].map(read);
+      await Promise.allSettled(readers);
+      expect((await Promise.all(readers)).flat()).toEqual([]);
+    } catch (error) {
+      await server.stop('SIGKILL');
+      throw new Error(`the server logged: ${server.stderr()}`, { cause: error });
+    }
+    // A handler that had missed the end of its connection would keep the server from stopping cleanly.
+    expect(await server.stop()).toBe(0);
+    expect(server.stderr()).not.toMatch(/"level":(?!.*expires soon)/);
+  });
+}

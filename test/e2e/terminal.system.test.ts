@@ -3,7 +3,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { deferred } from '../../src/base/async/deferred.js';
 import type { BlobHash } from '../../src/base/digest.js';
 import type { StatOptions } from '../../src/base/store/blob-store.js';
 import { connect } from '../../src/client/connect.js';
@@ -86,7 +85,7 @@ describeWith('a terminal', 'script of util-linux', terminalProgram, () => {
   });
 
   it('that is lost in the final pass of a move leaves the source writable', async () => {
-    const [reached, released] = [deferred<void>(), deferred<void>()];
+    const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     class StalledStore extends MemoryStore {
       override async stat(hashes: readonly BlobHash[], options: StatOptions = {}) {
         if ((await statusOf()) === 'maintenance') {

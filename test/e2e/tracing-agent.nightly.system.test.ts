@@ -33,7 +33,6 @@ it('serves forwarded and direct requests, which the agent traces', async () => {
   const cwd = await testDirectory();
   const server = await startCairnServer(['--data', join(cwd, 'data'), '--workers', '1'], {
     env,
-    node: process.execPath,
     ownProcess: true,
     program: join(projectRoot, 'bin/cairn'),
   });

@@ -64,7 +64,7 @@ async function fillMetadata(name: string): Promise<{ path: string; tables: strin
 
 async function pagedKeys(kv: KvStore, options: RangeOptions): Promise<string[]> {
   const keys: Uint8Array[] = [];
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(everyKey, { limit: pageCount, after: keys.at(-1), ...options });
     keys.push(...page.items.map(({ key }) => key));
     more = page.more;

@@ -24,7 +24,7 @@ async function upload({ sessions }: Running, client: Client, bytes: Uint8Array, 
   const known = await sessions.info(uploadId).catch(() => undefined);
   if (known !== undefined) {
     expect(known.offset).toBeGreaterThanOrEqual(client.acked);
-    for (let { offset } = known; offset < bytes.length; ) {
+    for (let { offset } = known; offset < bytes.length;) {
       const end = Math.min(bytes.length, offset + random.pick([1, 1000, 20_000, 60_000]));
       const pieces = randomSplit(random, bytes.subarray(offset, end), 20_000);
       offset = (await sessions.append(uploadId, offset, streamOf(pieces))).offset;

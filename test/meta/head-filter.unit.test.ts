@@ -2,7 +2,6 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { deferred } from '../../src/base/async/deferred.js';
 import { CairnError } from '../../src/base/errors.js';
 import { HeadFilteredDb } from '../../src/meta/head-filter.js';
 import { textKey } from '../../src/meta/keys.js';
@@ -45,7 +44,7 @@ it('finds the rows written before, during and after the scan, and looks up no ot
   const { db, delays, asked, put, miss } = start();
   await put(head('before'));
   await put(stateKey);
-  const [write, scan] = [deferred(), deferred()];
+  const [write, scan] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   Object.assign(delays, { write: write.promise, scan: () => scan.promise });
   const inFlight = put(head('in flight'));
   await miss();

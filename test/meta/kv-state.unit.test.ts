@@ -72,7 +72,7 @@ async function expectLikeModel(state: KvState, model: KvModel, random: SeededRan
 
 async function allChanges(state: KvState, from: number): Promise<WatchBatch[]> {
   const all: WatchBatch[] = [];
-  for (let next = from; next <= state.revision; ) {
+  for (let next = from; next <= state.revision;) {
     const { batches, through } = await state.changes(next, spanOf(everyKey));
     all.push(...batches);
     next = through + 1;
@@ -84,7 +84,7 @@ describe('random histories', () => {
   itRandom('end the same, however their entries are batched', 5, async (random) => {
     const { entries, outcomes, model } = makeLife(random, 120);
     const state = await KvState.open(new ForgetfulRowDb());
-    for (let i = 0; i < entries.length; ) {
+    for (let i = 0; i < entries.length;) {
       const count = random.between(1, 40);
       const results = await state.apply(entries.slice(i, i + count));
       expect(plain(codes(results))).toEqual(plain(outcomes.slice(i, i + count)));
@@ -100,7 +100,7 @@ describe('random histories', () => {
     let db = new ForgetfulRowDb();
     let state = await KvState.open(db);
     let acknowledged = 0;
-    for (let i = 0; i < entries.length; ) {
+    for (let i = 0; i < entries.length;) {
       const count = random.between(1, 20);
       const stopsIn = random.chance(0.3) ? random.below(3) : Number.POSITIVE_INFINITY;
       db.failAfter(stopsIn);

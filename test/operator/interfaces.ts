@@ -101,7 +101,7 @@ export const interfaces: readonly PublicInterface[] = [
     name: 'file',
     async write(server, { name, bytes }) {
       const body = new FormData();
-      body.set('file', new Blob([bytes]), name);
+      body.set('file', new Blob([bytes as Uint8Array<ArrayBuffer>]), name);
       return `/api/v1/files/${(await post(server, '/api/v1/files', { body })).file_id}`;
     },
   },

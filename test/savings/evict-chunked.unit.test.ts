@@ -1,7 +1,6 @@
 // A cache whose blobs are compressed and chunked.
 
 import { expect, it, vi } from 'vitest';
-import { deferred } from '../../src/base/async/deferred.js';
 import type { NamedBlob } from '../../src/base/store/blob-store.js';
 import { compressibleBytes, named, readBlob } from '../support/content/converted-blobs.js';
 import { spliced } from '../support/servers/saving-server.js';
@@ -77,7 +76,7 @@ it('does not wait for a conversion, which may itself be waiting for space', asyn
   const { store, local, savings, share, pass } = await runServer();
   const blob = blobOfParts(0, 1);
   await store.write(blob.bytes);
-  const space = deferred();
+  const space = Promise.withResolvers<void>();
   const write = local.write.bind(local);
   vi.spyOn(local, 'write').mockImplementation(async (source, options) => {
     if (options?.collectable) await space.promise;

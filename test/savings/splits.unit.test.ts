@@ -1,7 +1,6 @@
 // A split responds in bounded time, however long the conversion takes.
 
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { deferred } from '../../src/base/async/deferred.js';
 import { toDigest } from '../../src/base/digest.js';
 import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { awaitedSplitBytesMax, pendingSplitsCountMax, Splits, splitMillisecondsMax } from '../../src/savings/splits.js';
@@ -14,7 +13,7 @@ const largeBytes = awaitedSplitBytesMax + 1;
 function start() {
   const clock = new TurnClock(20);
   onTestFinished(() => clock.stop());
-  const conversion = deferred();
+  const conversion = Promise.withResolvers<void>();
   let isConverted = false;
   const convert = vi.fn(async () => {
     await conversion.promise;

@@ -2,7 +2,6 @@
 
 import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { deferred } from '../../src/base/async/deferred.js';
 import type { Digest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { tierLimits } from '../../src/base/limits/tier.js';
@@ -35,7 +34,7 @@ async function start(hashName: 'blake3' | 'sha256', count: number, leaderPatienc
   }
   const { prototype } = (hashName === 'blake3' ? CairnClient : RemoteStorageClient) as typeof RemoteStorageClient;
   const { readBatch } = prototype;
-  const released = deferred();
+  const released = Promise.withResolvers<void>();
   /** Batches wait until the test releases them. */
   const batches = vi.spyOn(prototype, 'readBatch').mockImplementation(async function (this: RemoteStorageClient, some) {
     await released.promise;
@@ -87,7 +86,7 @@ it.each(['blake3', 'sha256'] as const)('lets a single read overtake a slow batch
 
 it('gives the followers their blobs if the leading batch fails', async () => {
   const { store, blobs, digests, batches, counts } = await start('blake3', 3);
-  const failed = deferred();
+  const failed = Promise.withResolvers<void>();
   batches.mockImplementation(() => failed.promise.then(() => Promise.reject(new CairnError('overloaded', 'busy'))));
   const reads = [readBatch(store, digests), readBatch(store, digests)];
   await expect.poll(() => batches.mock.calls.length).toBeGreaterThan(0);

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { Code } from '@connectrpc/connect';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { deferred } from '../../src/base/async/deferred.js';
 import { hashHex } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { connectionLimits } from '../../src/base/limits/connection.js';
@@ -82,7 +81,7 @@ async function start(options?: TiersOptions) {
   const { begins } = ClientCall.prototype;
   /** No call on the link gets its response until `count` calls have begun, so sequential ones never end. */
   async function inOneRoundTrip<T>(count: number, work: () => Promise<T>): Promise<T> {
-    const [calls, allBegun] = [[] as string[], deferred()];
+    const [calls, allBegun] = [[] as string[], Promise.withResolvers<void>()];
     let isCounted = false;
     const spies = [
       vi.spyOn(Http2Session.prototype, 'request').mockImplementation(function (this: Http2Session, headers) {

@@ -4,7 +4,6 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
-import { deferred } from '../../src/base/async/deferred.js';
 import { hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { tierLimits } from '../../src/base/limits/tier.js';
@@ -129,7 +128,7 @@ it('reads a body only as far as the link has taken it', async () => {
   const { store, close } = await openTier();
   onTestFinished(close);
   const { uploadValue } = TierClient.prototype;
-  const [paused, released] = [deferred(), deferred()];
+  const [paused, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   vi.spyOn(TierClient.prototype, 'uploadValue').mockImplementation(function (
     this: TierClient,
     name,

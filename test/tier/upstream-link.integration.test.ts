@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import { request, ServerResponse } from 'node:http';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { toDigestMessage } from '../../src/api/rpc/blobs/digest-message.js';
-import { deferred } from '../../src/base/async/deferred.js';
 import { CairnError } from '../../src/base/errors.js';
 import { callLimits } from '../../src/base/limits/call.js';
 import { tierLimits } from '../../src/base/limits/tier.js';
@@ -32,7 +31,7 @@ async function startHeld(method: 'stat' | 'write' | 'writeMany') {
   const tiers = await startTiers({ central: { workers: 0 } });
   let movedBytes = 0;
   const moves = vi.spyOn(UpstreamLink.prototype, 'movedBytes', 'get').mockImplementation(() => movedBytes++);
-  const released = deferred();
+  const released = Promise.withResolvers<void>();
   const original = TierStore.prototype[method] as (...args: unknown[]) => Promise<never>;
   const held = vi.spyOn(TierStore.prototype, method).mockImplementationOnce(async function (
     this: TierStore,
@@ -134,9 +133,13 @@ it('lets a probe wait while the upstream takes an upload', async () => {
     link.close();
     await proxy.close();
   });
-  const [responded, ended] = [deferred<string>(), deferred()];
+  const [responded, ended] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()];
   const { bytes, digest } = newBlob(3_000_000);
-  const [begun, probing, sent] = [deferred(), deferred(), deferred()];
+  const [begun, probing, sent] = [
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<void>(),
+  ];
   async function* pieces() {
     begun.resolve();
     await probing.promise;

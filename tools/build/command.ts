@@ -1,7 +1,7 @@
 // Bundles the compiled command, the library and their packages into a few files in dist/bundle/, which Node
 // loads in half the time of a thousand small modules. Skipped if nothing was compiled or installed since the last run.
 
-import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { existsSync, globSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RolldownPluginOption } from 'rolldown';
 import { compiled, project, toolsBuildInfo } from '../project.js';
@@ -63,11 +63,8 @@ function isCurrent(directory: string, more: readonly string[]): boolean {
 
 /** Entry points of worker threads. Listed from src/, because dist/ may contain stale files. */
 function threads(): string[] {
-  return ['cli', 'client', 'server'].flatMap((folder) =>
-    readdirSync(join(project, 'src', folder), { encoding: 'utf8', recursive: true }).flatMap((file) =>
-      file.endsWith('-worker.ts') ? join(compiled, folder, file.replace(/ts$/, 'js')) : [],
-    ),
-  );
+  const files = globSync('{cli,client,server}/**/*-worker.ts', { cwd: join(project, 'src') });
+  return files.sort().map((file) => join(compiled, file.replace(/ts$/, 'js')));
 }
 
 function modified(path: string): number {

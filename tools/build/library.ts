@@ -6,7 +6,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { compiled } from '../project.js';
 import { bundle } from './bundle.js';
-import { refuseServerLimits } from './refuse-server-limits.js';
+import { refuseServerCode } from './refuse-server-code.js';
 
 /** A program passes the descriptors to its own copy of this package, whose types match no other copy's. */
 const protobuf = /^@bufbuild\/protobuf/;
@@ -27,7 +27,7 @@ export async function buildLibrary(
   await bundle(join(directory, 'browser'), {
     modules: [join(compiled, 'client/browser.js')],
     platform: 'browser',
-    plugins: [refuseServerLimits],
+    plugins: [refuseServerCode],
   });
   const proto = [join(compiled, 'client/proto.js')];
   await bundle(join(directory, 'proto'), { modules: proto, commonJs: proto, platform: 'browser', external: protobuf });

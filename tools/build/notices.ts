@@ -1,7 +1,7 @@
 // What a bundle declares about its packages. It replaces them, so it must carry their licenses, and list them for audits.
 
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { manifestOf, project } from '../project.js';
 import { writeSbom } from './sbom.js';
 
@@ -11,8 +11,6 @@ const licenseSources: Readonly<Record<string, string>> = {
   '@aws-sdk/credential-provider-login': '@aws-sdk/core',
   '@aws-sdk/nested-clients': '@aws-sdk/core',
   '@tus/utils': '@tus/server',
-  // Only its build of Zstandard is bundled, whose license the other package includes.
-  '@bokuweb/zstd-wasm': 'zstddec',
 };
 
 /** The terms of a license disclaim warranty. Its mere name, or an unrelated comment, does not. */
@@ -69,9 +67,9 @@ function embeddedNotices(root: string, modules: readonly string[]): string[] {
 }
 
 function textsIn(root: string, fileName: RegExp): string[] {
-  return readdirSync(root, { recursive: true, withFileTypes: true })
+  return globSync('**', { cwd: root, withFileTypes: true, exclude: ['**/node_modules'] })
     .filter((entry) => entry.isFile() && fileName.test(entry.name))
     .map((entry) => join(entry.parentPath, entry.name))
-    .filter((path) => !relative(root, path).includes('node_modules'))
+    .sort()
     .map(read);
 }

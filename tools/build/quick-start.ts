@@ -5,7 +5,7 @@ import type { Plugin, PluginContext } from 'rolldown';
 import { compiled } from '../project.js';
 
 /**
- * An `import` of these modules evaluates their lazy exports: all of `fetch` for `node:http` from Node 22 on, and worker
+ * An `import` of these modules evaluates their lazy exports: all of `fetch` for `node:http`, and worker
  * threads for `node:util`. A `require` does not.
  */
 const lazyExports: Plugin = {
@@ -22,7 +22,7 @@ const noChildProcess: Plugin = {
   name: 'no-child-process',
   transform: {
     filter: { id: /commander\/lib\/command\.js$/ },
-    handler: (code) => code.replace("require('node:child_process')", 'undefined'),
+    handler: (code) => code.replace("import childProcess from 'node:child_process'", 'let childProcess'),
   },
 };
 

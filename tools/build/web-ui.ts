@@ -1,12 +1,12 @@
 // Bundles the web UI into dist/web.
 
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join, parse } from 'node:path';
+import { existsSync, globSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join, parse, resolve } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import type { InlineConfig, Plugin, Rolldown } from 'vite';
 import { project, toolsBuildInfo } from '../project.js';
 import { writeNotices } from './notices.js';
-import { refuseServerLimits } from './refuse-server-limits.js';
+import { refuseServerCode } from './refuse-server-code.js';
 import { sbomName } from './sbom.js';
 
 const root = join(project, 'src/web');
@@ -29,20 +29,15 @@ export async function bundleWebUi(): Promise<void> {
 
 /** Returns the latest modification time of all files that the bundle can depend on. */
 function changedAt(): number {
-  const modules = ['web', 'client', 'base', 'lib/blake3', 'format', 'gen'];
-  const sources = modules.flatMap((module) =>
-    readdirSync(join(project, 'src', module), { recursive: true, withFileTypes: true }).map((entry) =>
-      join(entry.parentPath, entry.name),
-    ),
-  );
-  return Math.max(...[...sources, join(project, 'package.json'), toolsBuildInfo].map((path) => statSync(path).mtimeMs));
+  const sources = globSync(['src/{web,client,base,lib/blake3,format,gen}/**', 'package.json'], { cwd: project });
+  return Math.max(...[...sources, toolsBuildInfo].map((path) => statSync(resolve(project, path)).mtimeMs));
 }
 
 async function build(): Promise<void> {
   const { build: bundle } = await import('vite');
   const modules = new Set<string>();
   const listModules: Plugin = { name: 'list-modules', moduleParsed: ({ id }) => void modules.add(id) };
-  const plugins = [listModules, refuseServerLimits];
+  const plugins = [listModules, refuseServerCode];
   const common: InlineConfig = {
     plugins,
     configFile: false,
@@ -64,7 +59,7 @@ async function build(): Promise<void> {
     emptyOutDir: false,
     chunkSizeWarningLimit: 1000,
     assetsInlineLimit: 0,
-    target: 'es2022',
+    target: 'es2025',
     modulePreload: { polyfill: false },
   };
   rmSync(made, { recursive: true, force: true });

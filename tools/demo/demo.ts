@@ -1,7 +1,7 @@
 // `npm run demo`: a tour on real files with a temporary server. It first acts like a build cache client (find missing
 // blobs, upload them, read a range), then syncs a directory. All data is deleted on exit.
 
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { glob, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type CairnClient, connect, type Digest, digestBlob, formatHash } from 'cairn';
@@ -21,13 +21,9 @@ interface DemoFile {
 
 async function readFiles(): Promise<DemoFile[]> {
   const files: DemoFile[] = [];
-  for (const folder of ['src', 'proto']) {
-    const entries = await readdir(join(project, folder), { recursive: true, withFileTypes: true });
-    for (const entry of entries.filter((entry) => entry.isFile())) {
-      const path = join(entry.parentPath, entry.name);
-      const bytes = await readFile(path);
-      files.push({ path: path.slice(project.length), bytes, digest: digestBlob(bytes) });
-    }
+  for await (const path of glob('{src,proto}/**/*.*', { cwd: project })) {
+    const bytes = await readFile(join(project, path));
+    files.push({ path, bytes, digest: digestBlob(bytes) });
   }
   return files;
 }
@@ -61,8 +57,7 @@ async function walkThrough(client: CairnClient): Promise<void> {
 
   const file = files.find(({ path }) => path.endsWith('blob-store.ts')) ?? files[0]!;
   const range = { start: 3, length: 60 };
-  const pieces: Uint8Array[] = [];
-  for await (const piece of client.get(file.digest, range)) pieces.push(piece);
+  const pieces = await Array.fromAsync(client.get(file.digest, range));
   say(`7. Read ${range.length} bytes from offset ${range.start} of ${file.path}`);
   say(`   "${Buffer.concat(pieces).toString()}"`);
 

@@ -2,7 +2,7 @@
 // the field `name` of the message `NamedTree`, and get a constant for each name that their sources have.
 
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { fromBinary } from '@bufbuild/protobuf';
 import { type DescriptorProto, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
@@ -47,9 +47,8 @@ const fields = fromBinary(FileDescriptorSetSchema, image)
   .flatMap((file) => file.messageType.flatMap((message) => fieldsOf(message)));
 
 for (const { sources, output, header, keyword, nameOf } of libraries) {
-  const code = readdirSync(join(project, sources), { recursive: true, encoding: 'utf8' })
-    .filter((path) => extname(path) === extname(output))
-    .map((path) => readFileSync(join(project, sources, path), 'utf8'));
+  const paths = globSync(`${sources}/**/*${extname(output)}`, { cwd: project });
+  const code = paths.map((path) => readFileSync(join(project, path), 'utf8'));
   const lines = [...new Set(code.join('\n').match(/(?<=\bpb\.)[A-Z]\w+/g))].sort().map((name) => {
     const found = fields.filter((field) => nameOf(field) === name);
     if (found.length !== 1) throw new Error(`pb.${name} in ${sources} names ${found.length} fields of proto/`);

@@ -2,15 +2,13 @@
 // as `dev`, like the test tools, so npm gets a second lock file with only the packages of the SBOMs.
 
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { globSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { readSbom, sbomName } from '../build/sbom.js';
 import { compiled, project } from '../project.js';
 
-const bundled = readdirSync(compiled, { encoding: 'utf8', recursive: true })
-  .filter((path) => basename(path) === sbomName)
-  .flatMap((path) => readSbom(join(compiled, path)));
+const bundled = globSync(`**/${sbomName}`, { cwd: compiled }).flatMap((path) => readSbom(join(compiled, path)));
 if (bundled.length === 0) throw new Error(`${compiled} has no SBOM: run "npm run build"`);
 
 // Aliases let several versions of a package lie side by side.

@@ -31,11 +31,11 @@ const describeItself = `JSON.stringify({
 /** Relative to the binary's folder: in the official archives and images, and in packages of them. */
 const licensePaths = ['../LICENSE', '../share/doc/nodejs/LICENSE', '../share/doc/nodejs/copyright'];
 
-/** Throws if an archive with that program would not work. `versionMin` is like `20.19`. */
+/** Throws if an archive with that program would not work. `versionMin` is like `26.10`. */
 export function findRuntime(program: string, versionMin: string): NodeRuntime {
   const refusal = (reason: string, cause?: unknown) =>
     new Error(
-      `${program} ${reason}: unpack an official build of Node 24, and run "npm run release -- --node FOLDER/bin/node"`,
+      `${program} ${reason}: unpack an official build of Node ${versionMin} or newer, and run "npm run release -- --node FOLDER/bin/node"`,
       { cause },
     );
   let node: Description;

@@ -384,7 +384,7 @@ export class AccountStore {
   }
 
   async #anotherAdmin(name: string): Promise<Account | undefined> {
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const page: Account[] = await this.list({ after, limit: metadataLimits.kvPageCountMax });
       const found = page.find((account) => account.name !== name && account.roles.includes('admin'));
       if (found !== undefined || page.length < metadataLimits.kvPageCountMax) return found;

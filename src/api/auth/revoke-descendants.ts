@@ -22,7 +22,7 @@ async function revokeOrphans(deps: DescendantsDeps, links: KeyRange): Promise<vo
   const { kv, onChange } = deps;
   const remove = (keys: readonly Uint8Array[]) =>
     kv.txn({ success: keys.map((start) => ({ kind: 'delete', range: { start } })) });
-  for (let after: Uint8Array | undefined, more = true; more; ) {
+  for (let after: Uint8Array | undefined, more = true; more;) {
     const page = await kv.range(links, { after, limit: metadataLimits.kvOperationsCountMax });
     for (const { parent, children, keys } of batchesOf(page.items)) {
       if ((await kv.get(credentialKey(parent))) !== undefined) continue;
@@ -46,8 +46,7 @@ function batchesOf(links: readonly { readonly key: Uint8Array }[]) {
   for (const { key } of links) {
     const { parent, child } = linkOfKey(key);
     const group = JSON.stringify([parent, child.name, isShortToken(child) || child.id]);
-    const batch = batches.get(group) ?? { parent, children: [], keys: [] };
-    batches.set(group, batch);
+    const batch = batches.getOrInsert(group, { parent, children: [], keys: [] });
     batch.children.push(child);
     batch.keys.push(key);
   }

@@ -77,7 +77,7 @@ export async function rotateSigningKey(deps: SigningKeysDeps, overlapSeconds: nu
 
 /** Deletes the records under a prefix that were last written before a revision. */
 async function endBefore(kv: KvStore, prefix: string, revision: number): Promise<void> {
-  for (let after: Uint8Array | undefined; ; ) {
+  for (let after: Uint8Array | undefined; ;) {
     const { items, more } = await kv.range(prefixRange(textKey(prefix)), {
       after,
       limit: metadataLimits.kvOperationsCountMax,

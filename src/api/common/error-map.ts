@@ -159,7 +159,7 @@ export function publicMessage(error: unknown): string {
 export function shortened(text: string): string {
   const half = errorMessageCharactersMax / 2;
   const short = text.length <= 2 * half ? text : `${text.slice(0, half - 1)}…${text.slice(-half)}`;
-  return short.replace(/\p{Surrogate}/gu, '\uFFFD');
+  return short.toWellFormed();
 }
 
 /** The error format of the LumeoFS protocols. */

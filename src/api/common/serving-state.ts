@@ -1,6 +1,5 @@
 // The server's readiness: serving, read-only while a health condition refuses writes, or draining. Draining is final.
 
-import { setMaxListeners } from 'node:events';
 import { CairnError } from '../../base/errors.js';
 
 export type ServingStatus = 'serving' | 'read_only' | 'draining';
@@ -23,7 +22,7 @@ export class ServingState {
   readonly #reasons = new Map<string, string>();
   /** The same for reads. */
   readonly #readObstacles = new Map<string, string>();
-  #changed = forMany();
+  #changed = new AbortController();
 
   get status(): ServingStatus {
     if (this.#isDraining) return 'draining';
@@ -67,14 +66,7 @@ export class ServingState {
 
   #notify(): void {
     const changed = this.#changed;
-    this.#changed = forMany();
+    this.#changed = new AbortController();
     changed.abort();
   }
-}
-
-/** Every health watcher listens to this signal, and Node warns of a leak above ten listeners. */
-function forMany(): AbortController {
-  const controller = new AbortController();
-  setMaxListeners(0, controller.signal);
-  return controller;
 }

@@ -71,7 +71,7 @@ export class HeldBytes {
     const { budget, clock } = this;
     budget.waitersCount++;
     try {
-      for (const end = clock.monotonic() + budgetWaitMillisecondsMax; clock.monotonic() < end; ) {
+      for (const end = clock.monotonic() + budgetWaitMillisecondsMax; clock.monotonic() < end;) {
         await sleep(clock, pollMilliseconds);
         if (this.#isCanceled || this.#isReleased) throw new CairnError('canceled', 'the request was canceled');
         if (this.#tryTake(wanted, totalBytesMax)) return wanted;

@@ -2,7 +2,6 @@
 // spool, and all share one limit on their size. A file is unlinked as soon as it is open, so neither a crash nor a dead worker leaves its bytes behind.
 
 import { ByteBudget } from '../../base/async/byte-budget.js';
-import { deferred } from '../../base/async/deferred.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
@@ -92,7 +91,7 @@ export class MessageSpool {
 /** Is written, and then read once. Calls run in order, and after a failure all later ones fail. */
 export class SpoolFile {
   length = 0;
-  readonly #closed = deferred<void>();
+  readonly #closed = Promise.withResolvers<void>();
   readonly closed = this.#closed.promise;
   #readBytes = 0;
   #writtenChecksum = 0;

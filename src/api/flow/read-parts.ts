@@ -26,7 +26,7 @@ export async function* readParts(
   parts: readonly Part[],
   budget: ByteBudget,
 ): AsyncGenerator<Uint8Array> {
-  for (let index = 0; index < parts.length; ) {
+  for (let index = 0; index < parts.length;) {
     const first = parts[index]!;
     if (!(first instanceof Uint8Array || isShort(first))) {
       yield* source.pieces(first);

@@ -1,6 +1,6 @@
 // The Range header (RFC 9110 section 14.2), resolved against a blob.
 
-import parseRange from 'range-parser';
+import { combineRanges, parse } from 'range-parser';
 import { CairnError } from '../../base/errors.js';
 import type { ByteRange } from '../../base/range.js';
 
@@ -18,24 +18,17 @@ export function parseByteRanges(header: string, size: number): ByteRange[] | und
   const [, first, last] = plainRange.exec(header) ?? [];
   const [start, end] = [Number(first), Number(last) + 1];
   if (start < end && end <= size) return [{ start, end }];
-  // The parser rejects a suffix longer than the blob, but the standard says that it selects the whole blob.
-  const clamped = header.replace(/(?<==|,)\s*-\s*(\d+)/g, (_, bytes: string) => `-${Math.min(Number(bytes), size)}`);
-  const ranges = parseRange(size, clamped, { combine: true });
-  if (ranges === -2) return undefined;
-  if (ranges === -1) {
-    if (!isBytes(header)) return undefined;
-    throw new CairnError('out_of_range', `range ${header} is outside the blob of ${size} bytes`);
-  }
-  if (!isBytes(ranges.type) || ranges.length > rangesPerRequestCountMax) return undefined;
+  // The parser's own verdict does not tell a malformed header from a reversed range, which is refused.
+  if (!rangeSet.test(header)) return undefined;
+  const ranges = combineRanges(parse(size, header).ranges);
+  if (ranges.length === 0) throw new CairnError('out_of_range', `range ${header} is outside the blob of ${size} bytes`);
+  if (ranges.length > rangesPerRequestCountMax) return undefined;
   return ranges.map(({ start, end }) => ({ start, end: end + 1 }));
 }
 
 /** 15 digits always fit a JavaScript number exactly. */
 const plainRange = /^bytes=(\d{1,15})-(\d{1,15})$/;
-
-function isBytes(unit: string): boolean {
-  return /^\s*bytes\s*(=|$)/i.test(unit);
-}
+const rangeSet = /^bytes=(?:[ \t]*(?:\d+-\d*|-\d+)[ \t]*(?:,|$))+$/i;
 
 export function contentRange({ start, end }: ByteRange, size: number): string {
   return `bytes ${start}-${end - 1}/${size}`;

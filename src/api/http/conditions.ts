@@ -5,7 +5,6 @@
 // A version's date is therefore the end of its second, and is sent only once that second has passed. Until then the
 // server sends an earlier date, which never validates as unmodified.
 
-import isFresh from 'fresh';
 import { dateAt, parseTime } from '../../base/clock.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -30,13 +29,13 @@ export function checkConditions(exchange: RequestHead, tag: string | undefined, 
   const match = exchange.header('if-match');
   const unmodifiedSince = exchange.header('if-unmodified-since');
   if (match !== undefined) {
-    if (tag === undefined || !(match.trim() === '*' || lists(match, tag))) return 'failed';
+    if (tag === undefined || !lists(match, tag)) return 'failed';
   } else if (unmodifiedSince !== undefined && !isUnmodified(unmodifiedSince)) return 'failed';
   if (tag === undefined) return 'met';
   const noneMatch = exchange.header('if-none-match');
   if (noneMatch !== undefined) {
-    // Ignore `cache-control`: even a reload may get 304, because the tag identifies the exact bytes.
-    if (!isFresh({ 'if-none-match': noneMatch }, { etag: tag })) return 'met';
+    // The comparison is weak. Even a reload may get 304, because the tag identifies the exact bytes.
+    if (!lists(noneMatch.replaceAll('W/"', '"'), tag)) return 'met';
     return reads(exchange) ? 'not_modified' : 'failed';
   }
   const modifiedSince = exchange.header('if-modified-since');
@@ -125,5 +124,5 @@ function reads({ method }: RequestHead): boolean {
 
 /** Strong comparison: a tag marked weak matches nothing. */
 function lists(header: string, tag: string): boolean {
-  return header.split(',').some((listed) => listed.trim() === tag);
+  return header.trim() === '*' || header.split(',').some((listed) => listed.trim() === tag);
 }

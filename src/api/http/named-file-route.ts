@@ -165,7 +165,7 @@ async function* entriesOf(
   prefix: string,
   within: string[] | undefined,
 ): AsyncGenerator<IndexEntry> {
-  for (let after = '', more = true; more; ) {
+  for (let after = '', more = true; more;) {
     const page = await files.folder({ prefix, after, within, pageSize: protocolLimits.filesCursorPageCountMax });
     for (const entry of page.entries) {
       after = 'file' in entry ? entry.file.name : entry.folder;

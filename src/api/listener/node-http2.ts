@@ -11,11 +11,8 @@ import type { RequestHeaders } from '../../lib/http2/request-headers.js';
 import type { ServerStream, StreamListener } from '../../lib/http2/server-stream.js';
 import type { Http2Server, Http2ServerDeps } from './http2-server.js';
 
-/** Node's own limit of stream resets per second, which also counts late resets that raise no event. */
+/** The limit of stream resets per second. It is high, because Node also counts resets that arrive too late to emit an event. */
 const nodeStreamResetsCountMax = 100_000;
-
-/** Ignored by Node 20. The values are high, because Node also counts resets that arrive too late to emit an event. */
-const resetsAllowed = { streamResetBurst: nodeStreamResetsCountMax, streamResetRate: nodeStreamResetsCountMax };
 
 export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
   const { clock, settingsMilliseconds, openStreams, onStream, onException } = deps;
@@ -25,7 +22,8 @@ export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
   const streamCounts = new WeakMap<ServerHttp2Session, number>();
   let isDraining = false;
   const server = createServer({
-    ...resetsAllowed,
+    streamResetBurst: nodeStreamResetsCountMax,
+    streamResetRate: nodeStreamResetsCountMax,
     maxSessionMemory: connectionLimits.sessionMemoryMebibytesMax,
     settings: {
       initialWindowSize: connectionLimits.streamWindowBytes,
@@ -46,7 +44,8 @@ export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
     });
     if (isDraining) session.close();
   });
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (opened, headers) => {
+    const stream = opened as ServerHttp2Stream;
     // A `close` follows.
     stream.on('error', () => {});
     const session = stream.session as ServerHttp2Session | undefined;

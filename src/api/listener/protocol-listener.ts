@@ -5,15 +5,9 @@
 //   anything else                                      → HTTP/1.1, which may upgrade to WebSocket
 // The listener owns a socket until the handover, and tracks all sockets until they close.
 
-import {
-  createServer as createHttp1Server,
-  type Server as Http1Server,
-  type IncomingMessage,
-  ServerResponse,
-} from 'node:http';
+import { createServer as createHttp1Server, type Server as Http1Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
-import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import type { Logger } from '../../base/monitoring/logger.js';
@@ -27,7 +21,6 @@ import { lmofMagic } from '../lmof/header.js';
 import { createListener, type Listener } from './acceptor.js';
 import { ownHttp2 } from './http2-server.js';
 import { nodeHttp2 } from './node-http2.js';
-import { closeWithConnection } from './queued-responses.js';
 import { serveHttp1 } from './serve-http1.js';
 import type { TlsServer } from './tls-server.js';
 import { serveUpgrades } from './upgrades.js';
@@ -166,22 +159,21 @@ class LingeringResponse extends ServerResponse {
 }
 
 function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener): Http1Server {
-  const serve = (request: IncomingMessage, response: ServerResponse) => {
-    if (response.socket === null) closeWithConnection(response);
-    handler(request, response);
-  };
   const server = createHttp1Server(
     {
       ServerResponse: LingeringResponse,
+      // A request for any other upgrade, such as the `h2c` that curl and Java offer, is an ordinary request.
+      shouldUpgradeCallback: (request) =>
+        handshakeOf(request) !== undefined && deps.webSockets?.admits(request) === true,
       // Uploads may take any time. Stalls are detected where the body is read.
       requestTimeout: 0,
       headersTimeout: deps.headersMilliseconds ?? headersMillisecondsMax,
       connectionsCheckingInterval: Math.min(deps.headersMilliseconds ?? headersMillisecondsMax, 10_000),
       keepAliveTimeout: connectionLimits.idleConnectionMillisecondsMax,
     },
-    serve,
+    handler,
   );
-  server.on('checkContinue', serve);
+  server.on('checkContinue', handler);
   // Without this event, a server that never listens enforces no timeouts and closes no idle connections.
   server.emit('listening');
   return server;
@@ -223,7 +215,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
   /** Each with a promise that resolves when it has ended. */
   const lmofConnections = new Map<OtherConnection, Promise<void>>();
   let draining = false;
-  const { promise: whenClosed, resolve: onClosed } = deferred();
+  const { promise: whenClosed, resolve: onClosed } = Promise.withResolvers<void>();
   const checkClosed = () => {
     if (draining && !listener.isListening && sockets.size === 0) onClosed();
   };
@@ -235,7 +227,6 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
       clock,
       onException,
       unsentResponseOf: (socket) => unsentResponses.get(socket),
-      takes: (request) => handshakeOf(request) !== undefined && webSockets.admits(request),
       async serve(request) {
         // Most servers never need `ws`.
         const { acceptCall } = await import('./web-socket/web-socket-call.js');

@@ -131,8 +131,7 @@ async function withContent({ content, ...rest }: DownloadResponse, held: HeldByt
     );
   }
   held.take(rest.length);
-  const pieces: Uint8Array[] = [];
-  for await (const piece of content) pieces.push(Uint8Array.from(piece));
+  const pieces = await Array.fromAsync(content, (piece) => Uint8Array.from(piece));
   return { ...rest, file_content: Buffer.from(concatBytes(pieces)).toString('base64') };
 }
 

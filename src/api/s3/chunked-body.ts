@@ -30,7 +30,7 @@ export async function* decodeChunks(
     sha256 &&= createHash('sha256');
   };
   for await (const piece of body) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       if (leftBytes > 0) {
         const bytes = piece.subarray(at, at + leftBytes);
         at += bytes.length;

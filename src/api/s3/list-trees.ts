@@ -149,7 +149,7 @@ class TreeListing {
     const passed = ends.filter((end) => (from[end] ?? '') <= '@').map((end) => from.slice(0, end));
     const found = await Promise.all(passed.map((name) => this.#findLatest(name)));
     const waiting = found.filter((tree) => tree !== undefined);
-    for (let last = from, isMore = true; isMore; ) {
+    for (let last = from, isMore = true; isMore;) {
       const listed = await treeNames.list({ after: last, limit: count, within: this.#within });
       const trees = listed.filter(({ name }) => name.startsWith(prefix));
       for (const tree of trees) {

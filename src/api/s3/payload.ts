@@ -53,9 +53,7 @@ export function openPayload(request: WriteRequest): Payload {
 /** The whole content if it is small, and otherwise its pieces. */
 export async function sourceOf({ size, pieces }: Payload): Promise<Uint8Array | AsyncIterable<Uint8Array>> {
   if (size > collectedBytesMax) return pieces;
-  const copies: Uint8Array[] = [];
-  for await (const piece of pieces) copies.push(Buffer.from(piece));
-  return concatBytes(copies);
+  return concatBytes(await Array.fromAsync(pieces, (piece) => Buffer.from(piece)));
 }
 
 export function checksumHeaders({ checksums }: Payload): ResponseHeaders {

@@ -2,7 +2,6 @@
 // whose source waits for the next call. Bytes are addressed by offset and repeats are skipped, so two calls may even feed one
 // upload, as when the server has not noticed that the first is dead. The store verifies the digest at the end.
 
-import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { Interruptible } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
@@ -80,8 +79,8 @@ class OpenUpload {
   readonly #abort = new AbortController();
   readonly #turns = new Semaphore(1);
   /** The next piece for the store, or undefined at the end; and the store's request for the one after it. */
-  #piece: Deferred<Uint8Array | undefined> = deferred();
-  #consumed: Deferred<void> = deferred();
+  #piece: PromiseWithResolvers<Uint8Array | undefined> = Promise.withResolvers();
+  #consumed: PromiseWithResolvers<void> = Promise.withResolvers();
 
   constructor(
     write: (source: AsyncIterable<Uint8Array>, signal: AbortSignal) => Promise<WriteResult>,
@@ -108,7 +107,7 @@ class OpenUpload {
 
   async *#pieces(): AsyncGenerator<Uint8Array> {
     for (let piece = await this.#piece.promise; piece !== undefined; piece = await this.#piece.promise) {
-      this.#piece = deferred();
+      this.#piece = Promise.withResolvers();
       yield piece;
       this.#consumed.resolve();
     }
@@ -120,7 +119,7 @@ class OpenUpload {
       // A whole piece keeps its identity, since it may be a `StoredPiece`.
       const rest = offset < this.receivedBytes ? piece.subarray(this.receivedBytes - offset) : piece;
       if (rest.length > 0 && !this.#result && this.#failure === undefined) {
-        this.#consumed = deferred();
+        this.#consumed = Promise.withResolvers();
         this.#piece.resolve(rest);
         await this.#consumed.promise;
         this.receivedBytes += rest.length;

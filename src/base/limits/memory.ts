@@ -17,6 +17,6 @@ export const memoryLimits = {
   freedBufferBytesMin: 8 * kib,
   /** A transfer is stalled if one piece is not consumed or sent for this long. Its buffers are then freed. */
   stalledPieceMilliseconds: 1000,
-  /** Each half of V8's young generation, in every thread of a server. Node 24 would let it grow to 64 MiB. */
+  /** Each half of V8's young generation, in every thread of a server. V8 would let it grow to 64 MiB. */
   semiSpaceMebibytes: 8,
 } as const;

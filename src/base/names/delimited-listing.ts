@@ -49,7 +49,7 @@ export async function listDelimited<Item>(
   let last = request.after;
   let folder = last !== '' && folderOf(last, request) === last ? last : undefined;
   let count: number = delimiter === '' ? metadataLimits.kvPageCountMax : fileLimits.filesPageCountMax + 1;
-  for (let isMore = true; isMore && entries.length <= limit; ) {
+  for (let isMore = true; isMore && entries.length <= limit;) {
     const before = entries.length;
     const after = folder === undefined || last.startsWith(folder + lastCharacter) ? last : folder + lastCharacter;
     // One extra entry shows whether there is a next page.

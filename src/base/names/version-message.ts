@@ -8,7 +8,7 @@ export const unstoredMessageWarning =
 
 /** Throws `invalid_argument` for a message that a version cannot have. */
 export function checkMessage(message = ''): void {
-  if (/\p{Surrogate}/u.test(message)) throw new CairnError('invalid_argument', 'the message is not valid Unicode');
+  if (!message.isWellFormed()) throw new CairnError('invalid_argument', 'the message is not valid Unicode');
   const [bytes, bytesMax] = [new TextEncoder().encode(message).length, protocolLimits.treeMessageBytesMax];
   if (bytes > bytesMax)
     throw new CairnError('invalid_argument', `the message must be at most ${bytesMax} bytes, got ${bytes}`);

@@ -4,9 +4,9 @@
 //   from `takeBuffer`   `returnBuffer`, or `abandonBuffer` if a socket or a read may still use it
 //   made by Node        `freeBuffer`
 //
-// Each thread has one pool. Where Node can (from 21), a return also detaches the buffer, so that a stale view is empty
-// and cannot show the next owner's bytes. With CAIRN_CHECK_BUFFERS, as in all tests, a return overwrites the buffer, a
-// second return throws, and `unreturnedBuffers` lists the leaks.
+// Each thread has one pool. A return also detaches the buffer, so that a stale view is empty and cannot show the next
+// owner's bytes. With CAIRN_CHECK_BUFFERS, as in all tests, a return overwrites the buffer, a second return throws, and
+// `unreturnedBuffers` lists the leaks.
 
 import { assert } from '../errors.js';
 import { memoryLimits } from '../limits/memory.js';
@@ -16,9 +16,6 @@ import { mib } from '../units.js';
 /** What the pool of each thread keeps for reuse. It frees the rest. */
 export const idleBuffersBytesMax = 12 * mib;
 const idleBuffersCountMax = 256;
-
-/** Missing in Node 20. */
-type Transferable = ArrayBuffer & { transferToFixedLength?(length?: number): ArrayBuffer };
 
 /** The least recently returned first. */
 const idle: ArrayBuffer[] = [];
@@ -52,8 +49,7 @@ export function returnBuffer(buffer: Uint8Array): void {
   abandonBuffer(buffer);
   if (ledger !== undefined) buffer.fill(poison);
   if (buffer.length < memoryLimits.pooledBufferBytesMin) return;
-  const returned = buffer.buffer as Transferable;
-  const memory = returned.transferToFixedLength?.() ?? returned;
+  const memory = (buffer.buffer as ArrayBuffer).transferToFixedLength();
   idle.push(memory);
   idleBytes += memory.byteLength;
   while (idleBytes > idleBuffersBytesMax || idle.length > idleBuffersCountMax) {
@@ -86,16 +82,8 @@ export function freeBuffer({ buffer, length }: Uint8Array): void {
   if (length >= memoryLimits.freedBufferBytesMin && length === buffer.byteLength) free(buffer as ArrayBuffer);
 }
 
-let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined;
-
-function free(memory: Transferable): void {
-  if (memory.transferToFixedLength?.(0) !== undefined) return;
-  // A closed port takes the memory, and drops it.
-  if (closedPort === undefined) {
-    closedPort = new MessageChannel().port1;
-    closedPort.close();
-  }
-  closedPort.postMessage(undefined, [memory]);
+function free(memory: ArrayBuffer): void {
+  memory.transferToFixedLength(0);
 }
 
 /** With CAIRN_CHECK_BUFFERS: the buffers of this thread that are in use, each with the stack that took it. */

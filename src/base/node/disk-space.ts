@@ -14,10 +14,8 @@ export async function diskSpaceOf(directory: string): Promise<DiskSpace> {
   return diskSpaceIn(await statfs(directory));
 }
 
-/** Linux counts blocks in units of `frsize`, which only recent versions of Node report. On virtiofs, `bsize` is far larger. */
-export function diskSpaceIn(
-  stats: Omit<StatsFs, 'type' | 'files' | 'ffree'> & { readonly frsize?: number },
-): DiskSpace {
+/** Linux counts blocks in units of `frsize`. On virtiofs, `bsize` is far larger. */
+export function diskSpaceIn(stats: Omit<StatsFs, 'type' | 'files' | 'ffree'>): DiskSpace {
   const { blocks, bfree, bavail } = stats;
   const blockBytes = stats.frsize || stats.bsize;
   // Some blocks are reserved for the superuser.

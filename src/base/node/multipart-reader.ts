@@ -50,7 +50,7 @@ export class MultipartReader {
     }
     while (this.#bytes.length < 2) await this.#more();
     if (this.#bytes[0] === dash && this.#bytes[1] === dash) {
-      for (let step = await this.#pieces.next(); !step.done; ) step = await this.#pieces.next();
+      for (let step = await this.#pieces.next(); !step.done;) step = await this.#pieces.next();
       return undefined;
     }
     const headers = await this.#readHead();

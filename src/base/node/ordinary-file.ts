@@ -18,12 +18,8 @@ export async function ordinaryFile(path: string): Promise<Stats> {
 
 /** Files in /proc have content but report size 0. The second stat rules out a file that just got its first bytes. */
 async function refuseUnsized(path: string): Promise<void> {
-  const file = await open(path);
-  try {
-    const { bytesRead } = await file.read(new Uint8Array(1));
-    if (bytesRead > 0 && (await file.stat()).size === 0)
-      throw new Error('it reports a size of 0 but has content; upload a copy of it');
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path);
+  const { bytesRead } = await file.read(new Uint8Array(1));
+  if (bytesRead > 0 && (await file.stat()).size === 0)
+    throw new Error('it reports a size of 0 but has content; upload a copy of it');
 }

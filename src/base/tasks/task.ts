@@ -1,7 +1,6 @@
 // One background task: its schedule, its pace, and the record of its runs. Runs never overlap. A failed run is logged
 // and retried, so no method rejects because of it. A run may take any time, as long as it reports progress.
 
-import { deferred } from '../async/deferred.js';
 import { throwIfCanceled } from '../async/interruptible.js';
 import { type Clock, nextTurn, sleep } from '../clock.js';
 import { CairnError, isError } from '../errors.js';
@@ -298,7 +297,7 @@ export class Task {
   }
 
   #run(): Promise<void> {
-    const ended = deferred();
+    const ended = Promise.withResolvers<void>();
     const since = this.deps.clock.monotonic();
     this.deps.active.add(this);
     this.#cancelTimer();

@@ -24,7 +24,7 @@ export async function* exportLines(kv: KvStore): AsyncGenerator<string> {
   let count = 0;
   let revision: number | undefined;
   let after: Uint8Array | undefined;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(everyKey, { after, revision });
     if (revision === undefined) yield JSON.stringify({ format, revision: page.revision });
     for (const { key, value } of page.items) {
@@ -154,7 +154,7 @@ async function* readPairs(path: string): AsyncGenerator<MetadataRow> {
 /** Yields the keys in order. Pages are read at different revisions, so concurrent changes may be missed. */
 async function* keysOf(kv: KvStore): AsyncGenerator<PresentRow, undefined> {
   let after: Uint8Array | undefined;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(everyKey, { after, keysOnly: true });
     for (const { key } of page.items) if (!stays(key)) yield { key };
     after = page.items.at(-1)?.key ?? after;

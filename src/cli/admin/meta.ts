@@ -178,7 +178,7 @@ async function range(
   let left = limit === undefined ? Number.POSITIVE_INFINITY : parseCount(limit, 'the limit');
   let { revision } = options;
   let after: Uint8Array | undefined;
-  for (let more = left > 0; more; ) {
+  for (let more = left > 0; more;) {
     const page = await kv.range(keys, {
       ...options,
       keysOnly,

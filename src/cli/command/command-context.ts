@@ -1,7 +1,6 @@
 // The runtime of every client command: the client, the output, and a signal that Ctrl-C, SIGTERM or a closed output
 // aborts. This is the one place where errors become a message and an exit code.
 
-import { setMaxListeners } from 'node:events';
 import type { Command, CommandOptions } from 'commander';
 import { type Clock, systemClock } from '../../base/clock.js';
 import { CairnError, errorReason } from '../../base/errors.js';
@@ -84,8 +83,6 @@ export async function runCommand(
 ): Promise<never> {
   const { json = false, ...flags } = command.optsWithGlobals<SharedOptions>();
   const stopping = new AbortController();
-  // Each concurrent request listens, and Node 20 warns above ten listeners.
-  setMaxListeners(0, stopping.signal);
   let exitCode: number = exitCodes.ok;
   let failed = false;
   let found: Connection | undefined;

@@ -72,7 +72,7 @@ async function hasDigest(path: string, { hash }: Digest): Promise<boolean> {
 /** Cuts the ranges at multiples of `downloadPartBytes`, on which `missingRanges` relies. */
 function* partsOf(ranges: readonly ByteRange[]): Generator<ByteRange> {
   for (const range of ranges) {
-    for (let { start } = range; start < range.end; ) {
+    for (let { start } = range; start < range.end;) {
       const end = Math.min(
         start - (start % commandLimits.downloadPartBytes) + commandLimits.downloadPartBytes,
         range.end,

@@ -52,6 +52,6 @@ export async function writePieces(
 
 async function writeEach(file: FileHandle, pieces: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const piece of pieces) {
-    for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
+    for (let at = 0; at < piece.length;) at += (await file.write(piece, at)).bytesWritten;
   }
 }

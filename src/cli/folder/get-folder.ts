@@ -24,8 +24,7 @@ export async function getFolder(
   overwrite: boolean,
 ): Promise<void> {
   // Downloads go by id, so a move of the folder after this listing does not affect them.
-  const pages: (readonly FileEntry[])[] = [];
-  for await (const page of readablePages(transfer.client, transfer.context, prefix)) pages.push(page);
+  const pages = await Array.fromAsync(readablePages(transfer.client, transfer.context, prefix));
   if (pages.length === 0)
     throw new CairnError('not_found', `there are no files in the folder ${JSON.stringify(prefix)}`);
   const paths = new FolderPaths(prefix);

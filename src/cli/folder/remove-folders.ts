@@ -61,7 +61,7 @@ async function checkedPrefixes(client: FileClient, folders: readonly string[]): 
 
 /** Starts a new listing for each page, because deletions shift the numbered pages of servers before 0.3.0. */
 async function* shrinkingPages(client: FileClient, prefix: string): AsyncGenerator<readonly FileEntry[]> {
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const { value: files } = await client.listPages({ prefix, after, pageSize: fileLimits.filesPageCountMax }).next();
     if (files === undefined) return;
     yield files;

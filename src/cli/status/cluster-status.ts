@@ -20,17 +20,14 @@ async function inTime<T>(
   call: (signal: AbortSignal) => Promise<T>,
 ): Promise<T | undefined> {
   const timeout = new AbortController();
-  const abort = () => timeout.abort();
-  const cancel = clock.after(connection.urls.length * commandLimits.statusMillisecondsMax, abort);
-  signal.addEventListener('abort', abort);
+  const cancel = clock.after(connection.urls.length * commandLimits.statusMillisecondsMax, () => timeout.abort());
   try {
-    return await call(timeout.signal);
+    return await call(AbortSignal.any([signal, timeout.signal]));
   } catch (error) {
     if (timeout.signal.aborted && !signal.aborted) return undefined;
     throw error;
   } finally {
     cancel();
-    signal.removeEventListener('abort', abort);
   }
 }
 

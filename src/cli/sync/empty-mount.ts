@@ -27,10 +27,6 @@ export class EmptyMountGuard {
 }
 
 function isEmpty(path: string): boolean {
-  const directory = opendirSync(path);
-  try {
-    return directory.readSync() === null;
-  } finally {
-    directory.closeSync();
-  }
+  using directory = opendirSync(path);
+  return directory.readSync() === null;
 }

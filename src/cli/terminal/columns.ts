@@ -32,6 +32,6 @@ let stringWidth: typeof StringWidth | undefined;
 /** In terminal cells: a Chinese character takes two, and a combining accent none. */
 function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
-  stringWidth ??= createRequire(import.meta.url)('string-width') as typeof StringWidth;
+  stringWidth ??= createRequire(import.meta.url)('string-width').default as typeof StringWidth;
   return stringWidth(text);
 }

@@ -10,7 +10,7 @@ import { wrongType } from '../arguments.js';
 import { collect } from '../blobs/collect.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from '../files/basic-file-client.js';
-import { allPieces, consume, type DownloadConsumer } from '../files/download.js';
+import { consume, type DownloadConsumer } from '../files/download.js';
 import type { UploadedFile } from '../files/file-shapes.js';
 import { UploadSession } from '../files/upload-session.js';
 import { BrowserDownloads } from './browser-downloads.js';
@@ -73,7 +73,7 @@ export class FileClient extends BasicFileClient {
     const to = options?.to;
     if (to !== undefined && typeof to !== 'function') throw wrongType('to', 'a function', to);
     const download = await this.#downloads.begin(file, options);
-    return to ? consume(download, to) : concatBytes(await consume(download, allPieces));
+    return to ? consume(download, to) : concatBytes(await consume(download, (pieces) => Array.fromAsync(pieces)));
   }
 
   /** `download` as a generator. Leaving the loop closes the connection. */

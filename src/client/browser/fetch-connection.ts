@@ -124,8 +124,6 @@ function checkSize({ status, headers }: FetchResponse, { hash, size }: Digest): 
   throw new CairnError('not_found', `blob ${formatHash(hash)} of ${size} bytes not found`);
 }
 
-async function allOf(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array<ArrayBuffer>[]> {
-  const all: Uint8Array<ArrayBuffer>[] = [];
-  for await (const piece of pieces) all.push(new Uint8Array(piece));
-  return all;
+function allOf(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array<ArrayBuffer>[]> {
+  return Array.fromAsync(pieces, (piece) => new Uint8Array(piece));
 }

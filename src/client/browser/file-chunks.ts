@@ -22,7 +22,7 @@ export async function* fileChunks(content: Blob): AsyncGenerator<FileChunk> {
   const { max } = fastCdcSizes(defaultChunking.averageBytes);
   const reader = new BlobReader(content);
   let rest: Uint8Array = await reader.read(0, clientLimits.filePartBytes);
-  for (let read = rest.length; read < content.size || rest.length > 0; ) {
+  for (let read = rest.length; read < content.size || rest.length > 0;) {
     if (rest.length < max && read < content.size) {
       const next = await reader.read(read, clientLimits.filePartBytes);
       read += next.length;

@@ -17,7 +17,7 @@ const openFlags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLO
 /** Unless the bytes end a stream, leaves out the last chunk if more bytes could extend it. */
 export function* cutBytes(bytes: Uint8Array, isEnd = true): Generator<Uint8Array> {
   const cutter = new FastCdcCutter(entryChunkSizes);
-  for (let rest = bytes; rest.length > 0 && (isEnd || rest.length >= entryChunkSizes.max); ) {
+  for (let rest = bytes; rest.length > 0 && (isEnd || rest.length >= entryChunkSizes.max);) {
     const taken = cutter.advance(rest.subarray(0, entryChunkSizes.max));
     const length = cutter.ended ? taken : rest.length;
     yield rest.subarray(0, length);

@@ -55,7 +55,7 @@ function matchesSequence(
   matchesOne: (outer: string, inner: string) => boolean,
 ): boolean {
   let [at, afterStar, resumeAt] = [0, -1, 0];
-  for (let i = 0; i < inner.length; ) {
+  for (let i = 0; i < inner.length;) {
     if (outer[at] === star) [afterStar, resumeAt] = [++at, i];
     else if (at < outer.length && inner[i] !== star && matchesOne(outer[at]!, inner[i]!)) [at, i] = [at + 1, i + 1];
     else if (afterStar < 0) return false;

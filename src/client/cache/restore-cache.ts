@@ -63,7 +63,7 @@ export async function restoreCache(
   const prefixes = [...arrayArgument(options.fallbacks ?? [], 'fallbacks', stringArgument)];
   for (const prefix of prefixes) parseEntryKey(prefix, 'prefix');
   const paths = pathsArgument(given, options.cwd);
-  for (const skippedKeys: string[] = []; skippedKeys.length < triedEntriesCountMax; ) {
+  for (const skippedKeys: string[] = []; skippedKeys.length < triedEntriesCountMax;) {
     const found = await deps.entries.find({ key, prefixes, skippedKeys }, deps.signal);
     if (found === undefined) break;
     skippedKeys.push(found.key);

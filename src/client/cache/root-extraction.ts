@@ -34,7 +34,6 @@ export class RootExtraction {
   readonly #removed = new Set<string>();
   /** For each mode, whether a file that is created with it gets it, which depends on the umask. */
   readonly #isModeKept = new Map<number, boolean>();
-  readonly #secondsOf: (microseconds: number) => string;
   #chunk: Uint8Array = new Uint8Array(0);
   #chunkAt = 0;
 
@@ -43,9 +42,7 @@ export class RootExtraction {
     private readonly root: EntryRoot,
     private readonly top: string,
     private readonly now: number,
-  ) {
-    this.#secondsOf = timeEncoder(dirname(top));
-  }
+  ) {}
 
   /** Takes the root's chunks, which must have exactly the size of its files. Directories stay writable. */
   async write(nextChunk: () => Promise<Uint8Array>): Promise<void> {
@@ -87,7 +84,7 @@ export class RootExtraction {
         // Where the file system ignores case, a link of another saved path can have replaced an empty directory.
         const mayBeEmpty = this.#removed.size > 0 || (depths[i + 1] ?? 0) <= depths[i]!;
         if (mayBeEmpty && !lstatSync(fsPath(path)).isDirectory()) continue;
-        lutimesSync(fsPath(path), this.now, this.#secondsOf(times[i]!));
+        lutimesSync(fsPath(path), this.now, secondsOf(times[i]!));
         chmodSync(fsPath(path), modes[i]! & directoryModeBits);
       } catch (error) {
         // A directory that existed before, such as a mounted volume, may belong to another user.
@@ -112,7 +109,7 @@ export class RootExtraction {
           linkSync(fsPath(this.top + this.#paths[i - Number(values[i])]), path);
         else {
           symlinkSync(fsPath(String(values[i])), path);
-          lutimesSync(path, this.now, this.#secondsOf(times[i]!));
+          lutimesSync(path, this.now, secondsOf(times[i]!));
         }
       } catch (error) {
         throw unwritable(formatBytePath(toBytePath(this.root.path) + below), error);
@@ -124,7 +121,7 @@ export class RootExtraction {
     const mode = this.root.modes[i]! & fileModeBits;
     const fd = openSync(path, newFileFlags, mode);
     try {
-      for (let left = Number(this.root.values[i]); left > 0; ) {
+      for (let left = Number(this.root.values[i]); left > 0;) {
         if (this.#chunkAt === this.#chunk.length) yield;
         const count = writeSync(fd, this.#chunk, this.#chunkAt, Math.min(left, this.#chunk.length - this.#chunkAt));
         this.#chunkAt += count;
@@ -132,7 +129,7 @@ export class RootExtraction {
       }
       if (!this.#isModeKept.has(mode)) this.#isModeKept.set(mode, (fstatSync(fd).mode & 0o7777) === mode);
       if (!this.#isModeKept.get(mode)) fchmodSync(fd, mode);
-      futimesSync(fd, this.now, this.#secondsOf(this.root.times[i]!));
+      futimesSync(fd, this.now, secondsOf(this.root.times[i]!));
     } finally {
       closeSync(fd);
     }
@@ -140,12 +137,10 @@ export class RootExtraction {
 }
 
 /**
- * Node takes a time as a double, and cuts it to microseconds or, in later versions, to nanoseconds. The result must never be
+ * Node takes a time as a double, and cuts it to nanoseconds. The result must never be
  * later than the saved time, or Ninja discards what it has recorded about the file. It is passed as a string, because
  * Node takes a negative number for the current time.
  */
-function timeEncoder(probed: string): (microseconds: number) => string {
-  lutimesSync(fsPath(probed), 1, 1.0000005);
-  const offset = lstatSync(fsPath(probed), { bigint: true }).mtimeNs % 1000n === 0n ? 0.5 : -0.25;
-  return (microseconds) => String((microseconds % 1e6 === 0 ? microseconds : microseconds + offset) / 1e6);
+function secondsOf(microseconds: number): string {
+  return String((microseconds % 1e6 === 0 ? microseconds : microseconds - 0.25) / 1e6);
 }

@@ -26,7 +26,7 @@ export class UploadWindow {
     blobs: readonly T[],
     write: (part: T[]) => Promise<void>,
   ): Promise<void> {
-    for (const rest = [...blobs]; rest.length > 0; ) {
+    for (const rest = [...blobs]; rest.length > 0;) {
       const { writing } = await this.#queue.run(async () => {
         while (this.#startedBytes - this.#endedBytes >= this.#bytes) await Promise.race(this.#inFlight);
         let [count, bytes] = [0, 0];

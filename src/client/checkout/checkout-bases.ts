@@ -32,12 +32,8 @@ export class CheckoutBases {
   /** Runs the work with the base, or with undefined if there is none. */
   async use(entry: NewEntry, work: (base: FileHandle | undefined) => Promise<void>): Promise<void> {
     const path = entry.hasFile ? undefined : this.#renames?.find(entry.item)?.path;
-    const own = entry.hasFile ? await openEntry(entry.directory, entry.name) : await this.openPath(path);
-    try {
-      await work(own);
-    } finally {
-      await own?.close();
-    }
+    await using own = entry.hasFile ? await openEntry(entry.directory, entry.name) : await this.openPath(path);
+    await work(own);
   }
 
   /** Opens a path of the tree. Undefined if it is unreadable. */

@@ -88,8 +88,7 @@ export class CheckoutRecord {
   async begin(): Promise<void> {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
-    const tree: StatCacheEntry[] = [];
-    for await (const item of this.deps.items()) tree.push({ item, stats: undefined, isReliable: false });
+    const tree = await Array.fromAsync(this.deps.items(), (item) => ({ item, stats: undefined, isReliable: false }));
     this.#tree = tree;
     const now = new Set(this.before && tree.map(({ item }) => keyOf(item)));
     this.#earlier = entriesOf(this.before).filter(

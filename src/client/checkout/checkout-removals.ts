@@ -148,8 +148,7 @@ export class CheckoutRemovals {
   /** Runs an action that deletes the entry, and names the local edits that are lost with it. */
   async #destroy(entry: Extra, action: () => void): Promise<void> {
     const { guard, isDryRun, signal, onWarning } = this.deps;
-    const edits: string[] = [];
-    for await (const path of guard.editsIn(entry)) edits.push(path);
+    const edits = await Array.fromAsync(guard.editsIn(entry));
     signal.throwIfAborted();
     if (!isDryRun) {
       entry.directory.makeWritable();

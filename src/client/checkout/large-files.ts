@@ -3,7 +3,6 @@
 
 import type { FileHandle } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { deferred } from '../../base/async/deferred.js';
 import { interruptible } from '../../base/async/interruptible.js';
 import { digestKey, hashHex } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -60,7 +59,7 @@ export class LargeFiles {
     const { path, digest } = wanted.item;
     const hex = hashHex(hashBytes(Buffer.from(`${path}\0${hashHex(digest.hash)}`))).slice(0, 32);
     const isResumable = digest.size >= resumableBytesMin;
-    const [twin, written] = [this.#firstPaths.get(digestKey(digest)), deferred<string>()];
+    const [twin, written] = [this.#firstPaths.get(digestKey(digest)), Promise.withResolvers<string>()];
     if (twin === undefined && this.deps.isRepeated(digest)) this.#firstPaths.set(digestKey(digest), written.promise);
     if (isResumable) this.#resumedNames.add(temporaryName(hex));
     try {

@@ -91,9 +91,7 @@ export class LocalEntries {
   }
 
   #list(path: string): ReadonlyMap<string, EntryKind> {
-    const listing = this.#listings.get(path) ?? list(join(this.directory, path));
-    this.#listings.set(path, listing);
-    return listing;
+    return this.#listings.getOrInsertComputed(path, () => list(join(this.directory, path)));
   }
 }
 

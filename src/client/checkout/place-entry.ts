@@ -76,7 +76,7 @@ export function placeFile(
   try {
     let written: Stats;
     try {
-      for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at);
+      for (let at = 0; at < bytes.length;) at += writeSync(fd, bytes, at, bytes.length - at);
       written = stampWritten(fd, attributes);
       inheritPermissions(fd, attributes, replaced);
     } finally {

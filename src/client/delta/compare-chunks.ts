@@ -62,7 +62,7 @@ async function listStored(
 ): Promise<ChunkList | undefined> {
   const request = { content: encodeContent(stored), averageBytes: averageChunkBytes(targetBytes) };
   const pages: Uint8Array[] = [];
-  for (let start = 0, end = 1; start < end; ) {
+  for (let start = 0, end = 1; start < end;) {
     const call = service.listChunks({ ...request, start: BigInt(start) }, signal && { signal });
     const { chunks, sizeBytes } = await called(call, signal);
     if (!isWorthADelta(Number(sizeBytes), targetBytes)) return undefined;

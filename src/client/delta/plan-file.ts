@@ -45,7 +45,7 @@ export async function listStoredChunks(
   target: StoredContent['kind'] = base.kind,
 ): Promise<StoredBase> {
   const pages: Uint8Array[] = [];
-  for (let start = 0, count = 0; count <= transferLimits.storedChunksCountMax; ) {
+  for (let start = 0, count = 0; count <= transferLimits.storedChunksCountMax;) {
     const call = service.listChunks({ content: encodeContent(base), start: BigInt(start) }, signal && { signal });
     const { chunks, sizeBytes, chunking: ofFiles, blobAverageBytes } = await called(call, signal);
     const chunking = decodeChunking(target === 'blob' ? { case: 'averageBytes', value: blobAverageBytes } : ofFiles);
@@ -146,7 +146,7 @@ export async function listRanges(
 ): Promise<ChunkList> {
   const left = all.map((range) => ({ ...range }));
   const pages: Uint8Array[] = [];
-  for (let first = 0; first < left.length; ) {
+  for (let first = 0; first < left.length;) {
     const ranges = left
       .slice(first, first + transferLimits.deltaStepsCountMax)
       .map(({ start, end }) => ({ start: BigInt(start), length: BigInt(end - start) }));

@@ -94,7 +94,7 @@ async function* storedWindows(
   { size, averageBytes, strideBytes, signal }: Sampling,
 ): AsyncGenerator<ChunkList> {
   const request = { content: encodeContent(base), averageBytes, strideBytes: BigInt(strideBytes) };
-  for (let start = 0, end = 1; start < end; ) {
+  for (let start = 0, end = 1; start < end;) {
     const page = await called(service.listChunks({ ...request, start: BigInt(start) }, { signal }), signal);
     const list = new ChunkList(page.chunks);
     const windowsCount = (Number(page.nextStart) - start) / strideBytes;

@@ -520,7 +520,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     };
     await requireClauses(rule, (probe) => call(probe, true));
     let before: number | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const response = await call(rule, dryRun, before);
       yield* response.versions;
       before = response.versions.at(-1)?.version;

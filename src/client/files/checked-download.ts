@@ -162,7 +162,7 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
 /** Returns no bytes for invalid input, which then fails the hash check. */
 function fromBase64(text: string): Uint8Array {
   try {
-    return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+    return Uint8Array.fromBase64(text);
   } catch {
     return new Uint8Array(0);
   }

@@ -102,9 +102,7 @@ function refusesEncoding(error: unknown): boolean {
 }
 
 async function joined(frames: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const copies: Uint8Array[] = [];
-  for await (const frame of frames) copies.push(new Uint8Array(frame));
-  return concatBytes(copies);
+  return concatBytes(await Array.fromAsync(frames, (frame) => new Uint8Array(frame)));
 }
 
 /** Each frame is valid only until the next one is requested. */

@@ -48,9 +48,3 @@ export async function consume<T>({ content, pieces, destroy }: Download, consume
     await pieces.return(undefined);
   }
 }
-
-export async function allPieces(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
-  const all: Uint8Array[] = [];
-  for await (const piece of pieces) all.push(piece);
-  return all;
-}

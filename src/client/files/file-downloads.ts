@@ -21,7 +21,7 @@ import type { DownloadFileOptions } from './basic-file-client.js';
 import { type BatchDownloaded, downloadParts } from './batch.js';
 import { type CheckDeps, openFileCheck, wantsManifest } from './checked-download.js';
 import { DirectRoute, identified } from './direct-route.js';
-import { allPieces, consume, type Download, type DownloadConsumer, emptyDownload, pathOf } from './download.js';
+import { consume, type Download, type DownloadConsumer, emptyDownload, pathOf } from './download.js';
 import type { FileDeltas } from './file-deltas.js';
 import { type FileIdentity, fileIdentity } from './file-identity.js';
 import type { FileDetails, FileEntry } from './file-shapes.js';
@@ -86,7 +86,7 @@ export class FileDownloads {
       options.onReused?.(bytes);
     };
     const download = await this.#begin(file, { ...options, like: usedBase, onReused }, to !== undefined);
-    if (consumer === undefined) return Buffer.concat(await consume(download, allPieces));
+    if (consumer === undefined) return Buffer.concat(await consume(download, (pieces) => Array.fromAsync(pieces)));
     return consume(download, (pieces, content) =>
       consumer(
         pieces,

@@ -236,7 +236,7 @@ export class ResumableSession extends UploadSession {
     let rest = (await pieces.next()).value;
     const sha256Of = async (_start: number, size: number) => {
       const sha256 = createHash('sha256');
-      for (let left = size; left > 0; ) {
+      for (let left = size; left > 0;) {
         throwIfCanceled(signal);
         if (rest?.length === 0) rest = (await pieces.next()).value;
         if (rest === undefined) return undefined;

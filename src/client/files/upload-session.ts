@@ -122,7 +122,7 @@ export class UploadSession {
   async uploadChunk(chunk: BytesInput, signal?: AbortSignal, onProgress?: (bytes: number) => void): Promise<void> {
     const bytes = bytesArgument(chunk, 'bytes');
     const { calls, prepare } = this.#deps;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const part = bytes.subarray(at, at + this.nextPartBytes(bytes.length - at, onProgress !== undefined));
       at += part.length;
       const put = async (start: number, end: number, call: PutCall) => {
@@ -161,7 +161,7 @@ export class UploadSession {
     const end = this.uploadedSize + size;
     const { clock = systemClock } = this.#deps;
     const begun = clock.monotonic();
-    for (let stalls = 0; this.uploadedSize < end; ) {
+    for (let stalls = 0; this.uploadedSize < end;) {
       const at = this.uploadedSize;
       const [start, partBytes] = [size - (end - at), Math.min(end - at, this.#partBytesMax)];
       try {

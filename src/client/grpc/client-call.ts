@@ -3,7 +3,6 @@
 // stream to close. It fails with `canceled` as soon as the signal aborts, whatever the state of the connection. It
 // reports its progress to the link's meters.
 
-import { setMaxListeners } from 'node:events';
 import { constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
@@ -99,11 +98,7 @@ export class ClientCall {
     this.#compression = deps.compression;
     const stream = requestOn(session, headers);
     this.#stream = stream;
-    if (signal !== undefined) {
-      // Many calls can share one signal, and each removes its listener. Suppress Node's leak warning.
-      setMaxListeners(0, signal);
-      signal.addEventListener('abort', this.#abort);
-    }
+    signal?.addEventListener('abort', this.#abort);
     stream.on('response', (received: IncomingHttpHeaders) => {
       this.#headers = received;
       if (received['grpc-encoding'] === 'zstd') {

@@ -19,7 +19,7 @@ function isJustBelow(path: string, mtimeMs: number): boolean {
 
 /** Throws file system errors; EPERM if the file belongs to another user. */
 export function setTreeTime(fd: number, time: number): void {
-  // Node truncates to microseconds or nanoseconds, so compensate for a double that is below the time. Pass a string,
+  // Node truncates to nanoseconds, so compensate for a double that is below the time. Pass a string,
   // because Node treats a negative number as the current time.
   const nearest = time / 1000;
   const seconds = String(Number.isInteger(nearest) ? nearest : nearest + Math.abs(nearest) * Number.EPSILON);

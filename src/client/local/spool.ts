@@ -62,7 +62,7 @@ async function openUnnamed(): Promise<FileHandle> {
 
 async function* piecesOf(file: FileHandle, start: number, size: number): AsyncGenerator<Uint8Array> {
   const buffer = new Uint8Array(clientLimits.uploadChunkBytes);
-  for (let at = start; at < size; ) {
+  for (let at = start; at < size;) {
     const { bytesRead } = await file.read(buffer, 0, buffer.length, at).catch(rethrowAsSpoolFailure);
     if (bytesRead === 0) return;
     yield buffer.subarray(0, bytesRead);

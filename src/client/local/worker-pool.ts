@@ -23,7 +23,9 @@ export class WorkerPool {
   /** Calls the module's export `name` on a thread. Throws `canceled` when the signal is aborted. */
   async run<Result>(name: string, task: unknown, { signal, transferList = [] }: TaskOptions = {}): Promise<Result> {
     this.#pool ??= startWorkers(this.module, this.threads);
-    return this.#pool.run(task, { name, signal: signal ?? null, transferList }).catch((error: unknown) => {
+    // Piscina derives the type of the list from the wrong overload of `postMessage`.
+    const options = { name, signal: signal ?? null, transferList: transferList as never };
+    return this.#pool.run(task, options).catch((error: unknown) => {
       throw signal?.aborted ? new CairnError('canceled', 'canceled') : error;
     });
   }

@@ -63,7 +63,7 @@ export async function writeDownload(
 
 /** A write is short if the disk becomes full. The next one then reports the error. */
 async function writeAll(file: WritableFile, pieces: Uint8Array[], start: number | undefined) {
-  for (let [rest, position] = [pieces, start]; rest.length > 0; ) {
+  for (let [rest, position] = [pieces, start]; rest.length > 0;) {
     let { bytesWritten } = await file.writev(rest, position);
     if (position !== undefined) position += bytesWritten;
     let count = 0;

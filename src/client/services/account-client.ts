@@ -129,7 +129,7 @@ export class AccountClient implements AccountAdmin {
 
   /** Lists the accounts by name. */
   async *accounts(): AsyncGenerator<AccountInfo> {
-    for (let pageToken = ''; ; ) {
+    for (let pageToken = ''; ;) {
       const page = await this.#call((service) => service.listUsers({ pageSize: pageCount, pageToken }));
       yield* page.users.map(fromUser);
       if (page.nextPageToken === '') return;
@@ -171,7 +171,7 @@ export class AccountClient implements AccountAdmin {
   }
 
   async *tokens(account: string | undefined): AsyncGenerator<TokenInfo> {
-    for (let pageToken = ''; ; ) {
+    for (let pageToken = ''; ;) {
       const request = { username: account ?? '', pageSize: pageCount, pageToken };
       const page = await this.#call((service) => service.listTokens(request));
       yield* page.tokens.map(fromToken);

@@ -131,7 +131,7 @@ export class BlockClient {
 
   /** Lists all numbered files in order, each with its latest version. */
   async *list({ signal }: CallOptions = {}): AsyncGenerator<BlockVersion & { readonly ino: bigint }> {
-    for (let afterIno: bigint | undefined = 0n; afterIno !== undefined; ) {
+    for (let afterIno: bigint | undefined = 0n; afterIno !== undefined;) {
       const request: { afterIno: bigint; pageSize: number } = { afterIno, pageSize: protocolLimits.shortPageCountMax };
       const page: ListNumberedFilesResponse = await called(
         this.#versions.listNumberedFiles(request, signal && { signal }),

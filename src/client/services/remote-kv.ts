@@ -170,21 +170,19 @@ export class RemoteKv implements KvStore {
     begun: () => void,
   ): AsyncGenerator<WatchBatch> {
     const stop = new AbortController();
-    const end = () => stop.abort();
-    for (const source of [signal, this.#closing.signal]) source?.addEventListener('abort', end);
+    const ended = AbortSignal.any([stop.signal, this.#closing.signal, ...(signal ? [signal] : [])]);
     try {
-      if (signal?.aborted || this.#closing.signal.aborted) throw new CairnError('canceled', 'the watch was canceled');
+      if (ended.aborted) throw new CairnError('canceled', 'the watch was canceled');
       const request = { range: toRange(range), from: BigInt(from), withProgress: true };
       let events: KvEvent[] = [];
-      for await (const message of this.#service.watchKeys(request, { signal: stop.signal, onHeader: begun })) {
+      for await (const message of this.#service.watchKeys(request, { signal: ended, onHeader: begun })) {
         events.push(...message.events.map(fromEvent));
         if (message.more) continue;
         yield { revision: Number(message.revision), events };
         events = [];
       }
     } finally {
-      end();
-      for (const source of [signal, this.#closing.signal]) source?.removeEventListener('abort', end);
+      stop.abort();
     }
   }
 

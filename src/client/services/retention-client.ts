@@ -444,7 +444,7 @@ export class RetentionClient {
   /** Lists the key records (aliases and cache keys of blobs) in key order, for backups. */
   async *notes({ signal }: CallOptions = {}): AsyncGenerator<ListedKeyValue> {
     let after: Uint8Array = new Uint8Array(0);
-    for (let page = 1; page > 0; ) {
+    for (let page = 1; page > 0;) {
       const { notes } = await called(this.#service.listNotes({ after }, signal && { signal }));
       yield* notes.filter(({ value }) => value.length > 0);
       after = notes.at(-1)?.key ?? after;

@@ -1,6 +1,5 @@
 // The library's `sync`: one sync run. It shares the stat cache and the saved omissions with the command.
 
-import { setMaxListeners } from 'node:events';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { nothingRemoved, type RemovedEntries } from '../../format/tree/removed-entries.js';
 import {
@@ -88,8 +87,6 @@ export async function sync(
   const excludes = await withIgnoreFiles({ ...given, directory, name, into: version.into }, patterns);
   const failed = new AbortController();
   const signal = AbortSignal.any([given.signal, failed.signal]);
-  // Every queued read listens to it.
-  setMaxListeners(0, signal);
   const reader = new SyncReader();
   const deps: SyncDeps = {
     ...given,

@@ -64,7 +64,7 @@ export function authorizationOf({ token, user, password }: Credentials): string 
   if (user === undefined) return undefined;
   if (password === undefined) throw new CairnError('invalid_argument', `no password was given for ${user}`);
   if (user.includes(':')) throw new CairnError('invalid_argument', 'an account name must not contain a colon');
-  return `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
+  return `Basic ${new TextEncoder().encode(`${user}:${password}`).toBase64()}`;
 }
 
 /** Converts the credentials to Node's TLS options. */

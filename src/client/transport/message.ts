@@ -155,7 +155,7 @@ export function decodeData(message: Uint8Array): Uint8Array {
 /** `UploadPartResponse`. */
 export function decodePart(message: Uint8Array): { offset: number; existed: boolean } {
   const response = { offset: 0, existed: false };
-  for (const reader = readFields(message); reader.next(); ) {
+  for (const reader = readFields(message); reader.next();) {
     if (reader.field === 1) response.offset = reader.number;
     else if (reader.field === 2) response.existed = reader.number !== 0;
   }

@@ -1,7 +1,7 @@
 // A file chunk as listed in a manifest, and its text forms: the id is `c_` plus its BLAKE3 hash, the checksum its
 // SHA-256.
 
-import { type BlobHash, type Digest, hashHex, parseHash, toHex } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 
@@ -32,5 +32,5 @@ export function parseChunkId(text: string): BlobHash {
 
 /** `sha256:<64 hex>`. */
 export function formatChecksum({ sha256 }: Pick<Chunk, 'sha256'>): string {
-  return `sha256:${toHex(sha256)}`;
+  return `sha256:${sha256.toHex()}`;
 }

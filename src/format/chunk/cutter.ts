@@ -30,7 +30,7 @@ export class StreamCutter {
 
   /** Must be iterated to the end. Yields views of `bytes`, except for a piece that starts with the held byte. */
   *push(bytes: Uint8Array): Generator<Piece> {
-    for (let from = 0; from < bytes.length; ) {
+    for (let from = 0; from < bytes.length;) {
       const held = this.#held;
       const here = held === undefined ? bytes.subarray(from) : Uint8Array.of(held, bytes[from]!);
       const taken = this.cutter.advance(here);

@@ -47,7 +47,7 @@ export interface GearTable {
 
 /** Returns the table with every value XORed with the seed, as in the reference implementation. */
 export function gearTable(seed = 0n): GearTable {
-  const bytes = Uint8Array.from(atob(gearText), (character) => character.charCodeAt(0));
+  const bytes = Uint8Array.fromBase64(gearText);
   const view = new DataView(bytes.buffer);
   const seedHalves = halvesOf(seed);
   const high = Uint32Array.from({ length: 256 }, (_, byte) => view.getUint32(8 * byte) ^ seedHalves.high);

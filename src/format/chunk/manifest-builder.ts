@@ -143,7 +143,7 @@ export class ManifestBuilder {
 export function savedNodes(saved: Uint8Array): ManifestNode[] {
   const nodes: ManifestNode[] = [];
   const view = new DataView(saved.buffer, saved.byteOffset, saved.length);
-  for (let at = 0; at < saved.length; ) {
+  for (let at = 0; at < saved.length;) {
     const end = at + 4 + (at + 4 <= saved.length ? view.getUint32(at, true) : 0);
     const node = decodeManifestNode(saved.slice(at + 4, end));
     if (end > saved.length || node.level !== nodes.length) throw new CairnError('corrupt', 'invalid partial manifest');

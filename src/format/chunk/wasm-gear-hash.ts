@@ -53,8 +53,7 @@ export class WasmGearHash implements GearHash {
   #hash: Halves = zero;
 
   constructor(table: GearTable) {
-    const loop = loops.get(table) ?? createLoop(table);
-    loops.set(table, loop);
+    const loop = loops.getOrInsertComputed(table, () => createLoop(table));
     this.#loop = loop;
   }
 

@@ -14,7 +14,7 @@ export class PieceReader {
 
   /** Yields the next `length` bytes as views of the stream's pieces. Throws `corrupt` if the stream ends first. */
   async *take(length: number): AsyncGenerator<Uint8Array> {
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       if (this.#rest.length === 0) {
         const { done, value } = await this.#pieces.next();
         if (done) throw damagedContent(`the data ended ${left} bytes early`);

@@ -105,7 +105,7 @@ class Splicer {
   async run(root: BlobHash): Promise<ReplacedPath> {
     const { node } = await this.#loader.root(root);
     let height = 0;
-    for (let first = node; first.kind === 'branch'; ) first = await this.#child(first, 0, undefined, ++height);
+    for (let first = node; first.kind === 'branch';) first = await this.#child(first, 0, undefined, ++height);
     await this.#visit(node, undefined, 0, height);
     await this.#addPending(undefined);
     const built = await this.#builder.finish();

@@ -75,14 +75,13 @@ function checkTime({ path, modifiedAt }: FileItem): void {
   throw refused(`the time of ${quote(path)} must be a whole millisecond in the years 1901 to 2446`);
 }
 
-const unpairedSurrogate = /\p{Surrogate}/u;
 /** Matches a leading, trailing or double slash, or a `.` or `..` component. */
 const oddComponent = /(?:^|\/)\.{0,2}(?:\/|$)/;
 
 /** Throws `invalid_argument`, naming the violated rule, if the path is not allowed in a tree. */
 export function checkPath(path: string): void {
   if (path === '') throw refused('a path is empty');
-  if (unpairedSurrogate.test(path)) throw refused(`path ${quote(path)} is not UTF-8`);
+  if (!path.isWellFormed()) throw refused(`path ${quote(path)} is not UTF-8`);
   if (path.includes('\0')) throw refused(`path ${quote(path)} contains a NUL`);
   if (oddComponent.test(path)) throw refused(`path ${quote(path)} ${oddity(path)}`);
   if (isLonger(path, protocolLimits.treePathBytesMax)) {
@@ -116,7 +115,7 @@ function checkTarget(path: string, target: string): void {
   const link = `the target of link ${quote(path)}`;
   if (target === '') throw refused(`${link} is empty`);
   const named = `${link}, ${quote(target)},`;
-  if (unpairedSurrogate.test(target)) throw refused(`${named} is not UTF-8`);
+  if (!target.isWellFormed()) throw refused(`${named} is not UTF-8`);
   if (target.includes('\0')) throw refused(`${named} contains a NUL`);
   if (target.startsWith('/')) throw refused(`${named} is absolute`);
   if (isLonger(target, protocolLimits.treePathBytesMax)) {

@@ -4,7 +4,7 @@
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { readPackageFile } from '../../base/node/package-file.js';
-import { compileWasm, instantiateWasm } from '../../base/node/web-assembly.js';
+import { exportsOf } from '../../base/wasm-module.js';
 import type { HashEngine, Hasher } from './hash-engine.js';
 
 type Pointer = number;
@@ -26,9 +26,9 @@ const pieceBytes = 64 * 1024;
 let loaded: { readonly library: Library; readonly output: Pointer } | undefined;
 
 function load(): NonNullable<typeof loaded> {
-  const module = compileWasm(readPackageFile('blake3-wasm', 'wasm/nodejs/blake3_js_bg.wasm'));
+  const code = readPackageFile('blake3-wasm', 'wasm/nodejs/blake3_js_bg.wasm');
   const imports = { __wbindgen_placeholder__: { __wbindgen_throw: () => assert(false, 'the hasher is in use') } };
-  const library = instantiateWasm(module, imports).exports as Library;
+  const library = exportsOf(code, imports) as Library;
   return { library, output: library.__wbindgen_malloc(hashLength) };
 }
 

@@ -140,7 +140,7 @@ export class Sender {
     const isEnd = end === null && (pieces.length === 0 || length <= most);
     if (pieces.length > 0) length = Math.min(length, most);
     this.writer.head(length, frameTypes.data, isEnd ? frameFlags.endStream : 0, streamId);
-    for (let left = length; pieces.length > 0; ) {
+    for (let left = length; pieces.length > 0;) {
       const piece = pieces[0]!;
       if (piece.bytes.length > left) {
         if (left > 0) this.writer.payload(piece.bytes.subarray(0, left));

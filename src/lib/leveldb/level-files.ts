@@ -132,7 +132,7 @@ export async function loggedWrites(directory: string): Promise<LoggedWrites> {
 }
 
 export function* changesOf(write: Buffer): Generator<LevelChange> {
-  for (const fields = new Reader(write.subarray(writeHeadBytes)); !fields.isAtEnd; ) {
+  for (const fields = new Reader(write.subarray(writeHeadBytes)); !fields.isAtEnd;) {
     const [isPut, key] = [fields.number() === 1, fields.bytes(fields.number())];
     yield { key, value: isPut ? fields.bytes(fields.number()) : undefined };
   }
@@ -260,7 +260,7 @@ class Reader {
 
 function logFlaw(bytes: Buffer, wasClosed: boolean): Flaw | undefined {
   let flawAt: number | undefined;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const blockEnd = Math.min(bytes.length, at - (at % logBlockBytes) + logBlockBytes);
     const isFiller = blockEnd - at < recordHeadBytes && blockEnd % logBlockBytes === 0;
     const end = isFiller ? blockEnd : recordEnd(bytes, at, blockEnd);
@@ -290,7 +290,7 @@ async function readManifest(directory: string): Promise<Manifest> {
   const manifest: Manifest = { tables: new Map(), firstLog: 0, sequence: 0 };
   const { tables } = manifest;
   for (const record of name === undefined ? [] : recordsOf(await readFile(join(directory, name)))) {
-    for (const fields = new Reader(record); !fields.isAtEnd; ) {
+    for (const fields = new Reader(record); !fields.isAtEnd;) {
       const [tag, value] = [fields.number(), fields.number()];
       const skipKey = () => fields.bytes(fields.number());
       if (tag === tags.comparator) fields.bytes(value);
@@ -311,7 +311,7 @@ async function readManifest(directory: string): Promise<Manifest> {
 /** The records of a log before its first flaw, each joined from its fragments. */
 function* recordsOf(bytes: Buffer): Generator<Buffer> {
   const fragments: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const blockEnd = at - (at % logBlockBytes) + logBlockBytes;
     const end = recordEnd(bytes, at, Math.min(bytes.length, blockEnd));
     if (end === undefined || !isWholeRecord(bytes, at, end)) return;

@@ -20,7 +20,7 @@ export class BlockChecksums {
   #filled = 0;
 
   update(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = Math.min(bytes.length, at + blockBytes - this.#filled);
       this.#checksum = crc32(bytes.subarray(at, end), this.#checksum);
       this.#filled += end - at;

@@ -19,9 +19,7 @@ export class Proposals<Result> {
   add(index: number, term: number, until: number, done: (outcome: ProposalOutcome<Result>) => void): void {
     const waiting = { term, until, done };
     this.size++;
-    const others = this.#waiting.get(index);
-    if (others === undefined) this.#waiting.set(index, [waiting]);
-    else others.push(waiting);
+    this.#waiting.getOrInsert(index, []).push(waiting);
   }
 
   /** Reports committed entries whose results are certain but not yet applied. Only commands complete this early. */

@@ -95,7 +95,7 @@ export class SpanExporter {
 
   async #sendAll(): Promise<void> {
     const { clock, random } = this.deps;
-    for (let failures = 0; this.#waiting.length > 0; ) {
+    for (let failures = 0; this.#waiting.length > 0;) {
       const spans = this.#waiting.slice(0, spansPerRequestCountMax);
       const isLast = this.#closing.signal.aborted;
       const outcome = await this.#post(encodeSpans(this.deps.settings.source, this.deps.version, spans));

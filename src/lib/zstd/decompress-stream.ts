@@ -17,7 +17,8 @@ import {
 } from './frame-format.js';
 import { type MemoryAccount, StreamInput } from './stream-input.js';
 import { takeTurn } from './take-turn.js';
-import { decompressFrame, zstdEngine } from './zstd.js';
+import { decompressFrame } from './zstd.js';
+import { FrameDecoder } from './zstd-engine.js';
 
 /** Memory of a streaming decoder in addition to its window: its tables, and buffers for four blocks. */
 const zstdDecoderBytes = 640 * kib;
@@ -156,7 +157,7 @@ async function* decodeLongFrame(
 ): AsyncGenerator<void> {
   const heldBytes = header.windowBytes + zstdDecoderBytes;
   memory.take(heldBytes);
-  const decoder = zstdEngine.openDecoder();
+  const decoder = new FrameDecoder();
   let contentBytes = 0;
   const decode = async (partBytes: number) => {
     const part = await input.take(partBytes);
@@ -171,7 +172,7 @@ async function* decodeLongFrame(
   };
   try {
     await decode(header.headerBytes);
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const block = await input.peek(decodeBlockHeader);
       await decode(block.blockBytes);
       yield;

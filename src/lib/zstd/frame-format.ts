@@ -1,5 +1,5 @@
 // The framing of Zstandard (RFC 8878, section 3.1): frame headers, block headers, and frames of raw blocks. Reading the
-// framing here lets Cairn check sizes and windows before an engine allocates anything, and in the same way for all engines.
+// framing here lets Cairn check sizes and windows before libzstd allocates anything.
 
 import { assert, CairnError } from '../../base/errors.js';
 
@@ -111,7 +111,7 @@ export function decodeBlockHeader(bytes: Uint8Array, offset: number): BlockHeade
 
 /** Splits complete frames, leaving out the skippable ones. Throws if the last frame is cut off. */
 export function* splitFrames(frames: Uint8Array): Generator<Frame> {
-  for (let start = 0; start < frames.length; ) {
+  for (let start = 0; start < frames.length;) {
     const header = decodeFrameHeader(frames, start);
     if (header === undefined) throw cutOff();
     const { end, contentBytesMax } = header.isSkippable
@@ -126,7 +126,7 @@ export function* splitFrames(frames: Uint8Array): Generator<Frame> {
 function measureFrame(bytes: Uint8Array, start: number, header: FrameHeader) {
   let end = start + header.headerBytes;
   let contentBytesMax = 0;
-  for (let isLast = false; !isLast; ) {
+  for (let isLast = false; !isLast;) {
     const block = decodeBlockHeader(bytes, end);
     if (block === undefined) throw cutOff();
     end += block.blockBytes;
@@ -165,7 +165,7 @@ export function rawFrame(bytes: Uint8Array, target?: Uint8Array): Uint8Array {
   return new Uint8Array(frame.buffer, frame.byteOffset, length);
 }
 
-/** The size of the largest frame that an engine makes of `sizeBytes`: libzstd's `ZSTD_COMPRESSBOUND`, rounded up. */
+/** The size of the largest frame that libzstd makes of `sizeBytes`: its `ZSTD_COMPRESSBOUND`, rounded up. */
 export function frameBytesMax(sizeBytes: number): number {
   return sizeBytes + Math.ceil(sizeBytes / 256) + 64;
 }

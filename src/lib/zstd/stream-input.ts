@@ -59,7 +59,7 @@ export class StreamInput {
 
   /** Consumes any number of bytes without buffering them. */
   async skip(count: number): Promise<void> {
-    for (let rest = count; rest > 0; ) {
+    for (let rest = count; rest > 0;) {
       if (!(await this.has(1))) throw cutOff();
       rest -= (await this.take(Math.min(rest, this.unread.length))).length;
     }

@@ -1,16 +1,12 @@
-// Zstandard compression of bytes in memory: `node:zlib` where it has it, otherwise WebAssembly. All functions are
-// synchronous and work in any thread. 64 KiB take about half a millisecond, so callers work in pieces of that order.
+// Zstandard compression of bytes in memory. All functions are synchronous and work in any thread. 64 KiB take about a third
+// of a millisecond, so callers work in pieces of that order.
 
 import { assert } from '../../base/errors.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import { type Frame, frameBytesMax, invalidZstd, splitFrames } from './frame-format.js';
-import { nodeEngine } from './node-engine.js';
-import { wasmEngine } from './wasm-engine.js';
-import type { ZstdEngine } from './zstd-engine.js';
+import { zstdEngine } from './zstd-engine.js';
 
 export { rawFrame } from './frame-format.js';
-
-export const zstdEngine: ZstdEngine = nodeEngine ?? wasmEngine;
 
 /** Returns one frame that declares its content size. The caller owns the result. */
 export function compress(bytes: Uint8Array, level: number): Uint8Array {

@@ -4,7 +4,6 @@
 //
 // With a user, calls carry a token, which the client replaces when etcd rejects it. A rejected write has had no effect.
 
-import { setMaxListeners } from 'node:events';
 import type { SecureContext } from 'node:tls';
 import { type CallOptions, type Client, Code, ConnectError, createClient, type Interceptor } from '@connectrpc/connect';
 import { createGrpcTransport } from '@connectrpc/connect-node';
@@ -72,8 +71,6 @@ export class EtcdClient {
     this.#endpoints = endpoints.map(checkEndpoint);
     this.#clock = clock;
     this.#access = access;
-    // Every call adds a listener to this signal.
-    setMaxListeners(0, this.#closing.signal);
   }
 
   /** Aborted when the client is closed. */
@@ -88,9 +85,7 @@ export class EtcdClient {
 
   connectionTo(url: string): EtcdConnection {
     this.refuseWhenClosed();
-    const connection = this.#connections.get(url) ?? connect(url, this.#access, this.#clock);
-    this.#connections.set(url, connection);
-    return connection;
+    return this.#connections.getOrInsertComputed(url, () => connect(url, this.#access, this.#clock));
   }
 
   /** Fails over to the next member, unless another call already has. */

@@ -2,9 +2,7 @@
 // after any lost connection. Each request names the newest commit that this client has seen. Once the database turns out to
 // lack it, every call fails, because all that the server derived from the metadata is void.
 
-import { setMaxListeners } from 'node:events';
 import { backoff } from '../../base/async/backoff.js';
-import { deferred } from '../../base/async/deferred.js';
 import { Listeners } from '../../base/async/listeners.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -30,7 +28,7 @@ export class PostgresClient {
   /** Emits when `state` has changed. */
   readonly onState = new Listeners();
   readonly #closing = new AbortController();
-  readonly #rolledBack = deferred<CairnError>();
+  readonly #rolledBack = Promise.withResolvers<CairnError>();
   /** The host that has responded last comes first. */
   #hosts: readonly PostgresHost[];
   #state: State | undefined;
@@ -41,7 +39,6 @@ export class PostgresClient {
     private readonly deps: PostgresClientDeps,
   ) {
     this.#hosts = settings.map((each) => new PostgresHost(each));
-    setMaxListeners(0, this.closing);
   }
 
   /** Creates the schema if it is missing. Retries only errors that a database gives while it is starting. */

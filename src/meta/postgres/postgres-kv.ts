@@ -156,7 +156,7 @@ export class PostgresKv implements KvStore {
     checkRange(range);
     checkRead(options);
     let { revision } = options;
-    for (let total = 0, after: Uint8Array | undefined; ; ) {
+    for (let total = 0, after: Uint8Array | undefined; ;) {
       const request = { revision, ...encodeSpan(range, { after, limit: metadataLimits.postgresStepRowsMax }) };
       const { state, result } = await this.#scan((since) => this.client.call('count_keys', request, since));
       total += result.count;
@@ -193,7 +193,7 @@ export class PostgresKv implements KvStore {
   async compact(revision: number): Promise<void> {
     checkRevision(revision);
     await this.client.call('compact', { revision }, this.#begin());
-    for (let more = true; more; ) more = (await this.client.call('sweep', null)).result;
+    for (let more = true; more;) more = (await this.client.call('sweep', null)).result;
   }
 
   async status(): Promise<KvStatus> {

@@ -104,7 +104,7 @@ export class PostgresWatches {
       if (failure !== undefined) throw failure;
     };
     try {
-      for (let next = from; ; ) {
+      for (let next = from; ;) {
         throwIfEnded();
         const { revision, compacted } = this.client.state;
         if (next <= compacted) throw new CairnError('out_of_range', `revision ${next} has been compacted`);

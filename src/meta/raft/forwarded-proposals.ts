@@ -1,7 +1,6 @@
 // Proposals that travel on the streams of Raft messages: the command on the follower's stream, and the outcome on the
 // leader's. They share requests with each other and with those messages. If either stream ends, the outcome is unknown.
 
-import { type Deferred, deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
@@ -19,7 +18,7 @@ export interface ForwardedProposalsDeps {
 
 export class ForwardedProposals {
   /** For each peer whose open stream says that it takes proposals: those that wait for it, by id. */
-  readonly #waiting = new Map<NodeId, Map<number, Deferred<Uint8Array>>>();
+  readonly #waiting = new Map<NodeId, Map<number, PromiseWithResolvers<Uint8Array>>>();
   /** Starts at random, because an outcome may be meant for an earlier process of this node. */
   #nextId: number;
 
@@ -36,7 +35,7 @@ export class ForwardedProposals {
     const waiting = this.#waiting.get(leader);
     const id = this.#nextId++;
     if (waiting === undefined || !this.deps.send(leader, { type: 'proposal', id, bytes: command })) return undefined;
-    const outcome = deferred<Uint8Array>();
+    const outcome = Promise.withResolvers<Uint8Array>();
     waiting.set(id, outcome);
     signal.addEventListener('abort', () => outcome.reject(signal.reason));
     const cancel = this.deps.clock.after(timeoutMs, () =>

@@ -169,7 +169,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     // The first write may come before any entry of this call has been applied.
     const rowsAt = (index: number) => [{ key: groupKey, value: encodeGroup(groups.get(index) ?? before) }];
     const outcomes: KvOutcome[] = [];
-    for (let failedReads = 0; outcomes.length < entries.length; ) {
+    for (let failedReads = 0; outcomes.length < entries.length;) {
       const onKnown = outcomes.length === 0 ? known : undefined;
       try {
         outcomes.push(...(await this.state.apply(commands.slice(outcomes.length), rowsAt, onKnown)));

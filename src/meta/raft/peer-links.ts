@@ -97,12 +97,7 @@ export class PeerLinks {
   }
 
   #connectionTo(address: string): Connection {
-    let connection = this.#connections.get(address);
-    if (connection === undefined) {
-      connection = connect(address, this.deps.tls);
-      this.#connections.set(address, connection);
-    }
-    return connection;
+    return this.#connections.getOrInsertComputed(address, () => connect(address, this.deps.tls));
   }
 
   /** Closes the links to all nodes but these. */

@@ -2,7 +2,6 @@
 // round, which `stale` reads skip. Watches follow the local state, even across snapshot installs. A partitioned node
 // sees no changes; a watch can ask to fail in that case.
 
-import { setMaxListeners } from 'node:events';
 import { CairnError } from '../../base/errors.js';
 import type { KvCommand } from '../apply-entries.js';
 import { checkKey, checkRange, checkRangeRead, checkRead, checkRevision, checkTxn, checkWatch } from '../check-txn.js';
@@ -30,8 +29,6 @@ export class RaftKv implements KvStore {
 
   constructor(node: RaftNode) {
     this.#node = node;
-    // Every watch adds a listener to this signal.
-    setMaxListeners(0, this.#closing.signal);
   }
 
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<KeyValue | undefined> {
@@ -63,18 +60,9 @@ export class RaftKv implements KvStore {
   async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, never> {
     checkWatch(range, options);
     let { from } = options;
-    let isCutOff = false;
-    // Avoid `AbortSignal.any`: in Node 20 it leaks signals derived from a long-lived one.
-    const ending = new AbortController();
-    const end = () => ending.abort();
-    const sources = [this.#closing.signal, ...(options.signal ? [options.signal] : [])];
-    for (const source of sources) source.addEventListener('abort', end);
-    if (sources.some(({ aborted }) => aborted)) end();
-    const cutOff = () => {
-      isCutOff = true;
-      end();
-    };
-    const stopListening = options.endsWhenCutOff ? this.#node.onCutOff(cutOff) : () => {};
+    const cutOff = new AbortController();
+    const signal = AbortSignal.any([cutOff.signal, this.#closing.signal, ...(options.signal ? [options.signal] : [])]);
+    const stopListening = options.endsWhenCutOff ? this.#node.onCutOff(() => cutOff.abort()) : () => {};
     try {
       for (;;) {
         this.#refuseWhenClosed();
@@ -82,7 +70,7 @@ export class RaftKv implements KvStore {
         try {
           // Always track progress: a snapshot may replace the state and lack the history since a quiet range's last
           // change.
-          const watching = { from, signal: ending.signal, tellsProgress: true };
+          const watching = { from, signal, tellsProgress: true };
           for await (const batch of watchState(state, range, watching)) {
             if (batch.events.length > 0 || options.tellsProgress) yield batch;
             from = batch.revision + 1;
@@ -90,14 +78,13 @@ export class RaftKv implements KvStore {
         } catch (error) {
           if (options.signal?.aborted) throw error;
           this.#refuseWhenClosed();
-          if (isCutOff) throw noLeader();
+          if (cutOff.signal.aborted) throw noLeader();
           // A snapshot has replaced the state, which ended the watch of the old one. The watch continues on the new state.
           if (state === this.#node.state) throw error;
         }
       }
     } finally {
       stopListening();
-      for (const source of sources) source.removeEventListener('abort', end);
     }
   }
 

@@ -2,7 +2,6 @@
 // or bootstraps or joins a group. If its disk fails, the node stops and reports it; only a restart, which rereads the disk,
 // recovers. raft-requests.ts serves its requests.
 
-import { setMaxListeners } from 'node:events';
 import { join, resolve as resolvePath } from 'node:path';
 import { Listeners } from '../../base/async/listeners.js';
 import type { Clock } from '../../base/clock.js';
@@ -111,8 +110,6 @@ export class RaftNode implements PeerHost {
       this.#listener?.setTls(tls);
     });
     this.incarnation = Buffer.from(deps.random.bytes(16)).toString('hex');
-    // Every peer call during bootstrap or join adds a listener to this signal.
-    setMaxListeners(0, this.#closing.signal);
     this.requests = new RaftRequests({
       ...deps,
       id: () => this.self.id,

@@ -17,7 +17,7 @@ export class WireMessage {
     start = 0,
     end = source.length,
   ) {
-    for (const reader = new FieldReader(source, malformed, start, end); reader.next(); ) {
+    for (const reader = new FieldReader(source, malformed, start, end); reader.next();) {
       if (this.#fields.length > 3 * protocolLimits.requestMessageFieldsCountMax) throw malformed();
       this.#fields.push(8 * reader.field + reader.wireType, reader.number, reader.start);
     }

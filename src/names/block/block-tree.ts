@@ -82,9 +82,7 @@ async function changed(nodes: BlockNodes, { level, children }: BlockNode, added:
   const bySlot = new Map<number, PlacedBlock[]>();
   for (const one of added) {
     const slot = Math.floor(one.index / slotsCount ** level) % slotsCount;
-    const batch = bySlot.get(slot);
-    if (batch === undefined) bySlot.set(slot, [one]);
-    else batch.push(one);
+    bySlot.getOrInsert(slot, []).push(one);
   }
   await Promise.all(
     [...bySlot].map(async ([slot, batch]) => {

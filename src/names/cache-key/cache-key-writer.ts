@@ -2,7 +2,6 @@
 // A write succeeds only if the blob is present, and then protects it; see `referenced-blobs.ts`.
 
 import { allDone } from '../../base/async/all-done.js';
-import { deferred } from '../../base/async/deferred.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import type { Clock } from '../../base/clock.js';
 import { type Digest, formatHash, hashesEqual } from '../../base/digest.js';
@@ -100,7 +99,7 @@ export class CacheKeyWriter implements KeyCommitter {
     let record: KeyRecord | undefined;
     let release: (() => void) | undefined;
     // A worker may exit at any time, so `close` can precede the lock.
-    const closed = options.mustBeNew ? deferred<void>() : undefined;
+    const closed = options.mustBeNew ? Promise.withResolvers<void>() : undefined;
     const hold = ({ hash }: Digest) => {
       release ??= retention.hold(passingValue(hash));
     };

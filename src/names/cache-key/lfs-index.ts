@@ -116,8 +116,7 @@ class Table {
   add(row: KeyValue): void {
     const key = decodeLfsKey(row.key);
     if (key === undefined) return;
-    const name = this.#names.get(key.repositoryHash) ?? decodeLfsObject(row.value).repository;
-    this.#names.set(key.repositoryHash, name);
+    const name = this.#names.getOrInsertComputed(key.repositoryHash, () => decodeLfsObject(row.value).repository);
     this.filter.add(key.oid);
     this.#set(key.oid, [...this.#without(key.oid, name), name].sort());
   }

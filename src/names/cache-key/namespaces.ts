@@ -171,7 +171,7 @@ export class Namespaces {
   }
 
   async *#pages({ signal }: ScanOptions): AsyncGenerator<readonly ListedKeyRecord[]> {
-    for (let after: BlobHash | undefined; ; ) {
+    for (let after: BlobHash | undefined; ;) {
       throwIfCanceled(signal);
       const records = await this.deps.keyRecords.list(after, gatewayLimits.namespacePageCountMax);
       if (records.length === 0) return;

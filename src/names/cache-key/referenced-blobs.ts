@@ -113,7 +113,7 @@ export class ReferencedBlobs {
 
   /** Yields the records after `after`, reading `limit` per call. */
   async *#list(after: BlobHash | undefined, limit: number): AsyncGenerator<ListedKeyRecord> {
-    for (let from = after; ; ) {
+    for (let from = after; ;) {
       const keyRecords = await this.#keyRecords.list(from, limit);
       yield* keyRecords;
       if (keyRecords.length < limit) return;

@@ -89,7 +89,7 @@ export class FileDigests {
       return !done;
     };
     try {
-      for (let more = true; more; ) more = await this.#reads.run(hashPiece);
+      for (let more = true; more;) more = await this.#reads.run(hashPiece);
     } catch (error) {
       hasher.discard();
       await pieces.return(undefined);

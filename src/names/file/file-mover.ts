@@ -78,7 +78,7 @@ export class FileMover {
     const { kv, adder } = this.deps;
     await this.#checkFolderMove(move);
     const range = prefixRange(fileKeys.byName(move.from));
-    for (let after: Uint8Array | undefined, more = true; more; ) {
+    for (let after: Uint8Array | undefined, more = true; more;) {
       await yieldTurn(move.signal);
       const options = { after, limit: filesMovedPerTxnCountMax };
       const moved = await adder.change(async () => {

@@ -8,7 +8,7 @@ import { fileLimits } from '../../base/limits/file.js';
 export function checkFileName(name: string, parameter = 'file_name'): void {
   if (name === '') throw refusal(parameter, `${parameter} must not be empty`);
   if (name.includes('\0')) throw refusal(parameter, `${parameter} must not contain NUL`);
-  if (/\p{Cs}/u.test(name)) throw refusal(parameter, `${parameter} must not contain unpaired surrogates`);
+  if (!name.isWellFormed()) throw refusal(parameter, `${parameter} must not contain unpaired surrogates`);
   const bytes = Buffer.byteLength(name);
   if (bytes > fileLimits.fileNameBytesMax) {
     throw refusal(parameter, `${parameter} must be at most ${fileLimits.fileNameBytesMax} bytes, got ${bytes}`);

@@ -153,7 +153,7 @@ export class FileRemover {
     if (versions === 1) return [latest.manifest.root];
     const roots: BlobHash[] = [];
     let after: Uint8Array | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await this.deps.kv.range(prefixRange(fileKeys.versions(fileId)), { after });
       roots.push(...page.items.map(manifestOf));
       after = page.items.at(-1)?.key;
@@ -165,7 +165,7 @@ export class FileRemover {
   /** Deletes the version rows of a file whose own rows are already deleted, so clients cannot see them. */
   async #deleteVersions(fileId: string): Promise<void> {
     const { kv, release } = this.deps;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await kv.range(prefixRange(fileKeys.versions(fileId)));
       const [first, last] = [page.items[0], page.items.at(-1)];
       if (first === undefined || last === undefined) return;

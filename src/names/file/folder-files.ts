@@ -28,7 +28,7 @@ export async function* folderFiles(
     only?.map((name) => prefix + name),
   );
   const revision = isAtomic ? await currentRevision(kv) : undefined;
-  for (let after: Uint8Array | undefined, more = true; more; ) {
+  for (let after: Uint8Array | undefined, more = true; more;) {
     await yieldTurn(signal);
     const page = await rows.range(prefixRange(fileKeys.byName(prefix)), { after, revision });
     yield page.items.map(({ value }) => decodeFileRow(value)).map((row) => fileInfo(row, row.latest));

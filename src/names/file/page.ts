@@ -57,7 +57,7 @@ export async function readPage(
   { passed, after: from }: RangeCursor = { passed: 0, after: undefined },
 ): Promise<readonly KeyValue[]> {
   let after = from;
-  for (let left = skip - passed; left > 0; ) {
+  for (let left = skip - passed; left > 0;) {
     const limit = Math.min(left, metadataLimits.kvPageCountMax);
     const { items, more } = await kv.range(range, { after, limit, keysOnly: true });
     if (!more) return [];

@@ -102,7 +102,7 @@ async function* cutPieces(
   if (prefetch) await prefetch.advance({ start: range.start, end: range.start + 1 });
   for await (const { chunk, handle } of openChunks(store, chunksOf(deps))) {
     const end = Math.min(chunk.digest.size, range.end - chunk.offset);
-    for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
+    for (let start = Math.max(0, range.start - chunk.offset); start < end;) {
       throwIfCanceled(signal);
       // Align pieces to the blob's blocks, so that no block is read twice.
       const aligned = start + size.bytes - ((start + size.bytes) % storeLimits.blockBytes);

@@ -10,7 +10,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { Batcher, type Queued } from '../../base/async/batcher.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import { agreedTime, type Clock, nextTurn } from '../../base/clock.js';
-import { hashesEqual, toHex } from '../../base/digest.js';
+import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { nameTimeOfNew } from '../../base/names/name-time.js';
@@ -116,7 +116,7 @@ export class VersionAdder {
     // The new files of one transaction share a counter shard, and each transaction uses a different one.
     let countsRow = this.deps.random.bytes(1)[0]!;
     for (let at = 0; at < batch.length; at += versionsPerTxnCountMax) {
-      const idStart = toHex(Uint8Array.of(countsRow++));
+      const idStart = Uint8Array.of(countsRow++).toHex();
       transactions.push(this.#addInOneTxn(batch.slice(at, at + versionsPerTxnCountMax), idStart, at === 0));
     }
     await Promise.all(transactions);
@@ -236,7 +236,7 @@ export class VersionAdder {
   }
 
   #randomHex(bytes: number): string {
-    return toHex(this.deps.random.bytes(bytes));
+    return this.deps.random.bytes(bytes).toHex();
   }
 }
 

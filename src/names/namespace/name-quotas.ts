@@ -3,7 +3,6 @@
 // again before it refuses, unless a count has just ended and too little was deleted since. Other servers' changes show in the next count.
 // Under a keep rule, the server prunes before that count. It also waits for the writes in flight, whose prunes may free space.
 
-import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, type ErrorCode, errorCode, quotaRefusal } from '../../base/errors.js';
@@ -63,7 +62,7 @@ class Tally {
   /** If a prune preceded the last count: those two at its start, and the bytes that it spared. */
   pruned: { readonly writtenBytes: number; readonly changesCount: number; readonly sparedBytes: number } | undefined;
   /** Resolves when the next pending write ends. */
-  settling: Deferred<true> | undefined;
+  settling: PromiseWithResolvers<true> | undefined;
   counting: Promise<void> | undefined;
   /** In monotonic time: when the last count ended, and when the next one may begin. */
   countedAt = Number.NEGATIVE_INFINITY;
@@ -246,7 +245,7 @@ export class NameQuotas implements WriteRules {
       // The tally has a write twice if it overlapped the count.
       if (excessBytes - tally.freedBytes > 2 * (unprunedBytes + tally.pendingBytes - reserved.bytes)) return false;
       if (unprunedBytes === 0 && excessBytes > tally.freedBytes) {
-        tally.settling ??= deferred();
+        tally.settling ??= Promise.withResolvers();
         return (await resultWithin(this.deps.clock, quotaWriteWaitMillisecondsMax, tally.settling.promise)) ?? false;
       }
     }

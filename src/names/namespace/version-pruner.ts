@@ -195,7 +195,7 @@ export class VersionPruner {
   async #apply(row: KeyValue): Promise<void> {
     const { catalog, onPruned } = this.deps;
     const { kind, name, countMax, writtenAt, prune } = this.#historyOf(row);
-    for (let before: number | undefined, hasMore = true; hasMore; ) {
+    for (let before: number | undefined, hasMore = true; hasMore;) {
       if (!catalog.isCurrent) throw new CairnError('unavailable', 'the settings of namespaces may be outdated');
       const rule = keepRuleIn(catalog.all, name);
       if (!mayPrune(rule, countMax)) return;

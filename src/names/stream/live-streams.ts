@@ -1,7 +1,6 @@
 // Live streams: append-only logs of records that clients can read while they grow. Any node can accept or serve any
 // stream, because the order of its pieces is in the shared metadata and their bytes are collectable blobs.
 
-import { setMaxListeners } from 'node:events';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import { CairnError } from '../../base/errors.js';
@@ -99,8 +98,6 @@ export class LiveStreams {
     this.#tails = new StreamTails(deps.rows, this.#leaving.signal);
     const pieces = new StreamPieces(deps);
     this.#appending = { ...deps, pieces };
-    // Every publisher adds a listener.
-    setMaxListeners(0, this.#leaving.signal);
     this.#reading = {
       pieces,
       tails: this.#tails,

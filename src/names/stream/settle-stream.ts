@@ -98,7 +98,7 @@ async function changePieces(
   whole: BlobHash | undefined,
 ): Promise<boolean> {
   let after: Uint8Array | undefined;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     // Each row grows by its offset in the blob. A page of this size still fits into one transaction.
     const page = await kv.range(prefixRange(streamKeys.pieces(known.tail.id)), { after, limit: 100 });
     if (page.items.length === 0) break;

@@ -1,6 +1,5 @@
 // What the protocol handlers of one thread share. The main thread and each worker build their own.
 
-import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { TrustedProxies } from '../../api/auth/trusted-proxies.js';
@@ -28,8 +27,6 @@ interface ThreadDeps extends CallObserversDeps {
 export function callDeps(deps: ThreadDeps, nextId: () => string, verify: Sharing['verifyNode']) {
   const { config, clock, random, logger, numbers, shares } = deps;
   const shutdown = new AbortController();
-  // Every call in flight listens to this signal.
-  setMaxListeners(0, shutdown.signal);
   const messageBudget = new ByteBudget(config.messageBudgetBytes, numbers.messageBytes, shares?.messageBytes);
   const calls = {
     clock,

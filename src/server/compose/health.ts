@@ -120,8 +120,7 @@ export function diskReporter(
 ): (source: string, reason: ErrorCode | undefined, message?: string) => void {
   const reporters = new Map([['metadata', monitor.reporter('metadata')]]);
   return (source, reason, message = '') => {
-    const report = reporters.get(source) ?? monitor.reporter('disk');
-    reporters.set(source, report);
+    const report = reporters.getOrInsertComputed(source, () => monitor.reporter('disk'));
     if (source === 'disk') serving.isDiskFull = reason === 'no_space';
     report(reason === undefined ? [] : [reason === 'conflict' ? diverged(message) : diskFailure(reason)]);
   };

@@ -1,5 +1,5 @@
 // The CPU and memory limits of this process's control group, and the defaults that follow from them. Node's own count of
-// processors ignores a CPU quota before Node 22, and a quota below one CPU in later versions too.
+// processors ignores a quota below one CPU.
 
 import { readFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
@@ -7,7 +7,6 @@ import { dirname, join } from 'node:path';
 import { callLimits } from '../../base/limits/call.js';
 import { memoryLimits } from '../../base/limits/memory.js';
 import { mib } from '../../base/units.js';
-import { canPassSockets } from '../threads/socket-pipe.js';
 import type { ServerConfig } from './config.js';
 
 /** Upper bound on the default number of worker threads. */
@@ -49,7 +48,7 @@ export function defaultsWithin(
   const fitting = Math.floor(memoryBytes / memoryPerDefaultWorkerBytes);
   const workers = Math.min(others, fitting, defaultWorkersCountMax);
   // A single worker would only move such a server's requests to another thread, for more CPU time and memory.
-  const hasWorkers = processors > 1 && canPassSockets() && (workers > 1 || !hasBusyMainThread);
+  const hasWorkers = processors > 1 && (workers > 1 || !hasBusyMainThread);
   const messageShare = Math.floor(memoryBytes / messageBudgetMemoryDivisor);
   const streamShare = Math.floor(memoryBytes / streamBudgetMemoryDivisor);
   return {

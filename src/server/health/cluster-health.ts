@@ -2,7 +2,6 @@
 // many missed heartbeats, and never a full disk, so a report queries every node for its own conditions and links. While
 // this node is cut off from the metadata, its view of nodes and replicas is stale, and they are reported as unknown.
 
-import { setMaxListeners } from 'node:events';
 import { invalidTokenMessage } from '../../api/auth/signed-tokens.js';
 import { resultWithin } from '../../base/async/result-within.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
@@ -341,7 +340,6 @@ export class ClusterHealth implements ClusterHealthSource {
     const links = new Map<string, readonly BrokenLink[]>();
     const responses = new Map<string, readonly Condition[]>();
     const timeout = new AbortController();
-    setMaxListeners(0, timeout.signal);
     const cancel = this.deps.clock.after(milliseconds, () => timeout.abort());
     // All at once, because a single silent node makes each call with links wait.
     await Promise.all(

@@ -96,7 +96,7 @@ class OfflineAccounts implements AccountAdmin {
   }
 
   async *accounts(): AsyncGenerator<AccountInfo> {
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const page: Account[] = await this.deps.accountStore.list({ after, limit: metadataLimits.kvPageCountMax });
       yield* page;
       if (page.length < metadataLimits.kvPageCountMax) return;

@@ -14,7 +14,6 @@ import {
   Worker,
   type WorkerOptions,
 } from 'node:worker_threads';
-import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, isError } from '../../base/errors.js';
 import { TransientMap } from '../../base/memory/transient-map.js';
 
@@ -65,7 +64,8 @@ type Method = (...args: readonly unknown[]) => unknown;
  */
 export function startThread<Local, Peer>(script: URL, data: object, options: WorkerOptions = {}) {
   const { port1, port2 } = new MessageChannel();
-  const thread = new Worker(script, { ...options, workerData: { ...data, port: port2 }, transferList: [port2] });
+  const transferList = [port2, ...(options.transferList ?? [])];
+  const thread = new Worker(script, { ...options, workerData: { ...data, port: port2 }, transferList });
   const channel = new Channel<Local, Peer>(port1);
   thread.once('exit', () => {
     // The thread's last calls must begin before its owner releases what it has held.
@@ -80,7 +80,7 @@ export function startThread<Local, Peer>(script: URL, data: object, options: Wor
 export class Channel<Local, Peer> {
   readonly #port: MessagePort;
   readonly #services = new Map<string, Record<string, Method>>();
-  readonly #pending = new TransientMap<Deferred<unknown>>();
+  readonly #pending = new TransientMap<PromiseWithResolvers<unknown>>();
   /** The signals of incoming calls in flight. */
   readonly #aborts = new Map<number, AbortController>();
   #outbox: Message[] = [];
@@ -149,7 +149,7 @@ export class Channel<Local, Peer> {
     if (this.#ended !== undefined) return Promise.reject(this.#ended);
     const signal = args.at(-1) instanceof AbortSignal ? (args.pop() as AbortSignal) : undefined;
     const id = this.#nextId++;
-    const pending = deferred<unknown>();
+    const pending = Promise.withResolvers<unknown>();
     const { promise } = pending;
     this.#pending.set(id, pending);
     for (const arg of args) if (arg instanceof ArrayBuffer) this.#transfer.push(arg);

@@ -69,7 +69,7 @@ async function readyBatches(watch: OpenWatch): Promise<WatchBatch[]> {
   const ready: WatchBatch[] = [];
   let next: IteratorResult<WatchBatch> | undefined = await (watch.pending ?? watch.batches.next());
   const turnEnded = nextTurn(undefined);
-  for (let eventsCount = 0; next !== undefined; ) {
+  for (let eventsCount = 0; next !== undefined;) {
     ready.push(next.value);
     eventsCount += Math.max(1, next.value.events.length);
     watch.pending = eventsCount < sentEventsCountMax ? watch.batches.next() : undefined;

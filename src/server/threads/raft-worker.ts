@@ -3,7 +3,6 @@
 
 import { once } from 'node:events';
 import { workerData } from 'node:worker_threads';
-import { deferred } from '../../base/async/deferred.js';
 import { Listeners } from '../../base/async/listeners.js';
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -63,7 +62,7 @@ let hasFailed = false;
 let startFailure: CairnError | undefined;
 let awaited: readonly string[] = [];
 let ownFault: OwnFault | undefined;
-const removal = deferred<OwnFault>();
+const removal = Promise.withResolvers<OwnFault>();
 
 const channel = new Channel<RaftServices, RaftHostServices>(workerData.port);
 const host = channel.notifier('host');

@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import type { Preconditions } from '../../api/http/conditions.js';
 import type { TusSessions } from '../../api/http/v1/tus-store.js';
 import { whenUpload } from '../../api/http/v1/upload-routes.js';
-import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { type Digest, hashKey, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { TransientMap } from '../../base/memory/transient-map.js';
 import { freeBuffer } from '../../base/node/buffers.js';
@@ -100,7 +99,7 @@ interface OpenSink {
   readonly sink: ChunkSink;
   /** The call in flight, which must end before the sink is closed. */
   call?: Promise<unknown>;
-  watch?: Deferred<void>;
+  watch?: PromiseWithResolvers<void>;
   readonly client?: AbortController;
 }
 
@@ -188,7 +187,7 @@ export function uploadService({ files, sessions, edits }: SharedUploads): Upload
     moved: (id) => (sinks.get(id)?.sink as PartSink | undefined)?.moved(),
     watch(id) {
       const open = sinks.get(id)!;
-      open.watch = deferred();
+      open.watch = Promise.withResolvers<void>();
       (open.sink as PartSink).onInterrupt(open.watch.reject);
       return open.watch.promise;
     },

@@ -223,11 +223,7 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
 function authService({ authorizer, admit, verifyNode, tokensWithClaims }: Sharing): AuthService {
   /** Stand-ins for the worker's HTTP/2 sessions, to which transport tokens are bound. */
   const sessions = new Map<number, object>();
-  const sessionOf = (id: number) => {
-    const session = sessions.get(id) ?? {};
-    sessions.set(id, session);
-    return session;
-  };
+  const sessionOf = (id: number) => sessions.getOrInsert(id, {});
   return {
     verifyNode,
     tokensWithClaims,

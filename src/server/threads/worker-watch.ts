@@ -4,7 +4,6 @@
 // A worker is stuck only after it has had the chance to respond: it has used the processor, or slept, for long enough. A worker
 // that waits for a processor or for the disk is slow, and its replacement would be as slow.
 
-import { setMaxListeners } from 'node:events';
 import { readFileSync, readlinkSync } from 'node:fs';
 import type { Clock } from '../../base/clock.js';
 
@@ -36,7 +35,7 @@ export class WorkerWatch {
   #isWaiting = false;
   #stuckSeconds = 0;
   #last: ThreadActivity | undefined;
-  #silence = newSilence();
+  #silence = new AbortController();
   #cancel: () => void;
 
   constructor(private readonly deps: WorkerWatchDeps) {
@@ -77,18 +76,11 @@ export class WorkerWatch {
     this.#isWaiting = true;
     const responded = () => {
       [this.#isWaiting, this.#missedTicksCount, this.#stuckSeconds, this.#last] = [false, 0, 0, undefined];
-      if (this.#silence.signal.aborted) this.#silence = newSilence();
+      if (this.#silence.signal.aborted) this.#silence = new AbortController();
     };
     // The call fails only if the worker has died.
     this.deps.ping().then(responded, () => {});
   }
-}
-
-function newSilence(): AbortController {
-  const silence = new AbortController();
-  // Every pending call to the worker listens.
-  setMaxListeners(0, silence.signal);
-  return silence;
 }
 
 /** The calling thread's directory in Linux's `/proc`. Undefined on other systems. */

@@ -28,8 +28,7 @@ export async function framesItem(
     const source = { ...emptyHandle(digest), verifiedFrames };
     return (await items.compressLarge(source, collectable, async () => {}))!;
   }
-  const frames: Uint8Array[] = [];
-  for await (const frame of verifiedFrames) frames.push(frame);
+  const frames = await Array.fromAsync(verifiedFrames);
   const storedSize = roundStoredSize(size, spooledSize(spooled));
   return {
     entry: { kind: 'packed', hash, size, collectable, encoding: 'compressed', storedSize },

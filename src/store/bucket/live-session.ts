@@ -1,7 +1,6 @@
 // One session of this node, with all its components. It registers in the metadata, starts its heartbeat, loads and
 // follows the commit log, and only then becomes ready to serve.
 
-import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -168,8 +167,6 @@ export class LiveSession {
       deps.proof.onMismatch = over;
       deps.proof.session = id;
     }
-    // Every request for a sorted run adds a listener.
-    setMaxListeners(0, signal);
     // A guest checks or rebuilds the bucket, and must not rely on derived data.
     const usesRuns = !deps.isGuest && !deps.isMetadataInBucket;
     const queue = new CommitQueue();

@@ -213,7 +213,5 @@ function isInMemory({ size }: BlobRow): boolean {
 }
 
 async function readAll(handle: BlobHandle): Promise<Uint8Array> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of blobPieces(handle)) pieces.push(piece);
-  return concatBytes(pieces);
+  return concatBytes(await Array.fromAsync(blobPieces(handle)));
 }

@@ -119,7 +119,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     const access: Access = options.intent ? 'rely' : 'read';
     if (access === 'rely') fence.refuseSuperseded();
     if (!heartbeat.isValid && access === 'read') await heartbeat.tryToRenew();
-    for (let isCaughtUp = false; ; ) {
+    for (let isCaughtUp = false; ;) {
       const waiting = twoPhaseDelete.untilReleased(hashes, access);
       if (waiting !== undefined) {
         await waiting;
@@ -197,7 +197,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     const loading = rows.catalog.preload([hash]);
     if (loading !== undefined) await loading;
     let suspect: BlobRow | undefined;
-    for (let isCaughtUp = false; ; ) {
+    for (let isCaughtUp = false; ;) {
       const waiting = access && twoPhaseDelete.untilReleased([hash], access);
       if (waiting !== undefined) {
         await waiting;
@@ -312,7 +312,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     refuseMoreReplicas(1, options);
     const write: BlobStore['write'] = (source, each) => this.#write(source, each!, options.areVerified === true);
     const slices: Promise<(WriteResult | CairnError)[]>[] = [];
-    for (let start = 0; start < blobs.length; ) {
+    for (let start = 0; start < blobs.length;) {
       let [end, bytes] = [start, 0];
       while (
         end < blobs.length &&

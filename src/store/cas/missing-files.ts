@@ -25,7 +25,7 @@ export interface MissingFilesDeps extends QuarantineDeps {
 /** Checks all large blobs. */
 export async function quarantineWithoutFile(deps: MissingFilesDeps): Promise<void> {
   const { catalog } = deps;
-  for (let after: BlobHash | undefined; ; ) {
+  for (let after: BlobHash | undefined; ;) {
     const hashes = (await catalog.list({ after, limit: storeLimits.indexStepRowsMax })).map(({ hash }) => hash);
     if (hashes.length === 0) return;
     for (const [index, row] of (await catalog.rows(hashes)).entries()) {

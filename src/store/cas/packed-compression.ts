@@ -60,8 +60,7 @@ export class PackedCompression implements LogCompression {
       add: async (hash) => {
         const id = catalog.find(hash)?.segment;
         if (id === undefined) return;
-        const segment = segments.get(id) ?? { count: 0, savedBytes: 0 };
-        segments.set(id, segment);
+        const segment = segments.getOrInsert(id, { count: 0, savedBytes: 0 });
         const savedBytes = declined.has(id) || isWorth(id) ? undefined : await this.#sample(hash, cold.pause);
         segment.savedBytes += savedBytes ?? 0;
         if (savedBytes !== 0) segment.count++;

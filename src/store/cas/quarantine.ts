@@ -97,7 +97,7 @@ export async function quarantineUnreadable(
 ): Promise<void> {
   const error = new CairnError('corrupt', `compaction cannot read its record in log/${segmentFileName(inSegment)}`);
   const limit = storeLimits.indexStepRowsMax;
-  for (let after: BlobHash | undefined; ; ) {
+  for (let after: BlobHash | undefined; ;) {
     const left = await catalog.list({ after, limit, inSegment });
     for (const { hash } of left) {
       const row = catalog.find(hash);

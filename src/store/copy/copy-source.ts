@@ -32,9 +32,7 @@ export function sourceOver(store: Pick<BlobStore, 'open'>, forms?: StoredForms):
     }
   }
   const readOne = async (digest: Digest) => {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of read(digest)) pieces.push(piece);
-    return concatBytes(pieces);
+    return concatBytes(await Array.fromAsync(read(digest)));
   };
   return {
     forms,

@@ -60,7 +60,7 @@ export class CacheSurvey {
   /** Surveys about `countMax` blobs after `start`. */
   static async take(deps: CacheSurveyDeps, start: BlobHash, countMax: number): Promise<CacheSurvey> {
     const survey = new CacheSurvey(deps, start);
-    for (let left = countMax; left > 0 && !survey.#isComplete; )
+    for (let left = countMax; left > 0 && !survey.#isComplete;)
       left -= await survey.#readPage(Math.min(left, gcLimits.gcBatchCountMax), survey.evictable);
     return survey;
   }

@@ -140,7 +140,7 @@ function encodeFrames(payloads: readonly Buffer[]): Buffer {
 /** Returns the payloads. A torn last frame counts as damage, because it looks like a damaged one that was acknowledged. */
 function decodeFrames(bytes: Buffer): Buffer[] | undefined {
   const payloads: Buffer[] = [];
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const end = start + 4 + (start + 4 <= bytes.length ? bytes.readUInt32LE(start) : 0);
     if (end + 4 > bytes.length || crc32(bytes.subarray(start, end)) !== bytes.readUInt32LE(end)) return undefined;
     payloads.push(bytes.subarray(start + 4, end));

@@ -1,13 +1,11 @@
 // The space that a cache has reserved for writes in flight, and the queue of writes that wait for space. Freed space
 // goes to the queue in order of arrival. Later writes may overtake one that does not fit yet, but cannot starve it.
 
-import { type Deferred, deferred } from '../../base/async/deferred.js';
-
 export interface WaitingWrite {
   readonly bytes: number;
   /** Set once the write has left the queue with a reservation. */
   isAdmitted: boolean;
-  readonly admission: Deferred<void>;
+  readonly admission: PromiseWithResolvers<void>;
   /** The rounds of eviction that fell short, and served neither this write nor one before it. */
   failedTries: number;
   /** The size of the later writes that were admitted while this one was first in the queue. */
@@ -75,7 +73,13 @@ export class Reservations {
   }
 
   enqueue(bytes: number): WaitingWrite {
-    const write = { bytes, isAdmitted: false, admission: deferred(), failedTries: 0, overtakenBytes: 0 };
+    const write = {
+      bytes,
+      isAdmitted: false,
+      admission: Promise.withResolvers<void>(),
+      failedTries: 0,
+      overtakenBytes: 0,
+    };
     this.#wantedBytes = this.#addWanted(this.wantedBytes, bytes);
     this.#waiting.add(write);
     return write;

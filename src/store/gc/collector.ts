@@ -284,7 +284,7 @@ export class Collector {
   async *#candidates(): AsyncGenerator<readonly Digest[]> {
     const { store, listCandidates = (options) => store.list(options) } = this.deps;
     let after: BlobHash | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const limit = gcLimits.gcBatchCountMax;
       const candidates = await listCandidates({ collectableOnly: true, after, limit });
       yield candidates;

@@ -3,7 +3,6 @@
 // barrier does not block other servers that share the blobs. Their deletes advance the epoch, which makes the commit
 // retry.
 
-import { deferred } from '../../base/async/deferred.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { gcLimits } from '../../base/limits/gc.js';
@@ -90,7 +89,7 @@ export class GcBarrier {
   /** Waits for the commits in flight, and blocks new ones while `work` deletes blobs. Calls must not overlap. */
   async whileDeleting(work: () => Promise<void>): Promise<void> {
     assert(this.#blocked === undefined, 'one delete at a time is behind the barrier');
-    const { promise, resolve: release } = deferred();
+    const { promise, resolve: release } = Promise.withResolvers<void>();
     this.#blocked = promise;
     await Promise.allSettled([...this.#inFlight]);
     try {

@@ -1,7 +1,6 @@
 // The upkeep of the GC marks: drops those of deleted roots and saves the rest, soon after they were computed and then
 // periodically. It also saves them at shutdown. It never starts the marking itself.
 
-import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { taskLimits } from '../../base/limits/task.js';
 import type { Task } from '../../base/tasks/task.js';
@@ -73,7 +72,7 @@ export class MarksSaver {
 
   /** The collector may hold the lock for a long mark phase. */
   #runExclusive(work: () => Promise<void>): Promise<void> {
-    const locked = deferred();
+    const locked = Promise.withResolvers<void>();
     void this.#task.waitFor(locked.promise);
     const running = this.deps.runExclusive(() => {
       locked.resolve();

@@ -10,7 +10,6 @@
 // two-phase delete (`shared-blobs.ts`).
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Deferred, deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { assert, type CairnError } from '../../base/errors.js';
@@ -101,7 +100,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   readonly #onReleased: (referrer: Referrer) => void;
   readonly #onForced: RetainingStoreDeps['onForced'];
   readonly #holds = new Set<Referrer>();
-  #passed: Deferred<void> | undefined;
+  #passed: PromiseWithResolvers<void> | undefined;
   readonly #isHeldByClient: (hash: BlobHash) => boolean;
   readonly #epoch: DeletionEpoch;
   readonly #barrier: GcBarrier;
@@ -162,7 +161,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   /** Resolves when the next of them has arrived or failed, or at once if there is none. */
   async untilValuePassed(): Promise<void> {
     if (this.passingValues().length === 0) return;
-    this.#passed ??= deferred();
+    this.#passed ??= Promise.withResolvers<void>();
     await this.#passed.promise;
   }
 
@@ -233,7 +232,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     if (unreachable.length === 0) return [];
     let deleted: BlobHash[] = [];
     await this.#barrier.whileDeleting(async () => {
-      const { promise: ended, resolve: end } = deferred();
+      const { promise: ended, resolve: end } = Promise.withResolvers<void>();
       this.#sweep = { blobs: new Set(unreachable.map(hashKey)), ended };
       try {
         const left = await this.#findUnreachable(unreachable, evicts);

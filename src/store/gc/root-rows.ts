@@ -23,7 +23,7 @@ export async function* rootRows(
 ): AsyncGenerator<readonly KeyValue[]> {
   const step = keysOnly ? metadataLimits.kvPageCountMax : fileLimits.rootsPerTurnCountMax;
   let after: Uint8Array | undefined;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(prefixRange(textKey(prefix)), { after, revision, keysOnly });
     for (let at = 0; at < page.items.length; at += step) {
       yield page.items.slice(at, at + step);

@@ -16,7 +16,7 @@ export function raise(cells: SharedCells, hash: BlobHash, value: number): void {
 }
 
 export function raiseAt(cells: SharedCells | Int32Array, cell: number, value: number): void {
-  for (let seen = Atomics.load(cells, cell); seen < value; ) {
+  for (let seen = Atomics.load(cells, cell); seen < value;) {
     const before = Atomics.compareExchange(cells, cell, seen, value);
     if (before === seen) return;
     seen = before;

@@ -8,36 +8,32 @@ GlobalWorkerOptions.workerSrc = new URL(
   import.meta.url,
 ).href;
 
-const load = async (url: URL) => new Uint8Array(await (await fetch(url)).arrayBuffer());
-const stemOf = (filename: string) => filename.slice(0, filename.lastIndexOf('.'));
+type AssetKind = 'cMapUrl' | 'standardFontDataUrl' | 'wasmUrl';
 
-/** Character maps, for Chinese, Japanese and Korean text. */
-class CMapReaderFactory {
-  async fetch({ name }: { readonly name: string }) {
-    const cMapData = await load(new URL(`../../../node_modules/pdfjs-dist/cmaps/${name}.bcmap`, import.meta.url));
-    return { cMapData, isCompressed: true };
-  }
-}
+const assetUrls: Readonly<Record<AssetKind, (stem: string) => URL>> = {
+  /** Character maps, for Chinese, Japanese and Korean text. */
+  cMapUrl: (stem) => new URL(`../../../node_modules/pdfjs-dist/cmaps/${stem}.bcmap`, import.meta.url),
+  /** The symbol fonts that a document need not embed. */
+  standardFontDataUrl: (stem) =>
+    new URL(`../../../node_modules/pdfjs-dist/standard_fonts/${stem}.pfb`, import.meta.url),
+  /** Decoders for the image formats of scanned pages. A pattern would also include the engine for scripts. */
+  wasmUrl: (stem) =>
+    stem === 'jbig2'
+      ? new URL('../../../node_modules/pdfjs-dist/wasm/jbig2.wasm', import.meta.url)
+      : new URL('../../../node_modules/pdfjs-dist/wasm/openjpeg.wasm', import.meta.url),
+};
 
-/** The symbol fonts that a document need not embed. */
-class StandardFontDataFactory {
-  fetch({ filename }: { readonly filename: string }) {
-    return load(new URL(`../../../node_modules/pdfjs-dist/standard_fonts/${stemOf(filename)}.pfb`, import.meta.url));
-  }
-}
-
-/** Decoders for the image formats of scanned pages. */
-class WasmFactory {
-  fetch({ filename }: { readonly filename: string }) {
-    return load(new URL(`../../../node_modules/pdfjs-dist/wasm/${stemOf(filename)}.wasm`, import.meta.url));
+class BinaryDataFactory {
+  async fetch({ kind, filename }: { readonly kind: AssetKind; readonly filename: string }) {
+    const response = await fetch(assetUrls[kind](filename.slice(0, filename.lastIndexOf('.'))));
+    return response.bytes();
   }
 }
 
 /** Undefined if the document is damaged or needs a password. `signal` frees the document and its worker. */
 export function openPdf(data: Uint8Array, signal: AbortSignal): Promise<PDFDocumentProxy | undefined> {
   signal.throwIfAborted();
-  const assets = { CMapReaderFactory, StandardFontDataFactory, WasmFactory, useWorkerFetch: false };
-  const task = getDocument({ data, isEvalSupported: false, ...assets });
+  const task = getDocument({ data, BinaryDataFactory });
   signal.addEventListener('abort', () => void task.destroy());
   return task.promise.catch(() => undefined);
 }

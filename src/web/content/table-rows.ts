@@ -10,7 +10,7 @@ export function guessSeparator(text: string): string {
 export function* tableRows(text: string, separator: string, isCut: boolean): Generator<string[]> {
   const quotedCell = `"([^"]*(?:""[^"]*)*)${isCut ? '(?:"|$)' : '"'}`;
   const cell = new RegExp(`(?:${quotedCell}|([^${separator}\\r\\n]*))(${separator}|\\r\\n?|\\n|$)`, 'y');
-  for (let row: string[] = []; cell.lastIndex < text.length || row.length > 0; ) {
+  for (let row: string[] = []; cell.lastIndex < text.length || row.length > 0;) {
     const [, quoted, plain, end] = cell.exec(text)!;
     row.push(plain ?? quoted!.replaceAll('""', '"'));
     if (end === separator) continue;

@@ -29,7 +29,7 @@ export function fileFolder(session: Session, prefix: string, onListed?: (isUnrea
     async *children() {
       const unlisted = new Set(foldersTowards(namespaces, prefix));
       let after: string | undefined;
-      for (let isMore = true; isMore; ) {
+      for (let isMore = true; isMore;) {
         const { entries, more, unreadable = false } = await files.folder({ prefix, after, pageSize });
         onListed?.(unreadable);
         for (const entry of entries) {

@@ -33,10 +33,8 @@ export function DeleteTree({ name }: { readonly name: string }) {
 }
 
 /** Newest first. */
-async function versionsOf(trees: NamedTreeClient, name: string): Promise<NamedTree[]> {
-  const versions: NamedTree[] = [];
-  for await (const each of trees.versions(name)) versions.push(each);
-  return versions;
+function versionsOf(trees: NamedTreeClient, name: string): Promise<NamedTree[]> {
+  return Array.fromAsync(trees.versions(name));
 }
 
 function identityOf({ version, storedAt, tree }: NamedTree): string {

@@ -8,7 +8,6 @@ import {
   unrestrictedPrincipal,
 } from '../../../src/api/auth/principal.js';
 import { TokenCache } from '../../../src/api/auth/token-cache.js';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { HeldClock, memoryKv, password } from '../../support/access/accounts.js';
@@ -109,7 +108,7 @@ it.each<{ name: string; change(id: string): unknown; want?: string }>([
 it('does not reuse a result that a revocation has overtaken', async () => {
   const { header, id } = await newToken();
   await settle();
-  const delivery = deferred();
+  const delivery = Promise.withResolvers<void>();
   delivered = delivery.promise;
   const first = outcome(header);
   await expect.poll(() => callCount).toBe(1);

@@ -76,7 +76,7 @@ it.each([64, 96, 128, 256])('passes large WebSocket messages to their handlers i
   const [budget, clock] = [new ByteBudget(size * mib), new ManualClock()];
   const receive = async (stage: 'frames' | 'body') => {
     const held = new HeldBytes(budget, clock);
-    for (let rest = 16 * mib; rest > 0; ) rest -= await held.reserve(stage, mib, rest - mib);
+    for (let rest = 16 * mib; rest > 0;) rest -= await held.reserve(stage, mib, rest - mib);
     return held;
   };
   let doneCount = 0;

@@ -7,7 +7,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Call } from '../../../src/api/common/call-log.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { sliceType } from '../../../src/api/http/read-slice.js';
-import { closeWithConnection } from '../../../src/api/listener/queued-responses.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -43,10 +42,7 @@ beforeEach(async () => {
     nextCallId: () => 'call',
     onCall: (call) => calls.push(call),
   });
-  server = createServer((request, response) => {
-    if (response.socket === null) closeWithConnection(response);
-    handler.handler(request, response);
-  });
+  server = createServer(handler.handler);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   ({ port } = server.address() as AddressInfo);
 });

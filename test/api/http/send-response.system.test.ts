@@ -79,7 +79,7 @@ async function begin(version: 'h1' | 'h2'): Promise<Download> {
 
 /** Waits until backpressure has stopped the server's reads. */
 async function untilStuck(): Promise<void> {
-  for (let before = -1; before !== bytesRead; ) {
+  for (let before = -1; before !== bytesRead;) {
     before = bytesRead;
     await new Promise((resolve) => setTimeout(resolve, 100));
   }

@@ -9,7 +9,6 @@ import { connect as connectTls } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createTlsServer } from '../../../src/api/listener/tls-server.js';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { useAuthority } from '../../support/network/certificates.js';
 import { listenerDeps } from '../../support/servers/stream-memory.js';
 
@@ -17,7 +16,7 @@ const authority = useAuthority();
 
 /** Sends a GET, which stays on the fast path until `finishGet` is called. */
 async function startPipeline(transport: string, readBody: (request: Readable) => Promise<string>) {
-  const [arrived, served] = [deferred<Socket>(), deferred<boolean>()];
+  const [arrived, served] = [Promise.withResolvers<Socket>(), Promise.withResolvers<boolean>()];
   const { cert, key } = authority.server;
   const bodies: Promise<string>[] = [];
   const listener = createProtocolListener({
@@ -106,7 +105,7 @@ describe.each(['TCP', 'TLS'])('over %s', (transport) => {
   });
 
   it('an unread body that arrives with the end of another gets backpressure', async () => {
-    const mayRead = deferred();
+    const mayRead = Promise.withResolvers<void>();
     const readLater = (request: Readable) => mayRead.promise.then(() => text(request));
     const { client, socket, finishGet, received } = await startPipeline(transport, readLater);
     const sizes = [socket.readableHighWaterMark, 2 ** 24];

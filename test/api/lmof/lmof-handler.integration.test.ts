@@ -176,7 +176,7 @@ describe('version 2', () => {
 
       client.sendMessage('DOWNLOAD', 2n, DownloadRequestSchema, { fileId: id, offset: 1000n, length: 4_000_000n });
       const parts: Buffer[] = [];
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         const { requestId, response, content } = await client.receiveMessage();
         if (response.outcome.case !== 'download') throw new Error(`${response.outcome.case}`);
         expect(requestId).toBe(2n);

@@ -30,7 +30,7 @@ it('reads the requested bytes, however they were split', async () => {
     stream.end();
   })();
   const got: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = Math.min(random.between(1, 20_000), bytes.length - at);
     const read = await reader.read(length, idle);
     if (!Buffer.isBuffer(read)) throw new Error(`${read}`);

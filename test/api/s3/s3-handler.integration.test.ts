@@ -281,7 +281,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     for (const name of ['a', 'a', 'a', 'b/1', 'b/2', 'c', 'd', 'd']) await putFile(`versions/${name}`, name);
     const list = async (bucket: string, query: S3Request['query']) => {
       const found: string[] = [];
-      for (let markers = {}; ; ) {
+      for (let markers = {}; ;) {
         const page = parseXml((await as().send(bucket, { query: { versions: '', ...query, ...markers } })).text);
         const fields = ['Key', 'Prefix', 'VersionId', 'IsLatest'];
         for (const entry of page.children.filter(({ name }) => /^(Version|CommonPrefixes)$/.test(name)))

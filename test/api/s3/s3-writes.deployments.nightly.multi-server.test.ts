@@ -4,7 +4,6 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { mib } from '../../../src/base/units.js';
 import { minioProgram, startMinio } from '../../support/bucket/minio.js';
 import { RaftProcesses } from '../../support/cluster/raft-processes.js';
@@ -145,7 +144,7 @@ describe('three nodes', () => {
     for (const round of [1, 2]) {
       const leader = (await group.leader())!;
       // The first commit shows that the others are under way.
-      const committed = deferred<void>();
+      const committed = Promise.withResolvers<void>();
       const races = Array.from({ length: 12 }, async (_, index) => {
         await sleep(10 * index);
         return race(`killed-${hasIds}-${round}-${index}`, { 'if-none-match': '*' }, hasIds, committed.resolve);

@@ -1,13 +1,12 @@
 import { expect, it } from 'vitest';
 import type { UploadHolder } from '../../../src/api/uploads/open-uploads.js';
 import { peerQueryMillisecondsMax, UploadRouter } from '../../../src/api/uploads/upload-router.js';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { ManualClock } from '../../support/time/manual-clock.js';
 import { settle } from '../../support/time/settle.js';
 
 it('waits for a late node only if that may save an upload in progress', async () => {
-  const [clock, thawed] = [new ManualClock(), deferred<number>()];
+  const [clock, thawed] = [new ManualClock(), Promise.withResolvers<number>()];
   const nodes: Record<string, () => Promise<number>> = {
     older: () => Promise.reject(new CairnError('unimplemented', 'no such method')),
     short: async () => 10,

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { SingleFlight } from '../../../src/base/async/single-flight.js';
 
 it('shares a run by key, and does not keep its failure', async () => {
@@ -16,7 +15,7 @@ it('shares a run by key, and does not keep its failure', async () => {
 
 it('keeps sharing a new run when a forgotten one ends', async () => {
   const flight = new SingleFlight<number>();
-  const result = deferred<number>();
+  const result = Promise.withResolvers<number>();
   const forgotten = flight.run('a', async () => 1);
   flight.forgetAll();
   const current = flight.run('a', () => result.promise);

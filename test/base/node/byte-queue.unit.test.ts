@@ -11,7 +11,7 @@ itRandom('yields the bytes in order, although each piece is overwritten after `k
   const takeSome = () => {
     while (queue.length > 0 && random.chance(0.7)) taken.push(Buffer.from(queue.take(anyLength())!));
   };
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const piece = Buffer.from(bytes.subarray(at, at + anyLength()));
     at += piece.length;
     queue.push(piece);

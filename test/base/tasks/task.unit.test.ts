@@ -1,6 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep } from '../../../src/base/clock.js';
 import { taskLimits } from '../../../src/base/limits/task.js';
 import {
@@ -84,7 +83,7 @@ it.each([
     isDue: () => !(isOver && ending === 'suspension'),
     async run() {
       if (!isOver) throw error;
-      if (ending !== 'success') await deferred().promise;
+      if (ending !== 'success') await Promise.withResolvers<void>().promise;
     },
   });
   await task.runNow();
@@ -98,7 +97,7 @@ it.each([
 });
 
 it('is stalled only without progress, and not during a declared wait', async () => {
-  const { task, pass } = open({ run: () => deferred().promise });
+  const { task, pass } = open({ run: () => Promise.withResolvers<void>().promise });
   void task.runNow();
   for (let step = 0; step < 3; step++) {
     expect((await pass(stalled - 1)).state).toBe('running');

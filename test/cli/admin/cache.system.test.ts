@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { create, toBinary, toJsonString } from '@bufbuild/protobuf';
@@ -191,7 +191,8 @@ it('resets the gauges of a namespace that it clears, also where nothing measures
   }));
 
 it('says that a server without the calls is too old', async () => {
-  const old = createServer().on('stream', (stream) => {
+  const old = createServer().on('stream', (opened) => {
+    const stream = opened as ServerHttp2Stream;
     stream.on('error', () => {}).resume();
     stream.respond(
       {

@@ -24,7 +24,7 @@ afterAll(() => rmSync(data, { recursive: true }));
 
 const lines = (text: string) => text.split('\n').filter((line) => line !== '');
 
-describe.sequential('cairn user', () => {
+describe('cairn user', () => {
   it('creates the first account offline in a new directory', async () => {
     expect(await runCairn(['user', 'add', 'ann', '--data', data], { input: `${password}\n` })).toMatchObject({
       code: 1,

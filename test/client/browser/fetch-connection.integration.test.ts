@@ -51,9 +51,9 @@ describe('the browser client', () => {
   it.each([
     { name: 'small bytes', source: () => small, bytes: small },
     { name: 'large bytes', source: () => large, bytes: large },
-    { name: 'a small file', source: () => new Blob([small]), bytes: small },
-    { name: 'a large file', source: () => new Blob([large]), bytes: large },
-    { name: 'a stream', source: () => new Blob([large]).stream(), bytes: large },
+    { name: 'a small file', source: () => new Blob([Buffer.from(small)]), bytes: small },
+    { name: 'a large file', source: () => new Blob([Buffer.from(large)]), bytes: large },
+    { name: 'a stream', source: () => new Blob([Buffer.from(large)]).stream(), bytes: large },
     { name: 'empty content', source: () => new Uint8Array(0), bytes: new Uint8Array(0) },
   ])('stores $name once, and reads it back', async ({ source, bytes }) => {
     const digest = digestBlob(bytes);
@@ -89,7 +89,9 @@ describe('the browser client', () => {
   });
 
   it('rejects content that does not match the expected digest', async () => {
-    await expect(client.put(new Blob([large]), { expect: digestBlob(large.subarray(1)) })).rejects.toMatchObject({
+    await expect(
+      client.put(new Blob([Buffer.from(large)]), { expect: digestBlob(large.subarray(1)) }),
+    ).rejects.toMatchObject({
       code: 'digest_mismatch',
     });
   });

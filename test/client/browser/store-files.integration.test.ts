@@ -2,7 +2,6 @@
 
 import { randomFillSync } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { FileClient } from '../../../src/client/browser/browser-file-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
@@ -190,7 +189,7 @@ describe('storeFiles', () => {
         for (const client of clients) client.close();
       });
       const openHolds = () => holds.mock.calls.filter(([options]) => !options?.signal?.aborted).length;
-      const [picked, canceled] = [deferred(), new AbortController()];
+      const [picked, canceled] = [Promise.withResolvers<void>(), new AbortController()];
       let begunCount = 0;
       async function* pick(name: string) {
         begunCount += 1;

@@ -31,7 +31,7 @@ async function slowLink() {
   const forward = (from: Socket, to: Socket) => {
     let queue = Promise.resolve();
     from.on('error', () => {}).on('close', () => to.destroy());
-    from.on('data', (bytes) => {
+    from.on('data', (bytes: Buffer) => {
       queue = queue.then(async () => {
         for (let start = 0; start < bytes.length && link.leftBytes > 0; start += bytesPerSecond) {
           const piece = bytes.subarray(start, start + bytesPerSecond);

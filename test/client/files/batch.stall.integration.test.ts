@@ -6,7 +6,6 @@ import { type ClientRequest, createServer, type ServerResponse } from 'node:http
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
 import { livenessProbesCountMax } from '../../../src/client/files/http-caller.js';
@@ -23,7 +22,7 @@ it.each<[string, Probe, number, string]>([
   const requests: ClientRequest[] = [];
   const onStart = (message: unknown) => void requests.push((message as { request: ClientRequest }).request);
   subscribe('http.client.request.start', onStart);
-  const received = deferred<ServerResponse>();
+  const received = Promise.withResolvers<ServerResponse>();
   const server = createServer((request, response) => {
     if (request.url === '/livez') probe(response, requests.at(-1)!);
     else request.resume().on('end', () => received.resolve(response));

@@ -262,7 +262,9 @@ describe('uploads', () => {
     {
       name: 'as they are read',
       upload: (files: FileClient, content: Buffer) =>
-        files.uploadResumable('long', content.length, (start) => slicesOf(new Blob([content.subarray(start)]))),
+        files.uploadResumable('long', content.length, (start) =>
+          slicesOf(new Blob([Buffer.from(content.subarray(start))])),
+        ),
     },
   ])('resume across repeated connection failures, $name', async ({ upload }) => {
     const proxy = await startCuttingProxy(served.url);

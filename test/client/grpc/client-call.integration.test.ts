@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { Duplex } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -19,7 +19,8 @@ import { linkSampleMilliseconds, slowLinkSamplesCount } from '../../../src/clien
 // A stream that is not destroyed keeps its buffers, and keeps the program alive.
 it('frees the stream of an abandoned response that has arrived in full', async () => {
   const envelope = envelopeOf(new Uint8Array(10_000));
-  const server = createServer().on('stream', (stream) => {
+  const server = createServer().on('stream', (opened) => {
+    const stream = opened as ServerHttp2Stream;
     stream.resume().respond({ ':status': 200, 'content-type': 'application/grpc+proto' }, { waitForTrailers: true });
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
     stream.end(Buffer.concat([envelope, envelope, envelope]));

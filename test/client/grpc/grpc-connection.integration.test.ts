@@ -40,7 +40,8 @@ beforeEach(async () => {
     opened.on('remoteSettings', ({ initialWindowSize }) => void windows.push(initialWindowSize));
     opened.on('error', () => {});
   });
-  server.on('stream', (stream, { ':path': path }) => {
+  server.on('stream', (opened, { ':path': path }) => {
+    const stream = opened as ServerHttp2Stream;
     stream.on('error', () => {});
     onStream(stream, path!);
   });

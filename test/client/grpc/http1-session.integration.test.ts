@@ -21,7 +21,9 @@ function pass(request: IncomingMessage | Http2ServerRequest, response: ServerRes
     Object.entries(request.headers).filter(([name]) => !name.startsWith(':') && name !== 'connection'),
   );
   const onward = httpRequest(`${served.url}${request.url}`, { method: request.method!, headers }, (upstream) => {
-    response.writeHead(upstream.statusCode!, { 'content-type': upstream.headers['content-type'] ?? 'text/plain' });
+    (response as ServerResponse).writeHead(upstream.statusCode!, {
+      'content-type': upstream.headers['content-type'] ?? 'text/plain',
+    });
     upstream.pipe(response as ServerResponse);
     upstream.on('error', () => response.destroy());
   });

@@ -4,7 +4,6 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep, systemClock } from '../../../src/base/clock.js';
 import { connect } from '../../../src/client/client.js';
 import { serve } from '../../support/servers/served.js';
@@ -32,7 +31,7 @@ it('passes through an HTTP/1.1 proxy even with retries disabled', async () => {
 });
 
 it('does not end the request of a call whose source has failed', async () => {
-  const [arrived, outcome] = [deferred(), deferred<string>()];
+  const [arrived, outcome] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()];
   const listener = createProtocolListener({
     handler() {},
     streams(stream) {

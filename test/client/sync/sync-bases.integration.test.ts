@@ -78,7 +78,7 @@ it('makes no further call for unrelated files, and reads little more of the disk
     const traffic = await add(files);
     const results = await Promise.all(reads.mock.results.map(({ value }) => value));
     const readBytes = results.reduce((sum, { bytesRead }) => sum + bytesRead, 0);
-    const methods = calls.mock.calls.map(([headers]) => `${headers?.[':path']}`);
+    const methods = calls.mock.calls.map(([headers]) => `${Reflect.get(headers!, ':path')}`);
     // How presence checks are batched depends on timing. They count in the traffic.
     return { traffic, readBytes, methods: methods.filter((method) => !method.endsWith('/FindMissing')).sort() };
   };

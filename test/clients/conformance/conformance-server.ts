@@ -100,6 +100,6 @@ function tlsEnd({ serverCreds, clientTlsCert }: ServerRequest) {
 
 function readInput(byteCount: number): Buffer {
   const read = Buffer.alloc(byteCount);
-  for (let at = 0; at < byteCount; ) at += readSync(0, read, at, byteCount - at, null);
+  for (let at = 0; at < byteCount;) at += readSync(0, read, at, byteCount - at, null);
   return read;
 }

@@ -15,7 +15,7 @@ async function stored(count: number) {
   const [random, store] = [seededRandom(count), new MemoryStore()];
   const builder = new ManifestBuilder(store);
   const chunks: LocatedChunk[] = [];
-  for (let offset = 0; chunks.length < count; ) {
+  for (let offset = 0; chunks.length < count;) {
     const digest = toDigest(toHash(random.bytes(32)), 1 + (chunks.length % 3));
     await builder.add({ digest, sha256: random.bytes(32) });
     chunks.push({ digest, offset });

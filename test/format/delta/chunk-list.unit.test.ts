@@ -14,7 +14,7 @@ const averageBytes = transferLimits.deltaChunkBytesMin;
 function rowsOf(bytes: Uint8Array): Uint8Array {
   const cutter = createCutter({ kind: 'fastcdc', averageBytes });
   const rows: Uint8Array[] = [];
-  for (let rest = bytes; rest.length > 0; ) {
+  for (let rest = bytes; rest.length > 0;) {
     const taken = cutter.advance(rest);
     const chunk = cutter.ended ? rest.subarray(0, taken) : rest;
     const length = Buffer.alloc(4);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { storeLimits } from '../../../src/base/limits/store.js';
 import {
@@ -36,8 +36,8 @@ function headOf(record: NewRecord, salt: Uint8Array, offset: number): Uint8Array
 }
 
 describe('the head of a record', () => {
-  itRandom('round-trips, and is valid at its offset', 1, ({ seed }) => {
-    fc.assert(
+  itRandom('round-trips, and is valid at its offset', 1, async ({ seed }) => {
+    await fc.assert(
       fc.property(anyRecord, anySalt, anyOffset, (record, salt, offset) => {
         const head = headOf(record, salt, offset);
         const { type, version, meta, payload } = record;
@@ -54,8 +54,8 @@ describe('the head of a record', () => {
     );
   });
 
-  itRandom('is invalid at another offset, in another segment, or with a flipped bit', 1, ({ seed }) => {
-    fc.assert(
+  itRandom('is invalid at another offset, in another segment, or with a flipped bit', 1, async ({ seed }) => {
+    await fc.assert(
       fc.property(anyRecord, anySalt, anyOffset, fc.nat(), (record, salt, offset, n) => {
         const head = headOf(record, salt, offset);
         const mark = checksumOfSalt(salt);
@@ -79,8 +79,8 @@ describe('the head of a record', () => {
     expect(recordBytes(3, 1)).toBe(24);
   });
 
-  itRandom('is not found in random bytes', 1, ({ seed }) => {
-    fc.assert(
+  itRandom('is not found in random bytes', 1, async ({ seed }) => {
+    await fc.assert(
       fc.property(bytes(200), fc.nat(220), anyOffset, (noise, at, offset) => {
         const header = decodeRecordHeader(noise, at);
         if (header === undefined) return;

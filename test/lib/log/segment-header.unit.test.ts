@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Durability } from '../../../src/base/store/blob-store.js';
 import {
@@ -28,8 +28,8 @@ const example: SegmentHeader = {
 };
 
 describe('a segment header', () => {
-  itRandom('round-trips', 1, ({ seed }) => {
-    fc.assert(
+  itRandom('round-trips', 1, async ({ seed }) => {
+    await fc.assert(
       fc.property(anyHeader, (header) => {
         const area = encodeSegmentHeader(header);
         expect(area).toHaveLength(segmentHeaderAreaBytes);
@@ -39,8 +39,8 @@ describe('a segment header', () => {
     );
   });
 
-  itRandom('survives damage to one copy, and is undefined if both are damaged', 1, ({ seed }) => {
-    fc.assert(
+  itRandom('survives damage to one copy, and is undefined if both are damaged', 1, async ({ seed }) => {
+    await fc.assert(
       fc.property(anyHeader, fc.nat(63), fc.nat(63), (header, first, second) => {
         const area = encodeSegmentHeader(header);
         area[first]! ^= 1;
@@ -68,8 +68,8 @@ describe('a segment header', () => {
     expect(() => decodeSegmentHeader(area)).toThrow(expect.objectContaining({ code: 'failed_precondition' }));
   });
 
-  itRandom('is not found in random bytes', 1, ({ seed }) => {
-    fc.assert(
+  itRandom('is not found in random bytes', 1, async ({ seed }) => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 5000 }), (noise) => {
         expect(decodeSegmentHeader(noise)).toBeUndefined();
         noise.set(encodeSegmentHeader(example).subarray(0, Math.min(8, noise.length)));

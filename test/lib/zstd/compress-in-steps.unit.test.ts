@@ -1,6 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { compressIfSmaller, framesOf } from '../../../src/lib/zstd/compress-in-steps.js';
-import { decompress, zstdEngine } from '../../../src/lib/zstd/zstd.js';
+import { decompress } from '../../../src/lib/zstd/zstd.js';
+import { zstdEngine } from '../../../src/lib/zstd/zstd-engine.js';
 import { compressibleBytes } from '../../support/content/zstd-frames.js';
 import { seededRandom } from '../../support/simulation/random.js';
 

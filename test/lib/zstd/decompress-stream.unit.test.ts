@@ -11,7 +11,7 @@ const text = compressibleBytes(mib);
 /** Reuses one buffer for all pieces, as the server's sources do. */
 function* piecesOf(bytes: Uint8Array, pieceBytes: () => number): Generator<Uint8Array> {
   const buffer = new Uint8Array(bytes.length);
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const piece = bytes.subarray(start, start + pieceBytes());
     buffer.set(piece);
     yield buffer.subarray(0, piece.length);

@@ -1,37 +1,36 @@
+import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { blockBytesMax, decodeFrameHeader, frameBytesMax } from '../../../src/lib/zstd/frame-format.js';
-import { nodeEngine } from '../../../src/lib/zstd/node-engine.js';
-import { wasmEngine } from '../../../src/lib/zstd/wasm-engine.js';
 import { compress, decompress, decompressAtMost, rawFrame } from '../../../src/lib/zstd/zstd.js';
-import type { ZstdEngine } from '../../../src/lib/zstd/zstd-engine.js';
+import { FrameDecoder, zstdEngine } from '../../../src/lib/zstd/zstd-engine.js';
 import { compressibleBytes, referenceFrame, skippableFrame, unsizedFrame } from '../../support/content/zstd-frames.js';
 
 const text = compressibleBytes(400_000);
-const engines = nodeEngine === undefined ? [wasmEngine] : [wasmEngine, nodeEngine];
 const invalid = expect.objectContaining({ code: 'invalid_argument' });
 
-function frameBy(engine: ZstdEngine, bytes: Uint8Array): Buffer {
+function frameOf(bytes: Uint8Array): Buffer {
   const target = Buffer.alloc(frameBytesMax(bytes.length));
-  return target.subarray(0, engine.compress(bytes, 3, target));
+  return target.subarray(0, zstdEngine.compress(bytes, 3, target));
 }
 
-describe.each(engines)('the engine $name', (engine) => {
+describe('the engine', () => {
   const contentOf = (frame: Uint8Array, bytesMax: number) => {
     const target = Buffer.alloc(bytesMax);
-    const length = engine.decompressFrame(frame, target);
+    const length = zstdEngine.decompressFrame(frame, target);
     return length === undefined ? undefined : target.subarray(0, length);
   };
   const damaged = Buffer.from(referenceFrame.bytes);
   damaged[damaged.length - 1]! ^= 1;
 
-  it('reads the frames of every engine, and of the reference program', () => {
-    for (const other of engines) expect(text.equals(contentOf(frameBy(other, text), text.length)!)).toBe(true);
+  it("exchanges frames with Node's documented functions, and reads those of the reference program", () => {
+    expect(text.equals(zstdDecompressSync(frameOf(text)))).toBe(true);
+    expect(text.equals(contentOf(zstdCompressSync(text), text.length)!)).toBe(true);
     expect(contentOf(referenceFrame.bytes, 1000)).toEqual(referenceFrame.content);
   });
 
   it('declares the content size in every frame of a reused context', () => {
     for (const size of [300, 70_000, 0, 5]) {
-      const frame = frameBy(engine, text.subarray(0, size));
+      const frame = frameOf(text.subarray(0, size));
       expect(decodeFrameHeader(frame, 0)).toMatchObject({ contentBytesMax: size });
     }
   });
@@ -51,7 +50,7 @@ describe.each(engines)('the engine $name', (engine) => {
 
   it('verifies a checksum, in one call and as a stream', () => {
     expect(() => contentOf(damaged, 1000)).toThrow();
-    const decoder = engine.openDecoder();
+    const decoder = new FrameDecoder();
     const target = Buffer.alloc(blockBytesMax);
     decoder.decode(damaged.subarray(0, 6), target);
     expect(target.subarray(0, decoder.decode(damaged.subarray(6, -4), target))).toEqual(referenceFrame.content);

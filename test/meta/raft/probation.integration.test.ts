@@ -77,19 +77,19 @@ it.each([
 ])('after a call that expects $name, a write is $want', async ({ toName, want }) => {
   await start();
   await writeAfterCall({ toName });
-  await expect.poll(put, { timeout: 30_000 }).toBe(want);
+  await expect.poll(() => put(), { timeout: 30_000 }).toBe(want);
 });
 
 it('stays stopped until a restart, and then still believes such a call', async () => {
   await start();
   await writeAfterCall();
-  await expect.poll(put, { timeout: 30_000 }).toBe('unavailable');
+  await expect.poll(() => put(), { timeout: 30_000 }).toBe('unavailable');
   slow.advance(raftProbationMilliseconds);
   expect(await put()).toBe('unavailable');
   await restart();
   expect(await put()).toBe('written');
   await writeAfterCall();
-  await expect.poll(put, { timeout: 30_000 }).toBe('unavailable');
+  await expect.poll(() => put(), { timeout: 30_000 }).toBe('unavailable');
 });
 
 it('believes no call once it has run for the period of probation, also after a restart', async () => {

@@ -1,5 +1,4 @@
 import { expect, it, vi } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { LfsFilter, shareLfsFilter } from '../../../src/names/cache-key/lfs-filter.js';
 import { LfsIndex } from '../../../src/names/cache-key/lfs-index.js';
@@ -20,7 +19,7 @@ it('follows the rows, and rules out nothing while it cannot', async () => {
     });
   await put('a');
   const filter = new LfsFilter(shareLfsFilter());
-  const failed = deferred<unknown>();
+  const failed = Promise.withResolvers<unknown>();
   const index = new LfsIndex({ kv, filter, onFailed: failed.resolve });
   vi.spyOn(kv, 'range').mockRejectedValueOnce(new Error('away'));
   await expect(index.repositoriesOf([oid])).rejects.toThrow();

@@ -25,7 +25,7 @@ describe('listFolder', () => {
       for (const prefix of ['', 'a', 'a/', 'a/b/', 'b/', 'b/1/2/', 'é', 'none/']) {
         for (const limit of [1, 2, 100]) {
           const found: string[] = [];
-          for (let more = true; more; ) {
+          for (let more = true; more;) {
             const page = await listFolder(deps.kv, { prefix, after: found.at(-1), limit });
             expect(page.entries.length).toBeLessThanOrEqual(limit);
             found.push(...page.entries.map(nameOf));

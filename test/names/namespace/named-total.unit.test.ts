@@ -1,12 +1,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { NamedTotal, nameCountTimeFractionMax } from '../../../src/names/namespace/named-total.js';
 import { ManualClock } from '../../support/time/manual-clock.js';
 import { tasksOn } from '../../support/time/tasks.js';
 
 it('does not wait for a slow count, and reuses it in proportion to its duration', async () => {
-  const [clock, slow] = [new ManualClock(), deferred<void>()];
+  const [clock, slow] = [new ManualClock(), Promise.withResolvers<void>()];
   const range = vi.fn(() => slow.promise.then(() => ({ items: [], more: false, revision: 1 })));
   const total = new NamedTotal({ kv: { range }, clock, tasks: tasksOn(clock) });
   const reading = total.read();

@@ -1,7 +1,6 @@
 // The model's fifth invariant: a program that follows the events of files, and lists them again only when a watch tells it to,
 // has the same names as a listing. Each caller with credentials has such a watcher.
 
-import { deferred } from '../../../src/base/async/deferred.js';
 import type { ServerEvent } from '../../../src/client/services/event-client.js';
 import { EventService } from '../../../src/gen/cairn/v1/event_service_pb.js';
 import { messages } from '../../support/access/named-operations.js';
@@ -36,7 +35,7 @@ class Watcher {
   /** Unless it is watching, it resumes on any server. A caller that may read nothing stays disconnected. */
   async connect(): Promise<void> {
     if (this.#watch !== undefined || !this.#mayRead()) return;
-    const [ending, started] = [new AbortController(), deferred<void>()];
+    const [ending, started] = [new AbortController(), Promise.withResolvers<void>()];
     const ended = this.#follow(ending.signal, () => started.resolve())
       .catch((error) => {
         this.world.operator.logStep(`the watch of ${this.caller.name} ends: ${codeOf(error)}`);

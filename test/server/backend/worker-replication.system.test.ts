@@ -1,5 +1,4 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
 import { keyName } from '../../../src/meta/keys.js';
 import { placementKey } from '../../../src/store/replicated/placement/placement.js';
@@ -11,7 +10,7 @@ import { withDirectory } from '../../support/stores/local-store.js';
 /** Delays the first placement until a worker watches the cluster's rows, and then gives that worker no changes. */
 function hidePlacementFromWorker(): void {
   const { watch, txn } = EtcdKv.prototype;
-  const watching = deferred<void>();
+  const watching = Promise.withResolvers<void>();
   let watchesCount = 0;
   vi.spyOn(EtcdKv.prototype, 'watch').mockImplementation(function (this: EtcdKv, range, options) {
     // The first watch is the main thread's.

@@ -1,5 +1,4 @@
 import { expect, it, vi } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { Listeners } from '../../../src/base/async/listeners.js';
 import type { OpenFile } from '../../../src/lib/log/file-system.js';
 import { DiskWatch, diskTickMilliseconds, stalledTicksCount } from '../../../src/server/health/disk-watch.js';
@@ -10,7 +9,7 @@ it.each([
   { name: 'the disk is busy with other syncs', synced: '/data/log', step: 1, stalls: false },
   { name: 'the process has paused', synced: '', step: stalledTicksCount, stalls: false },
 ])('reports a stall ($stalls) if the probe waits and $name', async ({ synced, step, stalls }) => {
-  const [clock, syncs, sync] = [new ManualClock(), new Listeners<[string]>(), deferred()];
+  const [clock, syncs, sync] = [new ManualClock(), new Listeners<[string]>(), Promise.withResolvers<void>()];
   const file = { write: async () => {}, sync: () => sync.promise, close: async () => {} } as unknown as OpenFile;
   const fs = { create: async () => file, remove: async () => {} };
   const states: string[] = [];

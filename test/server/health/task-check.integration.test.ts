@@ -1,6 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { taskLimits } from '../../../src/base/limits/task.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
@@ -27,7 +26,7 @@ it('shows tasks that fail, never end or fall behind in `cairn status`, while ano
     try {
       const { url } = server.listeners[0]!;
       const intervalMilliseconds = taskLimits.taskStalledMilliseconds / 10;
-      const ending = deferred();
+      const ending = Promise.withResolvers<void>();
       let isBroken = true;
       const cause = Object.assign(new Error(data), { code: 'ENOENT', syscall: 'rename', path: data });
       const fail = () => {

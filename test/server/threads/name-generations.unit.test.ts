@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { type Deferred, deferred } from '../../../src/base/async/deferred.js';
 import { everyKey, prefixRange } from '../../../src/meta/keys.js';
 import type { ChangedKeys } from '../../../src/meta/kv-state.js';
 import { fileKeys } from '../../../src/names/file/file-rows.js';
@@ -36,9 +35,9 @@ it.each([
 
 it('lets the callers that arrive during a barrier share the next one', async () => {
   const counters = new Int32Array(nameCountersCount);
-  const rounds: (Deferred<ChangedKeys> & { after: number })[] = [];
+  const rounds: (PromiseWithResolvers<ChangedKeys> & { after: number })[] = [];
   const barrier = nameBarrier(counters, (after) => {
-    rounds.push({ ...deferred(), after });
+    rounds.push({ ...Promise.withResolvers<ChangedKeys>(), after });
     return rounds.at(-1)!.promise;
   });
   const voided = () => barrier().then(() => all.filter((name) => generationOf(counters, name) > 0));

@@ -3,7 +3,6 @@
 import { MessageChannel } from 'node:worker_threads';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { Channel } from '../../../src/server/threads/channel.js';
 import { type UploadService, uploadProxy, uploadService } from '../../../src/server/threads/upload-proxy.js';
@@ -28,7 +27,7 @@ async function openWorker(averageBytes = 1024, budgetBytes = 1 << 26) {
 
 /** A source that stalls after its bytes. */
 function stalling(bytes: Uint8Array) {
-  const [stalled, resumed] = [deferred(), deferred()];
+  const [stalled, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   async function* source() {
     yield bytes;
     stalled.resolve();

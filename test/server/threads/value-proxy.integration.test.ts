@@ -5,7 +5,6 @@ import { MessageChannel } from 'node:worker_threads';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { readWhole } from '../../../src/api/gateway/read-whole.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { WholeBlobs } from '../../../src/base/node/whole-blobs.js';
@@ -76,7 +75,7 @@ it.each([100, 600_000])('lets one of several new values of %i bytes win, and kee
   const { put, store } = connect();
   const name = { namespace: 'nx/', key: `contested ${size}` };
   const values = [0, 1, 2, 3].map(() => random.bytes(size));
-  const won = deferred<unknown>();
+  const won = Promise.withResolvers<unknown>();
   // The first upload begins before the others, and ends after them.
   async function* slowly(value: Uint8Array) {
     await won.promise;

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import {
   ownThreadPath,
   silentTicksCount,
@@ -12,7 +11,7 @@ import {
 import { ManualClock } from '../../support/time/manual-clock.js';
 
 function watchSilentWorker(activityAt: (second: number) => ThreadActivity | undefined, isDiskSlow = false) {
-  const [clock, response, seen] = [new ManualClock(), deferred(), { isStuck: false }];
+  const [clock, response, seen] = [new ManualClock(), Promise.withResolvers<void>(), { isStuck: false }];
   const watch = new WorkerWatch({
     clock,
     ping: () => response.promise,

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { readBytes } from '../../support/bucket/bucket-chunks.js';
 import { withTurningNodes } from '../../support/bucket/bucket-nodes.js';
 import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
@@ -12,7 +11,7 @@ it('cancels its prefetches when the handle is closed', () =>
     const objects = new MemoryObjectStore(nodes.objects);
     const store = await nodes.start({ objects });
     const { hash, size } = (await store.write(blob)).digest;
-    const [get, released] = [objects.get.bind(objects), deferred()];
+    const [get, released] = [objects.get.bind(objects), Promise.withResolvers<void>()];
     const signals: (AbortSignal | undefined)[] = [];
     objects.get = async (name, range, options) => {
       if (name.startsWith('large/') && range!.start > 0) {

@@ -1,7 +1,6 @@
 // Compressed and chunked blobs in a bucket: their forms, their cost, and conversions that race with other nodes.
 
 import { describe, expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep } from '../../../src/base/clock.js';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -47,7 +46,7 @@ class HeldObjects extends MemoryObjectStore {
 
   /** Resolves when the PUT has arrived, with the function that lets it continue. */
   async hold(folder: string): Promise<() => void> {
-    const [reached, released] = [deferred(), deferred()];
+    const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     this.#hold = { folder, onReached: reached.resolve, released: released.promise };
     await reached.promise;
     return released.resolve;
@@ -374,7 +373,7 @@ describe('the chunks of a blob', () => {
       const { encodings } = store;
       const { writer } = encodings;
       const manifest = await storeChunks(store, chunked);
-      const missed = deferred();
+      const missed = Promise.withResolvers<void>();
       encodings.subscribe({ onUnchunked() {}, onDamaged() {}, onMissedChanges: missed.resolve });
       await nodes.kv.txn({ success: endOfSession(writer) });
       await missed.promise;

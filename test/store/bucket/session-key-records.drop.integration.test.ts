@@ -1,7 +1,6 @@
 // Key records whose blobs are gone are dropped from a bucket, but never one that a client has just relied on.
 
 import { describe, expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { sleep } from '../../../src/base/clock.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -32,7 +31,7 @@ async function startHeld(nodes: BucketNodes) {
   const store = await nodes.start({ objects });
   await store.keyRecords.write([alias]);
   const put: ObjectStore['put'] = objects.put.bind(objects);
-  const [reached, released] = [deferred(), deferred()];
+  const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   objects.put = async (name, ...rest) => {
     if (name.startsWith('log/')) {
       reached.resolve();

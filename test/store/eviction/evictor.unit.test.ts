@@ -1,7 +1,6 @@
 // Eviction from a model of a store, which lets a test stop its compaction, fill its disk, and play other servers.
 
 import { expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../src/base/digest.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
 import { formatBytes } from '../../../src/base/text/quantities.js';
@@ -213,7 +212,7 @@ it('makes space although another server has used every blob more recently', asyn
 it('admits a write as soon as it fits, while the compaction continues', async () => {
   const cache = new ModelCache();
   await cache.write(960);
-  cache.compact = () => deferred().promise;
+  cache.compact = () => Promise.withResolvers<void>().promise;
   await cache.write(30);
   let isAdmitted = false;
   void cache.evictor.takeAfterEviction(blobBytes).then(() => {

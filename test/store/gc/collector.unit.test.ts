@@ -103,7 +103,7 @@ it('frees all of a file that is deleted just as the full scan reaches its manife
   });
   for (let i = 0; i < 2 * step; i++) await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
   // The second batch has half of all blobs. It must contain the manifest, but not all of the chunks.
-  for (let root = ''; root < '9'; ) {
+  for (let root = ''; root < '9';) {
     if (fileId !== '') await files.delete(fileId);
     const stored = await files.upload('goes', random.bytes(20_000));
     fileId = stored.fileId;

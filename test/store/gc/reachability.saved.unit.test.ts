@@ -2,7 +2,6 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { hashKey } from '../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
 import { replaceFile } from '../../../src/lib/log/replace-file.js';
@@ -247,7 +246,7 @@ it('drops stale marks and saves the rest in the background, and saves again at s
 it('shuts down although the metadata does not respond', async () => {
   const server = await Server.saved();
   const { saver, failures } = await startSaver(server);
-  server.kv.txn = () => deferred<never>().promise;
+  server.kv.txn = () => Promise.withResolvers<never>().promise;
   const closing = saver.close();
   server.clock.advance(marksStampMilliseconds);
   await closing;

@@ -1,7 +1,6 @@
 // What a client sees while a replica is busy, slow or stalled. All times are simulated.
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { deferred } from '../../../src/base/async/deferred.js';
 import { Semaphore } from '../../../src/base/async/semaphore.js';
 import { sleep } from '../../../src/base/clock.js';
 import type { BlobStore } from '../../../src/base/store/blob-store.js';
@@ -86,7 +85,7 @@ describe.each([...inMemory, { name: 'a stream', write: writeStream }])('a write 
   });
 
   it('succeeds on the other replicas while the local disk stalls', async () => {
-    const stall = deferred();
+    const stall = Promise.withResolvers<void>();
     delay('a', () => stall.promise);
     expect(await write()).toMatchObject({ copies: 2 });
     expect(await cluster.readBehind()).toEqual(['a/0']);
@@ -131,7 +130,7 @@ it('drops a replica that delays every piece of a stream a little', async () => {
 
 describe.each(inMemory)('a late write of $name', ({ write }) => {
   async function writeLate(size: number) {
-    const [stall, blob] = [deferred(), newBlob(size)];
+    const [stall, blob] = [Promise.withResolvers<void>(), newBlob(size)];
     delay('c', () => stall.promise);
     await write(blob);
     return async () => {

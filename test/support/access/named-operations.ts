@@ -227,7 +227,7 @@ async function listsName(
   list: (page: { pageSize: number; pageToken: string }) => Promise<{ nextPageToken: string }>,
   name: string,
 ) {
-  for (let pageToken = ''; ; ) {
+  for (let pageToken = ''; ;) {
     const page = await list({ pageSize: 7, pageToken });
     if ((await textOf(Promise.resolve(page))).includes(`"${name}"`)) return true;
     pageToken = page.nextPageToken;

@@ -141,7 +141,7 @@ export class ClusterLoad {
       own.splice(own.indexOf(digest), 1);
       blobs.delete(name);
       // The client does not retry a delete, because its result reports whether the blob existed.
-      for (let isDone = false; !isDone && !this.#ending.signal.aborted; ) {
+      for (let isDone = false; !isDone && !this.#ending.signal.aborted;) {
         isDone = await client.delete([digest.hash]).then(
           () => true,
           () => false,

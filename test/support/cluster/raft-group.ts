@@ -108,7 +108,7 @@ export class RaftGroup {
   collect(): boolean {
     let isBusy = false;
     for (const node of this.nodes.values()) {
-      for (let didWork = true; didWork; ) {
+      for (let didWork = true; didWork;) {
         const ready = node.core.ready();
         if (ready !== undefined) {
           this.messages.push(...ready.messages);

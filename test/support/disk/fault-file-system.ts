@@ -142,7 +142,7 @@ class Inode {
 
 function keepSectors(start: number, bytes: Uint8Array, left: Bytes, chance: number, random: SeededRandom): void {
   const end = start + bytes.length;
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const sectorEnd = Math.min(end, (Math.floor(at / sectorBytes) + 1) * sectorBytes);
     if (random.chance(chance)) left.write(bytes.subarray(at - start, sectorEnd - start), at);
     else if (random.chance(chance / 4)) left.resize(Math.max(left.length, sectorEnd));

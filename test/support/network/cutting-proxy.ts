@@ -51,7 +51,7 @@ export async function startCuttingProxy(targetUrl: string): Promise<CuttingProxy
     let left = proxy.cutAfterBytes;
     let leftToServer = proxy.cutAfterBytesToServer;
     let leftUntilStall = proxy.stallAfterBytesToServer;
-    client.on('data', (bytes) => {
+    client.on('data', (bytes: Buffer) => {
       leftUntilStall -= bytes.length;
       if (leftUntilStall < 0) return void client.unpipe(upstream).pause();
       if (leftToServer < 0) return;
@@ -66,7 +66,7 @@ export async function startCuttingProxy(targetUrl: string): Promise<CuttingProxy
       }
     });
     client.on('end', () => upstream.end());
-    upstream.on('data', (bytes) => {
+    upstream.on('data', (bytes: Buffer) => {
       proxy.alter(bytes);
       proxy.bytesToClient += bytes.length;
       left -= bytes.length;

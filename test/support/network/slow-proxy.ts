@@ -18,7 +18,7 @@ export async function startSlowProxy(targetUrl: string, bytesPerSecond: number):
   const forward = (from: Socket, to: Socket, direction: keyof typeof busyUntil) => {
     sockets.add(from);
     from.on('error', () => {}).on('close', () => to.destroySoon());
-    from.on('data', async (bytes) => {
+    from.on('data', async (bytes: Buffer) => {
       from.pause();
       proxy[direction === 'up' ? 'sentBytes' : 'receivedBytes'] += bytes.length;
       // In short pieces, so that a message arrives gradually.

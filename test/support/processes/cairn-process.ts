@@ -39,8 +39,6 @@ export interface RunOptions {
   readonly asInstalled?: boolean | undefined;
   /** The path of another version's command. */
   readonly program?: string | undefined;
-  /** The path of another Node. */
-  readonly node?: string | undefined;
   /** A command line prefix, for example to run on a host of `own-network.ts`. */
   readonly entry?: readonly string[] | undefined;
 }
@@ -58,7 +56,7 @@ function environment({ server, env: given, temporary }: RunOptions): NodeJS.Proc
 
 export function spawnCairn(args: readonly string[], options: RunOptions = {}): ChildProcessWithoutNullStreams {
   const { cwd, uid, asInstalled = false, program = asInstalled ? installedCairn : bundledCairn, entry = [] } = options;
-  const node = asInstalled || options.node !== undefined ? [options.node ?? process.execPath] : quickNode;
+  const node = asInstalled ? [process.execPath] : quickNode;
   const [first, ...rest] = [...entry, ...node, program, ...args];
   return spawn(first!, rest, {
     cwd,
@@ -113,7 +111,7 @@ export interface CairnServerProcess {
  */
 export async function startCairnServer(
   args: readonly string[],
-  options: Pick<RunOptions, 'ownProcess' | 'entry' | 'program' | 'node' | 'env'> = {},
+  options: Pick<RunOptions, 'ownProcess' | 'entry' | 'program' | 'env'> = {},
 ): Promise<CairnServerProcess> {
   const anywhere = args.includes('--listen') ? [] : ['--listen', '127.0.0.1:0'];
   // A tier has no workers.

@@ -135,7 +135,7 @@ function call<Input extends DescMessage, Output extends DescMessage>(
     body: envelopeOf(toBinary(input, create(input, request))),
     decode(body) {
       const pieces: Uint8Array[] = [];
-      for (let at = 0; body[at] === 0; ) {
+      for (let at = 0; body[at] === 0;) {
         const end = at + envelopeHeadBytes + body.readUInt32BE(at + 1);
         pieces.push(contentOf(fromBinary(output, body.subarray(at + envelopeHeadBytes, end))));
         at = end;

@@ -104,7 +104,7 @@ export class S3Client {
 
   /** Follows the markers or tokens, as the SDKs do. */
   async *pages(bucket: string, query: S3Request['query'] = {}): AsyncGenerator<S3Listing> {
-    for (let next = {}; ; ) {
+    for (let next = {}; ;) {
       const page = await this.list(bucket, { ...query, ...next });
       yield page;
       if (!page.isTruncated) return;

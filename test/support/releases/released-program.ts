@@ -1,9 +1,9 @@
-// Compiles a released version's command from this repository's history.
+// Builds a released version's command from this repository's history.
 
-import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, symlinkSync } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { spawnSync } from 'node:child_process';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { run } from '../../clients/toolchains.js';
 import { projectRoot } from '../runner/project-root.js';
 
 const commits = {
@@ -28,38 +28,13 @@ export function findRelease(release: Release): Release | undefined {
   return status === 0 ? release : undefined;
 }
 
-/**
- * Returns the path of a release's command, which is compiled on first use. It uses this checkout's node_modules;
- * packages that only a release needs are dev dependencies, as `@fastify/busboy` is for 0.1.0.
- */
+/** Returns the path of a release's command. The first use installs the release's own packages, which needs the registry. */
 export async function compileRelease(release: Release): Promise<string> {
   const home = join(projectRoot, 'dist-test/releases', commits[release]);
-  if (!existsSync(home)) {
-    const unfinished = `${home}-${process.pid}`;
-    await mkdir(unfinished, { recursive: true });
-    compileIn(unfinished, release);
-    // Another test process may have been faster.
-    await rename(unfinished, home).catch(() => rm(unfinished, { recursive: true }));
-  }
+  await mkdir(home, { recursive: true });
+  const unpack = 'git -C "$0" archive "$1" | tar -x --exclude=test --exclude=bench';
+  const install = `[ -e built ] || { ${unpack} && npm ci --prefer-offline --no-audit --no-fund && touch built; }`;
+  // Several test files call this at once.
+  await run('flock', [home, 'sh', '-c', install, projectRoot, commits[release]], [0], { cwd: home });
   return join(home, 'bin/cairn');
-}
-
-function compileIn(cwd: string, release: Release): void {
-  const hasTools = !['0.1.0', '0.2.0', '0.3.0', '0.4.0'].includes(release);
-  const paths = ['src', 'bin', 'package.json', 'tsconfig.json', 'tsconfig.build.json', ...(hasTools ? ['tools'] : [])];
-  const archive = join(cwd, 'release.tar');
-  execFileSync('git', ['archive', '--output', archive, commits[release], ...paths], { cwd: projectRoot });
-  execFileSync('tar', ['-xf', archive], { cwd });
-  // Its types were checked when it was released.
-  const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
-  const tsc = join(projectRoot, 'node_modules/.bin/tsc');
-  execFileSync(tsc, flags, { cwd, stdio: 'inherit' });
-  if (hasTools) execFileSync(tsc, ['-p', 'tools'], { cwd, stdio: 'inherit' });
-  if (release === '0.1.0') return;
-  // The bundler looks there for the licenses of some packages.
-  if (hasTools) symlinkSync(join(projectRoot, 'node_modules'), join(cwd, 'node_modules'));
-  // From 0.2.0 on the command runs from a bundle. The release's whole build step would also bundle its library.
-  const bundler = hasTools ? './dist-tools/build/command.js' : './dist/cli/bundle.js';
-  const bundle = `import('${bundler}').then(({ bundleCommand }) => bundleCommand('dist/bundle'))`;
-  execFileSync(process.execPath, ['--eval', bundle], { cwd, stdio: 'inherit' });
 }

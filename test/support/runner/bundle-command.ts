@@ -11,7 +11,7 @@ import { compileCache, quickNode, v8Flags } from './v8-flags.js';
 
 /** Runs before the launcher. */
 const prelude = `
-if (process.argv[2] === 'serve' && process.version === '${process.version}') {
+if (process.argv[2] === 'serve') {
   require('node:v8').setFlagsFromString('${v8Flags.join(' ')}');
 }`;
 
@@ -33,6 +33,7 @@ export async function setup(): Promise<void> {
     cairn: `#!/bin/sh\nNODE_COMPILE_CACHE='${compileCache}' exec ${command} "$@"\n`,
     'package.json': original('package.json'),
     'bin/package.json': original('bin/package.json'),
+    'bin/require-node.js': original('bin/require-node.js'),
     'bin/cairn': original('bin/cairn').replace("'use strict';", (directive) => directive + prelude),
   };
   for (const [file, text] of Object.entries(files)) {

@@ -27,7 +27,7 @@ export function readDataDriven(directory: string): DataDrivenFile[] {
 function parse(file: string, text: string): DataDrivenCase[] {
   const lines = text.split('\n');
   const cases: DataDrivenCase[] = [];
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     if (lines[at]!.trim() === '' || lines[at]!.startsWith('#')) {
       at++;
       continue;

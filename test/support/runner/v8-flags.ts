@@ -4,16 +4,13 @@
 import { join } from 'node:path';
 import { projectRoot } from './project-root.js';
 
-/** Where Node 22 and later keep the bytecode of the command. */
+/** Where Node keeps the bytecode of the command. */
 export const compileCache = join(projectRoot, 'dist-test/compile-cache');
-
-const isNode20 = process.versions.node.startsWith('20.');
 
 /** A running process may still set these. */
 export const v8Flags: readonly string[] = [
-  ...(isNode20
-    ? ['--interrupt-budget=500000', '--no-turbo-inlining']
-    : ['--invocation-count-for-maglev=3000', '--invocation-count-for-turbofan=60000']),
+  '--invocation-count-for-maglev=3000',
+  '--invocation-count-for-turbofan=60000',
   '--no-flush-bytecode',
   // As in `bin/cairn`.
   '--heap-growing-percent=300',
@@ -23,7 +20,7 @@ export const testProcessFlags: readonly string[] = [
   // Garbage collection takes a quarter of the tests' CPU time with a young generation of 16 MiB, and helper threads.
   '--max-semi-space-size=32',
   '--single-threaded-gc',
-  ...(isNode20 ? [] : ['--min-semi-space-size=8']),
+  '--min-semi-space-size=8',
   ...v8Flags,
 ];
 

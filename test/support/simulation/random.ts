@@ -63,7 +63,7 @@ export function seededRandom(seed: number): SeededRandom {
 /** Cuts the bytes at random places; some pieces are empty. */
 export function randomSplit(random: SeededRandom, bytes: Uint8Array, pieceBytesMax: number): Uint8Array[] {
   const pieces: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = Math.min(bytes.length, at + random.between(0, pieceBytesMax));
     pieces.push(bytes.subarray(at, end));
     at = end;

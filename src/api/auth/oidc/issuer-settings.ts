@@ -76,7 +76,7 @@ function matchRule(rule: IssuerRule, claims: Claims): Segments[] {
 export function matchValue(pattern: string, value: string): Segments | undefined {
   const source = pattern.replace(/\{\w+(\.\.\.)?\}|\W/g, (part, takesSlashes?: string) => {
     if (part.length > 1) return takesSlashes ? '([\\w./-]+)' : '([\\w.-]+)';
-    return part === '*' ? '.*' : `\\u${part.charCodeAt(0).toString(16).padStart(4, '0')}`;
+    return part === '*' ? '.*' : RegExp.escape(part);
   });
   const texts = new RegExp(`^${source}$`, 's').exec(value)?.slice(1);
   if (texts === undefined) return undefined;

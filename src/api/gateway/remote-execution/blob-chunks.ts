@@ -9,7 +9,6 @@ import { protocolLimits } from '../../../base/limits/protocol.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { BlobHandle, NamedBlobs, Protection } from '../../../base/store/blob-store.js';
 import { mib } from '../../../base/units.js';
-import type { Chunk } from '../../../format/chunk/chunk.js';
 import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';
 import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
 import {
@@ -80,8 +79,7 @@ async function sharedChunks(
   const manifest = blob && (await sharing.split(blob));
   if (manifest === undefined) return undefined;
   refuseTooMany(manifest.chunkCount, gatewayLimits.remoteChunksCountMax, 'chunks');
-  const chunks: Chunk[] = [];
-  for await (const chunk of new ManifestReader(blobs, manifest).chunksFrom(0)) chunks.push(chunk);
+  const chunks = await Array.fromAsync(new ManifestReader(blobs, manifest).chunksFrom(0));
   if (isBlake3) return chunks.map((chunk) => chunk.digest);
   // The server computed these hashes itself, when it cut the blob.
   const aliases = chunks.map((chunk) => ({ key: toHash(chunk.sha256), bytes: encodeAlias(chunk.digest) }));

@@ -67,8 +67,7 @@ export async function decompressedWhole(
       yield piece;
     }
   }
-  const pieces: Uint8Array[] = [];
-  for await (const piece of decompressed(copying(), digest, memory)) pieces.push(piece);
+  const pieces = await Array.fromAsync(decompressed(copying(), digest, memory));
   const [first] = sentBytes <= copy.length ? splitFrames(copy.subarray(0, sentBytes)) : [];
   return { digest, bytes: concatBytes(pieces), frame: first?.bytes.length === sentBytes ? first.bytes : undefined };
 }

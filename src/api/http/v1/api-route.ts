@@ -86,8 +86,7 @@ const noQuery = Type.Object({});
 export function routerRows(routes: readonly ApiRoute[]): Route[] {
   const rows = new Map<string, { path: string; methods: Record<string, Route['methods'][string]> }>();
   for (const route of routes) {
-    const row = rows.get(route.path) ?? { path: route.path, methods: {} };
-    rows.set(route.path, row);
+    const row = rows.getOrInsert(route.path, { path: route.path, methods: {} });
     const names = [...route.path.matchAll(/\{(\w+)/g)].map(([, name]) => name!);
     row.methods[route.method] = {
       need: route.need,

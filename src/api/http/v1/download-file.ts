@@ -1,9 +1,10 @@
 // GET and HEAD of a file's content, with ranges, preconditions and compression. The ETag is the manifest's hash, so it does
 // not depend on the file's name.
 
+import { basename } from 'node:path/posix';
 import { isDeepStrictEqual } from 'node:util';
 import { constants, createGzip } from 'node:zlib';
-import contentDisposition from 'content-disposition';
+import { encodeExtended } from 'content-disposition';
 import { andThen, type Eventual } from '../../../base/async/eventual.js';
 import { storeLimits } from '../../../base/limits/store.js';
 import type { Random } from '../../../base/random.js';
@@ -112,5 +113,9 @@ function fileContent(
 
 /** Makes browsers save the response under the file's name: ASCII in `filename`, the exact name in `filename*`. */
 export function dispositionOf({ name }: Pick<FileInfo, 'name'>, type: 'attachment' | 'inline' = 'attachment'): string {
-  return contentDisposition(name, { type, fallback: name.replace(/[^\x20-\x7e]/gu, '_') });
+  const exact = basename(name);
+  const ascii = exact.replace(/[^\x20-\x7e]/gu, '_');
+  // The API always quotes the name, which the package's `create` does not. Browsers decode percent escapes in it.
+  const header = `${type}; filename="${ascii.replace(/["\\]/g, '\\$&')}"`;
+  return ascii === exact && !/%[0-9a-f]{2}/i.test(exact) ? header : `${header}; filename*=${encodeExtended(exact)}`;
 }

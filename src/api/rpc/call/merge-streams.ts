@@ -1,7 +1,5 @@
 // Merges two async iterators.
 
-import { type Deferred, deferred } from '../../../base/async/deferred.js';
-
 /**
  * Yields items in order of arrival until `main` ends or either fails. Each source is read again only after its last
  * item is consumed.
@@ -10,7 +8,7 @@ export async function* mergeStreams<T, U>(main: AsyncIterator<T>, other: AsyncIt
   type Source = AsyncIterator<T | U>;
   /** At most one entry per source. */
   const ready: { readonly from: Source; readonly step: Promise<IteratorResult<T | U>> }[] = [];
-  let wake: Deferred<void> | undefined;
+  let wake: PromiseWithResolvers<void> | undefined;
   const readNext = (from: Source) => {
     const step = from.next();
     const isReady = () => {
@@ -24,7 +22,7 @@ export async function* mergeStreams<T, U>(main: AsyncIterator<T>, other: AsyncIt
   for (;;) {
     const first = ready.shift();
     if (first === undefined) {
-      wake = deferred();
+      wake = Promise.withResolvers<void>();
       await wake.promise;
       continue;
     }

@@ -1,7 +1,6 @@
 // MessageStream: responds to each message, and interleaves the events that the client has subscribed to.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
-import { deferred } from '../../../base/async/deferred.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import type {
   EventKind,
@@ -47,7 +46,7 @@ export async function* messageStream(
 class Subscription {
   #kinds: ReadonlySet<EventKind> = new Set();
   #events: ReturnType<typeof eventsWithProgress> | undefined;
-  #start = deferred<EventPosition>();
+  #start = Promise.withResolvers<EventPosition>();
 
   constructor(
     private readonly deps: EventProgressDeps,
@@ -84,7 +83,7 @@ class Subscription {
       } catch (error) {
         this.#events = undefined;
         this.#kinds = new Set();
-        this.#start = deferred();
+        this.#start = Promise.withResolvers();
         throw error;
       }
     }

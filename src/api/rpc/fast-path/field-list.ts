@@ -53,7 +53,7 @@ export class FieldList {
   /** Returns the new end offset in `target`. */
   #copy(indexes: readonly number[], first: number, end: number, target: Uint8Array, start: number): number {
     let to = start;
-    for (let i = first; i < end; ) {
+    for (let i = first; i < end;) {
       const from = this.startOf(indexes[i]!);
       // Copy adjacent fields together.
       while (i + 1 < end && indexes[i + 1] === indexes[i]! + 1) i++;

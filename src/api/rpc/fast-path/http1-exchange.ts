@@ -66,14 +66,15 @@ export class Http1Exchange implements FastPathExchange {
     this.#sink.cork();
     for (const [index, piece] of pieces.entries()) {
       if (index < pieces.length - 1) this.#sink.write(piece);
-      else this.#sink.write(piece, sent);
+      // A failed write calls back before `close`, which ends the call.
+      else this.#sink.write(piece, (error) => error || sent());
     }
     this.#sink.uncork();
   }
 
   end(pieces: readonly Uint8Array[], { bytes }: ResponseEnd, sent: () => void): void {
     this.#sink.once('finish', sent);
-    // Node joins these writes itself. In Node 24, ending a corked response sends the terminator before its chunks.
+    // Node joins these writes itself.
     for (const piece of pieces) this.#sink.write(piece);
     this.#sink.end(bytes);
   }

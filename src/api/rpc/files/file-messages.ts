@@ -1,6 +1,6 @@
 // Converts between the messages of FileService and the types of names/file.
 
-import { formatHash, toHex } from '../../../base/digest.js';
+import { formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { WriteFileRequest } from '../../../gen/cairn/v1/file_service_pb.js';
 import type { FileInfo } from '../../../names/file/file-info.js';
@@ -52,7 +52,7 @@ type OptionFields = Pick<
 export function sha256Of({ sha256 }: Pick<OptionFields, 'sha256'>): string | undefined {
   if (sha256.length !== 0 && sha256.length !== sha256Bytes)
     throw new CairnError('invalid_argument', `sha256 must be ${sha256Bytes} bytes, not ${sha256.length}`);
-  return toHex(sha256) || undefined;
+  return sha256.toHex() || undefined;
 }
 
 export function versionOptions(request: OptionFields, principal: Principal): Required<VersionOptions> {

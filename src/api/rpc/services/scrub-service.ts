@@ -73,7 +73,7 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
     async *listDamagedBlobs({ withUnreadable }, { signal }) {
       const locateInChunks = scrubber.damageLocator?.();
       let after: BlobHash | undefined;
-      for (let left = scrubber.state.damaged; left > 0; ) {
+      for (let left = scrubber.state.damaged; left > 0;) {
         const limit = Math.min(left, taskLimits.scrubListCountMax);
         const found = await damaged.listDamaged({ after, limit });
         for (const digest of found) {

@@ -87,9 +87,7 @@ async function readBlock(store: BlobStore, { index, block }: BlockSlot): Promise
     throw lostContent(`block ${index} (${formatHash(block.blob)}) is missing`);
   }
   try {
-    const pieces: Uint8Array[] = [];
-    for await (const piece of blobPieces(handle)) pieces.push(piece);
-    const data = concatBytes(pieces);
+    const data = concatBytes(await Array.fromAsync(blobPieces(handle)));
     return { data, len: data.length, index: BigInt(index), crc32: crc32(data) };
   } finally {
     await handle.close();

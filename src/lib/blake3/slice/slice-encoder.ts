@@ -50,7 +50,7 @@ export class SliceEncoder {
       length = sliceHeadBytes;
       this.#isBegun = true;
     }
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       for (let node = this.#walk.next!; !this.#walk.isGroup(node); node = this.#walk.next!) {
         slice.set(await this.#takeParent(node), length);
         length += parentBytes;

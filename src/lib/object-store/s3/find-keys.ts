@@ -48,8 +48,6 @@ export async function findKeys(address: BucketAddress, deps: FindKeysDeps): Prom
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN: token } = settings.variables;
   if (id !== undefined && secret !== undefined)
     return { accessKeyId: id, secretAccessKey: secret, sessionToken: token };
-  // The warning is about later versions of the SDK. This one supports Node 20.
-  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   const late = new AbortController();
   const { name, provider, advice = '' } = await chooseSource(address, settings, deps, late.signal);
   const stopTimer = deps.clock.after(objectKeysLookupMillisecondsMax, () => late.abort());

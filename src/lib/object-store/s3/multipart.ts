@@ -105,7 +105,7 @@ export async function deleteUploads(
   prefix: string,
   isAbandoned: (name: string) => Promise<boolean>,
 ): Promise<void> {
-  for (let query: Record<string, string> | undefined = { uploads: '', prefix: folder + prefix }; query; ) {
+  for (let query: Record<string, string> | undefined = { uploads: '', prefix: folder + prefix }; query;) {
     const page: UploadsPage = await calls.call({ method: 'GET', query }, readUploads);
     for (const { name, uploadId } of page.uploads) {
       // Some servers ignore the prefix.

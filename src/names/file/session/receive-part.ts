@@ -72,7 +72,7 @@ export async function withResumedWriter<T>(
   const tailBytes = tail?.size ?? 0;
   const writer = new ChunkWriter({ sink, chunking, budget, expectedBytes: tailBytes + size - offset });
   try {
-    for (let position = 0; position < tailBytes; ) {
+    for (let position = 0; position < tailBytes;) {
       const piece = await sink.readTail(position);
       position += piece.length;
       await writer.take(piece);

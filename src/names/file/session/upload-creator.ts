@@ -90,7 +90,7 @@ export class UploadCreator {
     const source = await this.#findSource(terms, placement);
     if (source !== undefined && !(await hasReceivedChunks(this.deps, source.row.uploadId, signal)))
       placement = { ...placement, copyOf: undefined };
-    for (let polls = 0, races = 0; races < uploadCreationRacesCountMax; ) {
+    for (let polls = 0, races = 0; races < uploadCreationRacesCountMax;) {
       const result = await this.#names.hold(terms.name, () => this.#attempt(terms, placement));
       if (result === undefined) {
         races++;
@@ -321,7 +321,7 @@ function isRetryOf(row: UploadRow, terms: Terms, { copyOf, resumes }: UploadPlac
 }
 
 async function* tailOf(writer: UploadWriter): AsyncGenerator<Uint8Array> {
-  for (let position = 0; !writer.hasLostTail && position < writer.row.tail!.size; ) {
+  for (let position = 0; !writer.hasLostTail && position < writer.row.tail!.size;) {
     const piece = await writer.readTail(position);
     position += piece.length;
     yield piece;

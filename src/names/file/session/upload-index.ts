@@ -105,7 +105,6 @@ export function findUploads(kv: KvStore, idStart: string, matches?: RowFilter): 
 }
 
 async function latestFirst(sessions: FoundUploads['sessions']): Promise<HeldUpload[]> {
-  const all: HeldUpload[] = [];
-  for await (const held of sessions) all.push(held);
+  const all = await Array.fromAsync(sessions);
   return all.sort((a, b) => b.row.expiresAt - a.row.expiresAt);
 }

@@ -1,7 +1,6 @@
 // Gives one request in this process exclusive use of an upload session. The holder keeps the session as long as it
 // receives bytes. If it stalls, as on a broken connection, the next request preempts it.
 
-import { deferred } from '../../../base/async/deferred.js';
 import type { Clock } from '../../../base/clock.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { changedByAnother } from './upload-writer.js';
@@ -81,7 +80,7 @@ export class UploadLeases {
   }
 
   #grant(uploadId: string, signal?: AbortSignal): UploadLease {
-    const { promise: released, resolve } = deferred();
+    const { promise: released, resolve } = Promise.withResolvers<void>();
     const held: Held = {
       lastMoved: this.clock.monotonic(),
       interrupt: () => {},

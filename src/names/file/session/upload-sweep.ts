@@ -102,7 +102,7 @@ async function dropExpired(deps: SweepDeps): Promise<void> {
 
 /** Release 0.10.0 deletes a session without its parts, and then their blobs. Such rows would pause GC. */
 async function dropOrphanedParts(kv: KvStore): Promise<void> {
-  for (let left = prefixRange(uploadKeys.allParts()); ; ) {
+  for (let left = prefixRange(uploadKeys.allParts()); ;) {
     const [first] = (await kv.range(left, { limit: 1 })).items;
     if (first === undefined) return;
     const uploadId = uploadIdIn(first.key);

@@ -155,7 +155,7 @@ export class UploadWriter extends StoringSink {
     const { uploadId } = this.row;
     const expiresAt = agreedTime(clock).now + fileLimits.uploadLifetimeMilliseconds;
     const row: UploadRow = { ...this.row, ...change, expiresAt, copy: undefined };
-    for (let held = this.#held; ; ) {
+    for (let held = this.#held; ;) {
       const txn = { compares: [uploadUnchanged(held)], success: [putUpload(row), ...puts] };
       const { succeeded, revision } = await withWholeSize(this.deps, held.row, () => kv.txn(txn));
       if (succeeded) {

@@ -129,7 +129,7 @@ async function checkKnown({ data, report }: CheckDeps, kv: LevelKv): Promise<voi
 /** Verifies the checksums of the staged tails of unfinished uploads. */
 async function checkTails({ data, report }: CheckDeps, kv: LevelKv): Promise<void> {
   let after: Uint8Array | undefined;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(prefixRange(uploadKeys.sessions()), { after });
     for (const { value } of page.items) {
       const { name, tail } = decodeUploadRow(value);

@@ -159,7 +159,7 @@ export class DeadObjects {
     const { kv, clock } = this.deps;
     const [began, range] = [clock.monotonic(), { start: keptKey(0), end: prefixRange(textKey(replacedPrefix)).end! }];
     let bytes = 0;
-    for (let page: RangePage | undefined; page?.more !== false; ) {
+    for (let page: RangePage | undefined; page?.more !== false;) {
       page = await kv.range(range, { keysOnly: true, after: page?.items.at(-1)?.key });
       for (const { key } of page.items) bytes += Number(keyText(key).split('+')[1] ?? 0);
     }

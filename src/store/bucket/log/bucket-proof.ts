@@ -174,7 +174,7 @@ export class BucketProof {
   }
 
   async #proveOnce(): Promise<void> {
-    for (let failures = 0; !this.#isProven; ) {
+    for (let failures = 0; !this.#isProven;) {
       await this.followMarker();
       const [marker, roster] = [this.#marker, await this.deps.kv.get(rosterKey)];
       const outcome = await this.#challenge();

@@ -123,7 +123,7 @@ export async function isSessionOver(kv: Pick<KvStore, 'get'>, session: string): 
 async function* itemsBelow(kv: Pick<KvStore, 'range'>, prefix: string): AsyncGenerator<KeyValue> {
   const range = prefixRange(textKey(prefix));
   let after: Uint8Array | undefined;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const page = await kv.range(range, { after });
     yield* page.items;
     after = page.items.at(-1)?.key;

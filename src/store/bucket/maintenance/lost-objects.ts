@@ -42,7 +42,7 @@ export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>
   const found: LostBlob[] = [];
   for (const damagedOnly of [undefined, true] as const) {
     let after: BlobHash | undefined;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       if (commitLog.hasEnded) throw new CairnError('unavailable', "this node's session has ended; try again");
       const page = await rows.catalog.list({ after, limit: storeLimits.indexStepRowsMax, damagedOnly });
       for (const { hash, size } of page) {

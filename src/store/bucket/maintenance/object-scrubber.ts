@@ -88,7 +88,7 @@ export class ObjectScrubber {
       await pacing.pause(Math.max(0, object.bytes - rows.catalog.usage.blobBytes(object.number)));
       for await (const _ of this.#checkObject(object, pacing)) await pacing.pause(bucketScrubBlobBytes);
     }
-    for (let after = typeof cursor === 'number' ? undefined : cursor; ; ) {
+    for (let after = typeof cursor === 'number' ? undefined : cursor; ;) {
       const listed = await rows.catalog.list({ after, limit: taskLimits.scrubListCountMax });
       await rows.catalog.preload(listed.map(({ hash }) => hash));
       for (const { hash } of listed) {

@@ -181,7 +181,7 @@ export class ObjectCache implements ReadCache, Lender {
   #missingRuns(extent: Extent): Extent[] {
     const { name, objectBytes, end } = extent;
     const runs: Extent[] = [];
-    for (let at = extent.start; at < end; ) {
+    for (let at = extent.start; at < end;) {
       const start = this.#slots.findFirst('missing', name, { start: at, end });
       if (start === end) break;
       const inFlight = this.#fetchAt(name, start);
@@ -299,7 +299,7 @@ export class ObjectCache implements ReadCache, Lender {
     const { name, start, end } = fetch;
     if (this.#isClosed || this.#writingBytes + bytes.length > cacheWritesBytesMax) return;
     // After `forget`, the fetch is not listed, and the slots that it holds belong to no object.
-    for (let at = start; at < end && this.#fetches.get(name)?.has(fetch); ) {
+    for (let at = start; at < end && this.#fetches.get(name)?.has(fetch);) {
       const space = this.#slots.holdSpace(name, { start: at, end });
       if (space === undefined) return;
       this.#writingBytes += bytes.length;

@@ -12,7 +12,7 @@ export class PrefetchArena {
   /** Undefined if no run of free pages is long enough. */
   take(length: number): Uint8Array | undefined {
     const count = Math.ceil(length / pageBytes);
-    for (let first = 0, end = 0; end < this.#isUsed.length; ) {
+    for (let first = 0, end = 0; end < this.#isUsed.length;) {
       if (this.#isUsed[end++]) first = end;
       if (end - first < count) continue;
       this.#isUsed.fill(1, first, end);

@@ -49,7 +49,7 @@ export class ChecksumPage {
    * `corrupt`, naming `what`, on a mismatch.
    */
   verify(bytes: Uint8Array, extent: ByteRange, range: ByteRange, what: string): void {
-    for (let from = extent.start; from < extent.end; ) {
+    for (let from = extent.start; from < extent.end;) {
       const block = Math.floor(from / blockBytes);
       const to = Math.min((block + 1) * blockBytes, extent.end);
       const run = bytes.subarray(from - extent.start, to - extent.start);

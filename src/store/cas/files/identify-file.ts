@@ -60,7 +60,7 @@ async function* piecesOf(file: OpenFile, size: number, checksums: BlockChecksums
 /** Reads the file as one zstd frame for each block. Ends early where it is anything else. */
 async function* blocksOf(file: OpenFile, size: number) {
   const buffer = new Uint8Array(frameBytesMax(blockBytes));
-  for (let at = 0; at < size; ) {
+  for (let at = 0; at < size;) {
     const block = firstBlock(buffer.subarray(0, await file.read(buffer, at)));
     if (block === undefined) return;
     yield block;

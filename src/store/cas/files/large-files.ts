@@ -224,7 +224,7 @@ export class LargeFiles {
       if (!directoryName.test(prefix)) continue;
       // The killed process may have removed files without syncing the directory. A power failure would still bring them back.
       this.#removedFrom.add(join(this.#root, prefix));
-      yield* groupByHash(await this.#namesIn(prefix)).values();
+      yield* Map.groupBy(await this.#namesIn(prefix), ({ hash }) => hashHex(hash)).values();
     }
   }
 
@@ -241,15 +241,4 @@ export class LargeFiles {
 /** A directory that is gone has nothing to sync. */
 function unlessAbsent(error: unknown): void {
   if (!isAbsent(error)) throw error;
-}
-
-function groupByHash(names: readonly LargeFileName[]): Map<string, LargeFileName[]> {
-  const groups = new Map<string, LargeFileName[]>();
-  for (const name of names) {
-    const hex = hashHex(name.hash);
-    const group = groups.get(hex);
-    if (group === undefined) groups.set(hex, [name]);
-    else group.push(name);
-  }
-  return groups;
 }

@@ -44,8 +44,7 @@ const findingsByStore = new WeakMap<ChunkSource, Findings>();
 export async function refuseWrongCopy(handle: BlobHandle, copy: MarkedCopy): Promise<BlobHandle> {
   const { hash, size } = handle.digest;
   const { position, chunks } = copy;
-  const findings = findingsByStore.get(chunks) ?? boundedMap(findingsCountMax);
-  findingsByStore.set(chunks, findings);
+  const findings = findingsByStore.getOrInsertComputed(chunks, () => boundedMap(findingsCountMax));
   const key = `${position.segment} ${position.offset} ${hashKey(hash)}`;
   // Examining a large copy would delay a read of an intact range beyond the timeouts of clients.
   const isLarge = size > storeLimits.recheckedBlobBytesMax;

@@ -140,7 +140,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   /** Reads the key records whose keys start with this byte, which quarantines the damaged ones. */
   async check(firstByte: number): Promise<void> {
     const end = hashBeforeRange(firstByte + 1);
-    for (let after = hashBeforeRange(firstByte); ; ) {
+    for (let after = hashBeforeRange(firstByte); ;) {
       const keyRecords = await this.list(after, storeLimits.keyRecordsListedCountMax, end);
       const last = keyRecords.at(-1);
       if (last === undefined || last.key[0] !== firstByte || keyRecords.length < storeLimits.keyRecordsListedCountMax)

@@ -266,7 +266,7 @@ class PieceWriter {
   constructor(private readonly file: Pick<OpenFile, 'write'>) {}
 
   async put(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const slice = bytes.subarray(at, at + this.#piece.length - this.#filled);
       this.#piece.set(slice, this.#filled);
       if (this.checksum !== undefined) {
@@ -304,7 +304,7 @@ class PieceReader {
   async take(length: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
     if (length > this.left) return undefined;
     const taken = new Uint8Array(length);
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       if (this.#start === this.#end && !(await this.#refill())) return undefined;
       const slice = this.#piece.subarray(this.#start, Math.min(this.#end, this.#start + length - at));
       taken.set(slice, at);

@@ -188,7 +188,7 @@ export class Scrubber {
     };
     const rest = this.#throttle(signal);
     await this.#recheckDamaged(range, rest);
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       this.#task.throwIfStopped(signal);
       const listed = await store.list({
         after: at.after ?? hashBeforeRange(range),
@@ -223,7 +223,7 @@ export class Scrubber {
   async #recheckDamaged(range: number, rest: (bytes: number) => Promise<void>): Promise<void> {
     const { store } = this.deps;
     const [limit, end] = [taskLimits.scrubListCountMax, hashBeforeRange(range + 1)];
-    for (let after = hashBeforeRange(range); store.damagedCount > 0; ) {
+    for (let after = hashBeforeRange(range); store.damagedCount > 0;) {
       const digests = (await store.listDamaged({ after, limit, end })).filter(({ hash }) => hash[0] === range);
       for (const { hash } of digests) {
         await store.scrub(hash, rest).catch((error: unknown) => {

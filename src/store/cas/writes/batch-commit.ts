@@ -56,7 +56,7 @@ export class BatchCommit implements AppendObserver {
 
   /** Called once. Resolves when every blob has a result. */
   async run({ packs, signal }: Pick<WriteManyOptions, 'packs' | 'signal'>): Promise<BlobResult[]> {
-    for (let index = 0; index < this.blobs.length; ) {
+    for (let index = 0; index < this.blobs.length;) {
       const { end, cost } = nextSlice(this.blobs, index, packs);
       await this.deps.turns.take(cost);
       await this.deps.log.waitForSpace();

@@ -1,16 +1,15 @@
 // Serializes the commits of each blob. A writer that has all the bytes waits for the commit in flight and shares its
 // success. A writer that is still receiving bytes is called back as soon as the blob is stored.
 
-import { type Deferred, deferred } from '../../../base/async/deferred.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
 
 /** The end of a commit. Allocates its promise only if a caller waits for it. */
 class CommitEnd {
-  #ended: Deferred<void> | undefined;
+  #ended: PromiseWithResolvers<void> | undefined;
 
   get promise(): Promise<void> {
-    this.#ended ??= deferred();
+    this.#ended ??= Promise.withResolvers<void>();
     return this.#ended.promise;
   }
 

@@ -176,7 +176,7 @@ export function writeBlobs(
       writes.push(writing);
     };
     try {
-      for (let index = 0; index < blobs.length; ) {
+      for (let index = 0; index < blobs.length;) {
         const { end, cost } = nextSlice(blobs, index, packs);
         await turns.take(cost);
         const [indexes, packed]: [number[], Spooled[]] = [[], []];

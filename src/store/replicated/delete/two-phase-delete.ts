@@ -141,9 +141,7 @@ export class TwoPhaseDeletes {
       const holders = holdersOf(map.placement, [blob]).map(({ nodeId }) => nodeId);
       for (const nodeId of new Set([...holders, ...map.withPreexistingBlobs])) {
         if (!map.isUp(nodeId)) continue;
-        const request = requests.get(nodeId);
-        if (request === undefined) requests.set(nodeId, [blob]);
-        else request.push(blob);
+        requests.getOrInsert(nodeId, []).push(blob);
       }
     }
     const responses = await this.#callAll(

@@ -92,7 +92,7 @@ export class PartitionKeyRecords {
   ): AsyncGenerator<KeyRecord[], undefined> {
     const { placement } = this.deps.map;
     const end = lastBefore(placement, partition + 1)!;
-    for (let after = from ?? lastBefore(placement, partition); ; ) {
+    for (let after = from ?? lastBefore(placement, partition); ;) {
       throwIfCanceled(signal);
       const page = await list(after);
       const keyRecords = page.filter(({ key, bytes }) => partitionOf(placement, key) === partition && bytes.length > 0);

@@ -150,9 +150,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     );
     for (const keyRecord of keyRecords) {
       for (const nodeId of writers.get(map.placement.partitions[this.#partitionOf(keyRecord.key)]!)!) {
-        const batch = batches.get(nodeId);
-        if (batch === undefined) batches.set(nodeId, new Set([keyRecord]));
-        else batch.add(keyRecord);
+        batches.getOrInsertComputed(nodeId, () => new Set()).add(keyRecord);
       }
     }
     const attempts = [...batches].map(([nodeId, batch]): NodeCall<void> => {

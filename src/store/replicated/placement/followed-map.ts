@@ -142,9 +142,7 @@ type PartitionsByNode = ReadonlyMap<string, ReadonlySet<number>>;
 function byNode(all: readonly { readonly nodeId: string; readonly partition: number }[]): PartitionsByNode {
   const partitions = new Map<string, Set<number>>();
   for (const { nodeId, partition } of all) {
-    const known = partitions.get(nodeId);
-    if (known === undefined) partitions.set(nodeId, new Set([partition]));
-    else known.add(partition);
+    partitions.getOrInsertComputed(nodeId, () => new Set()).add(partition);
   }
   return partitions;
 }

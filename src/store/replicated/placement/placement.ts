@@ -69,11 +69,7 @@ export function quorumSize(
 export function encodePlacement({ bits, partitions }: Placement): Uint8Array {
   const nodes = new Map<string, number>();
   const kinds = new Map<string, number>();
-  const numbered = (map: Map<string, number>, name: string) => {
-    const number = map.get(name) ?? map.size;
-    map.set(name, number);
-    return number;
-  };
+  const numbered = (map: Map<string, number>, name: string) => map.getOrInsert(name, map.size);
   const partitionKinds = partitions.map(({ replicas, joining, leaving }) => {
     const numbers = [replicas, joining, leaving].map((names) => names.map((name) => numbered(nodes, name)));
     return numbered(kinds, JSON.stringify(numbers));

@@ -59,7 +59,7 @@ export class StaleMarks {
   }
 
   async #writeAll(waiting: readonly (() => readonly PartitionReplica[])[]): Promise<void> {
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const { placementRevision } = this.#map;
       const replicas = waiting.flatMap((missed) => missed());
       const keys = [...new Set(replicas.map(staleMarkKey))].map(textKey);

@@ -1,7 +1,6 @@
 // Calls several nodes concurrently and waits for a quorum, and then gives the stragglers a grace period. A change
 // waits longer for a node that is only busy (`peers/replica-lag.ts`), because it must mark a straggler stale.
 
-import { setMaxListeners } from 'node:events';
 import { type Clock, nextTurn } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { tooSlow } from '../peers/node-stores.js';
@@ -71,8 +70,6 @@ class QuorumWait<T> {
 
   start(reject: (error: unknown) => void): void {
     const { signal } = this.options;
-    // Every attempt listens to it.
-    setMaxListeners(0, this.#stopping.signal);
     signal?.addEventListener('abort', this);
     if (signal?.aborted) this.handleEvent();
     this.#beganAt = this.clock.monotonic();

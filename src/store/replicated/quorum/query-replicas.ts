@@ -41,16 +41,10 @@ export async function queryReplicas<T, Store = BlobStore>(
   const requests = new Map<string, number[]>();
   for (const [at, hash] of hashes.entries()) {
     const partition = partitionOf(map.placement, hash);
-    let names = nodesOfPartition.get(partition);
-    if (names === undefined) {
-      names = nodesOf(partition);
-      nodesOfPartition.set(partition, names);
-    }
+    const names = nodesOfPartition.getOrInsertComputed(partition, () => nodesOf(partition));
     for (const nodeId of names) {
       responses[at]!.unresponsive.add(nodeId);
-      const request = requests.get(nodeId);
-      if (request === undefined) requests.set(nodeId, [at]);
-      else request.push(at);
+      requests.getOrInsert(nodeId, []).push(at);
     }
   }
   const ask = async (nodeId: string, indexes: readonly number[], stopped?: AbortSignal) => {

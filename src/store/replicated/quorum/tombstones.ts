@@ -86,7 +86,7 @@ export class Tombstones {
   async #prune(shard: string, kind: TombstoneKind, countMax: number): Promise<void> {
     const { kv } = this.deps;
     const rows: KeyValue[] = [];
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const page = await kv.range(prefixRange(textKey(prefix + shard)), { after: rows.at(-1)?.key });
       rows.push(...page.items);
       more = page.more;

@@ -40,7 +40,7 @@ export async function listPartitions(
     return { any: readable, all: leaving.filter(isNeeded), more };
   };
   let from = after;
-  for (let partition = after === undefined ? 0 : partitionOf(placement, after); found.length < limit; ) {
+  for (let partition = after === undefined ? 0 : partitionOf(placement, after); found.length < limit;) {
     if (partition >= placement.partitions.length) break;
     const named = listersOf(partition);
     let end = partition + 1;

@@ -105,9 +105,9 @@ class ReplicaSearch {
   }
 
   #callAt(nodeId: string, store: BlobStore): Promise<void> {
-    const call = this.#calls.get(nodeId) ?? this.#openAt(nodeId, store).finally(() => this.#calls.delete(nodeId));
-    this.#calls.set(nodeId, call);
-    return call;
+    return this.#calls.getOrInsertComputed(nodeId, () =>
+      this.#openAt(nodeId, store).finally(() => this.#calls.delete(nodeId)),
+    );
   }
 
   async #openAt(nodeId: string, store: BlobStore): Promise<void> {

@@ -76,8 +76,7 @@ export class ReplicatedHandle implements BlobHandle {
   }
 
   async #readAt(nodeId: string, range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array> {
-    const opening = this.#handles.get(nodeId) ?? this.deps.openAt(nodeId);
-    this.#handles.set(nodeId, opening);
+    const opening = this.#handles.getOrInsertComputed(nodeId, () => this.deps.openAt(nodeId));
     try {
       const handle = await opening;
       if (handle === undefined) throw new CairnError('not_found', `${nodeId} has no replica of this blob`);

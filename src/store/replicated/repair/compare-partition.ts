@@ -19,7 +19,7 @@ export async function* comparePartition(
   const last = partition + 1 < 2 ** placement.bits ? lastBefore(placement, partition + 1) : undefined;
   const limit = clusterLimits.comparisonWindowCountMax;
   const isAfter = (hash: BlobHash, end: BlobHash | undefined) => end !== undefined && Buffer.compare(hash, end) > 0;
-  for (let after = lastBefore(placement, partition); ; ) {
+  for (let after = lastBefore(placement, partition); ;) {
     const lists = await Promise.all(
       [...stores].map(async ([nodeId, store]) => ({ nodeId, digests: await store.list({ after, limit }) })),
     );

@@ -65,7 +65,7 @@ export function repairDamage(deps: DamageRepairDeps): Task {
 
 async function repairAll(deps: DamageRepairDeps, task: Task): Promise<void> {
   const limit = clusterLimits.comparisonWindowCountMax;
-  for (let after: BlobHash | undefined; ; ) {
+  for (let after: BlobHash | undefined; ;) {
     const damaged = await deps.store.listDamaged({ after, limit });
     for (const digest of damaged) {
       await repairOne(deps, digest, task.signal);

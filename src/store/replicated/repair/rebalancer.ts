@@ -2,7 +2,6 @@
 // stale in, and hands off those that it is leaving. It also runs anti-entropy: a periodic comparison with the other
 // replicas, which finds silent losses. It is driven by the placement alone, so it does not depend on the coordinator.
 
-import { setMaxListeners } from 'node:events';
 import { backoff } from '../../../base/async/backoff.js';
 import { throwIfCanceled } from '../../../base/async/interruptible.js';
 import { errorCode } from '../../../base/errors.js';
@@ -93,8 +92,6 @@ export class Rebalancer {
       isDue: () => this.#strayScan.isRetrying || hasPreexistingBlobs(),
       run: () => this.#scanForStrays(),
     });
-    // Every transfer in progress listens to one of these signals.
-    setMaxListeners(0, this.#moves.signal, this.#antiEntropy.signal);
   }
 
   start(): void {

@@ -3,7 +3,6 @@
 // deletes that happen while it compares replicas. The local replica is also a participant in two-phase deletes
 // (`delete/two-phase-delete.ts`).
 
-import { deferred } from '../../../base/async/deferred.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
@@ -163,7 +162,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     hashes: readonly BlobHash[],
     work: (blobs: ReadonlySet<string>) => Promise<T>,
   ): Promise<T> {
-    const { promise: ended, resolve: end } = deferred();
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     const deletion = { blobs: new Set(hashes.map(hashKey)), ended };
     this.#deletions.add(deletion);
     try {

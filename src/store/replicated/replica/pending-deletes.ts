@@ -2,7 +2,6 @@
 // callers that would rely on it; a lookup waits for the outcome, and a write aborts the blob's delete. A transaction
 // whose initiator falls silent is aborted after `pendingDeleteMilliseconds`.
 
-import { setMaxListeners } from 'node:events';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { clusterLimits } from '../../../base/limits/cluster.js';
@@ -46,8 +45,6 @@ export class PendingDeletes {
   /** Call this before choosing the blobs to prepare, so that workers consult this thread from then on. */
   begin(name: string, cause: DeletionCause): void {
     const transaction: DeleteTransaction = { cause, blobs: new Map(), ending: new AbortController() };
-    // Any number of lookups may wait for the transaction.
-    setMaxListeners(0, transaction.ending.signal);
     this.#transactions.set(name, transaction);
     this.#publishCount();
     void this.#abortOnTimeout(name, transaction);

@@ -152,9 +152,7 @@ async function writeManyToAll(
     try {
       needed[index] = quorumSize(partition, options);
       for (const nodeId of writersOf(deps, partition, needed[index], isLast)) {
-        const batch = batches.get(nodeId);
-        if (batch === undefined) batches.set(nodeId, [index]);
-        else batch.push(index);
+        batches.getOrInsert(nodeId, []).push(index);
       }
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;

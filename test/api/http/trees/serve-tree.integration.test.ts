@@ -395,7 +395,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
       bytesRead += end - start;
     };
     const leave = await beginDownload(version, `/trees/${big}.tar`);
-    for (let before = -1; before !== bytesRead; ) {
+    for (let before = -1; before !== bytesRead;) {
       before = bytesRead;
       await new Promise((resolve) => setTimeout(resolve, 100));
     }

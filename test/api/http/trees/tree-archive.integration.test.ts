@@ -1,7 +1,7 @@
 // Checks archives against the system's tar, and their behavior on errors.
 
 import { execFile } from 'node:child_process';
-import { chmod, lstat, mkdtemp, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises';
+import { chmod, lstat, mkdtemp, opendir, readFile, readlink, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -52,7 +52,8 @@ async function extracted(archive: Buffer): Promise<Map<string, string>> {
     const { stderr } = await promisify(execFile)('tar', ['-xpf', join(directory, 'archive.tar'), '-C', into]);
     expect(stderr.replaceAll(/^.* time stamp .*\n/gm, '')).toBe('');
     const found = new Map<string, string>();
-    for (const entry of await readdir(into, { recursive: true, withFileTypes: true })) {
+    // A recursive `readdir` would follow links.
+    for (const entry of await Array.fromAsync(await opendir(into, { recursive: true }))) {
       const path = join(entry.parentPath, entry.name);
       const { mode, mtimeMs } = await lstat(path);
       const name = path.slice(into.length + 1);

@@ -9,7 +9,6 @@ import { unrestrictedPrincipal } from '../../../../src/api/auth/principal.js';
 import { unwatched } from '../../../../src/api/auth/revocation-watch.js';
 import { createProtocolListener } from '../../../../src/api/listener/protocol-listener.js';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep, systemClock } from '../../../../src/base/clock.js';
 import { hashHex } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -205,7 +204,7 @@ it('opens no call at a path that is not a method, or with another subprotocol', 
 
 it("takes only the caller's own headers from the first message", async () => {
   const names = ['authorization', 'cairn-copies', 'x-forwarded-for', 'cookie', 'x-cairn-node', 'cairn-compression'];
-  const seen = deferred<unknown[]>();
+  const seen = Promise.withResolvers<unknown[]>();
   const { baseUrl } = await start({
     admit(_method, header) {
       seen.resolve(names.map((name) => header.get(name)));
@@ -255,7 +254,7 @@ describe('limits', () => {
   });
 
   it.each(['admission', 'disk'])('what it reads while it waits for the %s', async (obstacle) => {
-    const { promise, resolve } = deferred();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const { baseUrl, deps } = await start(
       obstacle === 'disk'
         ? { store: new DelayedStore(new MemoryStore(), { write: () => promise }) }
@@ -272,7 +271,7 @@ describe('limits', () => {
 });
 
 it.each([true, false])('ends the call of a revoked caller; fast path: %s', async (withFastPath) => {
-  const revoke = deferred<(reason: unknown) => void>();
+  const revoke = Promise.withResolvers<(reason: unknown) => void>();
   const watchRevocation: GivenDeps['watchRevocation'] = (_principal, _permission, end) => {
     revoke.resolve(end);
     return unwatched;
@@ -283,7 +282,7 @@ it.each([true, false])('ends the call of a revoked caller; fast path: %s', async
 });
 
 it.each([upload, negotiate])('lets only a finite transfer outlast an outage of the metadata: %s', async (path) => {
-  const isEndless = deferred<boolean>();
+  const isEndless = Promise.withResolvers<boolean>();
   const watchRevocation: GivenDeps['watchRevocation'] = (_principal, _permission, _end, options) => {
     isEndless.resolve(options?.isEndless ?? false);
     return unwatched;
@@ -293,7 +292,7 @@ it.each([upload, negotiate])('lets only a finite transfer outlast an outage of t
 });
 
 it("pings an idle call within a proxy's timeout, and leaves no timer behind", async () => {
-  const [clock, begun] = [new ManualClock(), deferred()];
+  const [clock, begun] = [new ManualClock(), Promise.withResolvers<void>()];
   const listener = createProtocolListener({
     ...listenerDeps(),
     clock,

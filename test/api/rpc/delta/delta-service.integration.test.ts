@@ -1,7 +1,6 @@
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { type ConnectError, createClient } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { connectionLimits } from '../../../../src/base/limits/connection.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { connect, FileClient, parseHash } from '../../../../src/client/client.js';
@@ -68,7 +67,7 @@ const isStandalone = async (bytes: Uint8Array) =>
 
 /** Makes reads wait until the returned function is called. */
 function stallReads(): () => void {
-  const resumed = deferred<void>();
+  const resumed = Promise.withResolvers<void>();
   store.beforeRead = () => resumed.promise;
   return () => resumed.resolve();
 }

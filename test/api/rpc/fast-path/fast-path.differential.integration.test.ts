@@ -147,7 +147,7 @@ async function seen({ server, session, spentToken, presents }: Side, call: Rando
 /** Formats envelopes as flags, length and short text, so that differences are easy to read. */
 function readable(body: Buffer): string[] {
   const lines: string[] = [];
-  for (let at = 0; at + 5 <= body.length; ) {
+  for (let at = 0; at + 5 <= body.length;) {
     const length = body.readUInt32BE(at + 1);
     const message = body.subarray(at + 5, at + 5 + length);
     lines.push(`${body[at]} ${length} ${message.length} ${textOf(message)}`);

@@ -20,7 +20,7 @@ it('reopens the window only by what a slow consumer has taken', () => {
   exchange.listen({ data: (piece) => envelopes.take(piece), end() {}, closed() {} });
   envelopes.nextHead();
   for (const takenBytes of [100_000, 200_000, 300_000]) {
-    for (let left = 100_000; left > 0; ) left -= envelopes.nextRun(left)!.length;
+    for (let left = 100_000; left > 0;) left -= envelopes.nextRun(left)!.length;
     envelopes.resume();
     expect(creditedBytes).toBe(envelopeHeadBytes + takenBytes);
   }

@@ -2,7 +2,6 @@
 
 import { expect, it } from 'vitest';
 import { memberService } from '../../../../src/api/rpc/services/member-service.js';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { membersOf } from '../../../../src/meta/raft/members.js';
 import { bootstrapGroup } from '../../../support/cluster/raft-nodes.js';
@@ -16,7 +15,7 @@ it('checks a removal again if another has taken effect since its check', () =>
       await expect.poll(() => group.some(leads)).toBe(true);
       const [leader, follower, third] = group.toSorted((a, b) => Number(leads(b)) - Number(leads(a)));
       const members = membersOf(follower!.node);
-      const [checked, overtaken] = [deferred(), deferred()];
+      const [checked, overtaken] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       async function removalObstacle() {
         const { length } = await members.list();
         checked.resolve();

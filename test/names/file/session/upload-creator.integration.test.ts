@@ -4,7 +4,6 @@ import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { CairnError, errorCode } from '../../../../src/base/errors.js';
 import { fileLimits } from '../../../../src/base/limits/file.js';
 import { digestChunk } from '../../../../src/format/chunk/chunk.js';
@@ -230,7 +229,7 @@ it('copies nothing from another name, or from a session that has changed', async
 it('copies the complete chunks of a session without disturbing its part', async () => {
   const { create, send, stream, finish } = await start(10 * size);
   const source = await send(await create('a'), 5000);
-  const copied = deferred();
+  const copied = Promise.withResolvers<void>();
   const part = stream(source, async function* () {
     await copied.promise;
     yield content.subarray(5000, 6000);

@@ -5,7 +5,6 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { fileLimits } from '../../../../src/base/limits/file.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
@@ -138,7 +137,7 @@ describe('upload sessions', () => {
         const bytes = random.bytes(random.between(1, 1_000_000));
         const whole = await process.files.upload('whole', bytes);
         const { uploadId } = await process.sessions.create('parts', bytes.length);
-        for (let offset = 0; offset < bytes.length; ) {
+        for (let offset = 0; offset < bytes.length;) {
           const end = Math.min(bytes.length, offset + random.pick([1, 100, 5000, 100_000, 400_000]));
           const pieces = randomSplit(random, bytes.subarray(offset, end), 70_000);
           const breaks = random.chance(0.3);
@@ -418,7 +417,7 @@ describe('upload sessions', () => {
     withProcess(async ({ sessions, deps }) => {
       const { uploadId } = await sessions.create('name', 4);
       await sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]));
-      const [reading, stalled] = [deferred<void>(), deferred<void>()];
+      const [reading, stalled] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       async function* body() {
         reading.resolve();
         await stalled.promise;

@@ -1,7 +1,6 @@
 // A node that loads its index from sorted runs must agree with one that has followed the whole commit log.
 
 import { expect, it, vi } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import { type Digest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -29,7 +28,7 @@ const eager = { runSizes, maintenanceIntervalMilliseconds: 200 };
 /** Holds the reads of blocks that begin while `isHolding` is set. */
 class HoldingObjects extends MemoryObjectStore {
   readonly reads: string[] = [];
-  readonly released = deferred();
+  readonly released = Promise.withResolvers<void>();
   isHolding = true;
 
   override async get(name: string, range?: ByteRange): Promise<Uint8Array | undefined> {

@@ -4,7 +4,6 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
@@ -104,7 +103,7 @@ const onDisk = () => ({
 
 async function scan({ keyRecords }: BucketStore): Promise<number> {
   let count = 0;
-  for (let page = await keyRecords.list(undefined, 7); page.length > 0; ) {
+  for (let page = await keyRecords.list(undefined, 7); page.length > 0;) {
     count += page.filter(({ bytes }) => bytes !== undefined).length;
     page = await keyRecords.list(page.at(-1)!.key, 7);
   }
@@ -162,7 +161,7 @@ it('copies all keys of an object that is listed while the index loads from sorte
   await expect.poll(() => [...nodes.objects.keys()].some((name) => /^index.*objects$/.test(name))).toBe(true);
   await first.close();
   const objects = new CountedReads(nodes.objects);
-  const [get, released] = [objects.get.bind(objects), deferred()];
+  const [get, released] = [objects.get.bind(objects), Promise.withResolvers<void>()];
   objects.get = async (name, ...rest) => {
     if (/^index.*\/4$/.test(name)) await released.promise;
     return get(name, ...rest);
@@ -224,7 +223,7 @@ it('does not report an uncopied key as absent while the bucket is unavailable', 
 
 it('lists the keys although their copy does not end', () =>
   withTurningNodes(async (turning) => {
-    const [db, released] = [new MemoryRowDb(), deferred()];
+    const [db, released] = [new MemoryRowDb(), Promise.withResolvers<void>()];
     db.write = () => released.promise;
     const store = await turning.start({ keyBlocks: { open: async () => db, destroy: async () => {} } });
     await store.keyRecords.write(recordsOf(3));

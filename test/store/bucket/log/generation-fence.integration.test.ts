@@ -1,7 +1,6 @@
 // Metadata that was restored or copied deletes nothing in the bucket.
 
 import { expect, it } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import { type Digest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -65,7 +64,7 @@ it('keeps a copy from recording damage when the original has just deleted the ob
     const { digest } = await original.write(large());
     // The copy's probe hangs, so it does not compare generations in the background.
     const objects = new MemoryObjectStore(nodes.objects);
-    const [put, probed] = [objects.put.bind(objects), deferred()];
+    const [put, probed] = [objects.put.bind(objects), Promise.withResolvers<void>()];
     objects.put = (name, ...rest) => (name.endsWith('.probe') ? probed.promise : put(name, ...rest));
     const copy = await nodes.start({ kv: await cloneMetadata(nodes), objects });
     try {

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
@@ -54,7 +53,7 @@ it('is off by default, and otherwise runs once per interval on one node', () =>
 it('is resumed by another node, which knows the objects that the bucket has refused', () =>
   withTurningNodes(async (nodes, clock) => {
     const reads: string[] = [];
-    const closed = deferred();
+    const closed = Promise.withResolvers<void>();
     const first = await startScrubbing(nodes, async (name) => {
       if (reads.push(name) === 1) throw new CairnError('storage', 'archived', { reason: 'bucket_refused' });
       if (reads.length < 3) return;

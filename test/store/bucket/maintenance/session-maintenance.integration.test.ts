@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { sleep } from '../../../../src/base/clock.js';
 import { bucketLimits } from '../../../../src/base/limits/bucket.js';
 import { largeFolder } from '../../../../src/store/bucket/format/large-object.js';
@@ -11,7 +10,11 @@ import { tasksOn } from '../../../support/time/tasks.js';
 
 it('frees the space of a deleted blob while the packer waits for its concurrent reads', () =>
   withTurningNodes(async (nodes, clock) => {
-    const [objects, tasks, responding] = [new MemoryObjectStore(nodes.objects), tasksOn(clock), deferred()];
+    const [objects, tasks, responding] = [
+      new MemoryObjectStore(nodes.objects),
+      tasksOn(clock),
+      Promise.withResolvers<void>(),
+    ];
     const plantedCount = bucketPackReadsConcurrencyMax + 10;
     await (await nodes.start()).close();
     for (let at = 1; at <= plantedCount; at++)

@@ -1,7 +1,6 @@
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { errorCode } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { endOfSession } from '../../../../src/store/bucket/log/heartbeat.js';
@@ -75,7 +74,7 @@ it.each(['closes it', 'dies'])('keeps a deleted blob readable until the worker %
 it('leaves nothing behind if the worker dies during an open and an upload', async () => {
   const { main, share, worker } = await start();
   await main.write(large);
-  const [spooled, died] = [deferred(), deferred()];
+  const [spooled, died] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   async function* stalled() {
     yield large;
     spooled.resolve();

@@ -75,7 +75,7 @@ async function ask(life: Life): Promise<void> {
 
 async function checkAll({ store, stored }: Life): Promise<void> {
   const listed: string[] = [];
-  for (let after: BlobHash | undefined; ; ) {
+  for (let after: BlobHash | undefined; ;) {
     const page = await store.list({ after, limit: 700 });
     listed.push(...page.map(({ hash, size }) => `${hashHex(hash)} ${size}`));
     if (page.length < 700) break;

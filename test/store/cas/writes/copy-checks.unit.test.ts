@@ -1,7 +1,6 @@
 // Uploads of blobs whose stored copies are damaged, unreadable or slow, before any read has noticed it.
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { deferred } from '../../../../src/base/async/deferred.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import type { BlobStore, NamedBlob } from '../../../../src/base/store/blob-store.js';
 import type { Quota } from '../../../../src/base/store/quota.js';
@@ -77,7 +76,7 @@ describe('a slow check', () => {
     const started = await start(options);
     const { main, clock } = started;
     await main.write(huge.bytes);
-    const check = deferred<'whole'>();
+    const check = Promise.withResolvers<'whole'>();
     const verify = vi.spyOn(main, 'verify').mockReturnValue(check.promise);
     const lookUp = () => main.stat([huge.digest.hash], verifying);
     const lookup = lookUp();
@@ -92,7 +91,7 @@ describe('a slow check', () => {
     async function* stalled() {
       yield huge.bytes.subarray(0, 10);
       pass();
-      await deferred().promise;
+      await Promise.withResolvers<void>().promise;
     }
     expect(await main.write(stalled(), { expect: huge.digest })).toMatchObject({ existed: true });
     expect(await lookUp()).toEqual([{ size: huge.digest.size }]);

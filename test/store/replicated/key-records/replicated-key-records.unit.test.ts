@@ -177,7 +177,7 @@ it('lists all records of the cluster, and backfills a joining node', async () =>
   const keys = Array.from({ length: 20 }, (_, i) => digestBlob(Buffer.from(`${i}`)).hash).sort(Buffer.compare);
   await a!.replicated.write(keys.map((each) => ({ key: each, bytes: Buffer.from('A') })));
   const listed: string[] = [];
-  for (let after: typeof key | undefined; ; ) {
+  for (let after: typeof key | undefined; ;) {
     const page = await d!.partitions.list(after);
     if (page.length === 0) break;
     listed.push(...page.map((each) => hashKey(each.key)));
