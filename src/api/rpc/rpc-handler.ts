@@ -1,12 +1,11 @@
-// The general RPC handler, for HTTP/1.1 and HTTP/2. Connect's own Node adapter is not used: it crashes the process on
-// an invalid Host header, destroys requests that get an early response, and writes to the console.
+// The general RPC handler, for HTTP/1.1 and HTTP/2. It admits a call, limits its messages, and passes it to Connect's router.
 // It gets the calls that fast-path/fast-path.ts declines.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Interceptor, StreamRequest, UnaryRequest } from '@connectrpc/connect';
 import { Code, ConnectError, createConnectRouter, createContextValues } from '@connectrpc/connect';
-import type { UniversalHandler, UniversalServerRequest } from '@connectrpc/connect/protocol';
-import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from '@connectrpc/connect-node';
+import type { UniversalHandler } from '@connectrpc/connect/protocol';
+import { rejectInvalidNodeRequest, universalRequestFromNodeRequest } from '@connectrpc/connect-node';
 import { CairnError } from '../../base/errors.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
@@ -30,7 +29,6 @@ import { callRefusal } from './call/call-refusal.js';
 import { revocationStatus, watchCall } from './call/call-revocation.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { getAsPost } from './call/connect-get.js';
-import { withPlainMessage } from './call/grpc-message.js';
 import { withoutRestrictions } from './call/json-restrictions.js';
 import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
 import { MessageCost } from './call/message-limits.js';
@@ -41,6 +39,7 @@ import { RequestBody } from './call/request-body.js';
 import { normalizeHeaders } from './call/request-header.js';
 import type { RpcDeps } from './call/rpc-deps.js';
 import { type RpcService, rpcRoutes } from './call/rpc-service.js';
+import { sendResult } from './call/send-result.js';
 import { decodeText, encodeText, textResponseType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
 import type { FastPath } from './fast-path/fast-path.js';
@@ -96,16 +95,13 @@ async function serve(
   const connection = clientOf(deps, request);
   const record = callRecorder(deps, call, { peer: connection.peer, protocol: protocolOf(request) });
   const values = createContextValues().set(nodeRequestKey, request).set(callStateKey, call);
-  let received: UniversalServerRequest;
-  try {
-    received = universalRequestFromNodeRequest(asHttp1(request), asHttp1(response), undefined, values);
-  } catch {
-    // The Host header is missing or invalid.
+  if (request.headers.host === undefined || rejectInvalidNodeRequest(asHttp1(request))) {
     response.writeHead(400, { connection: 'close' });
     response.end();
     record(true, 0, 0);
     return;
   }
+  let received = universalRequestFromNodeRequest(asHttp1(request), asHttp1(response), undefined, values);
   // An upload whose responses only report progress. It must not be idle.
   const isUpload = handler.method === DeltaService.method.assemble;
   // Connect refuses bidirectional streams over HTTP/1.1, but the requests of these need no earlier response.
@@ -128,11 +124,8 @@ async function serve(
     deps.anonymous.enterUntilClosed(connection.address, response);
   };
   let bytesOut = 0;
+  /** Cancels the timeout for a client that has stopped reading. */
   let cancelWatch = () => {};
-  /** Aborts the response if the client stops reading. */
-  const watchCaller = () => {
-    cancelWatch = deps.clock.after(connectionLimits.stalledBodyMillisecondsMax, () => response.destroy());
-  };
   let isClosed = false;
   const onClose = (callback: () => void) => (isClosed ? callback() : response.once('close', callback));
   onClose(() => {
@@ -195,21 +188,18 @@ async function serve(
     if (protocol && compression) result.header?.set(protocol.encodingHeader, 'zstd');
     const envelopes = result.body && compression === 'all' ? compressedResponse(result.body) : result.body;
     const sent = envelopes && isText ? encodeText(envelopes) : envelopes;
-    const counted =
-      sent &&
-      observed(sent, {
-        onClose,
-        requested: () => cancelWatch(),
-        given(bytes) {
+    await sendResult(
+      response,
+      { ...result, ...(sent && { body: sent }) },
+      {
+        onMethodsTurn: () => cancelWatch(),
+        onClientsTurn(bytes) {
           bytesOut += bytes;
-          watchCaller();
+          if (!isClosed)
+            cancelWatch = deps.clock.after(connectionLimits.stalledBodyMillisecondsMax, () => response.destroy());
         },
-        ended() {
-          if (result.trailer) withPlainMessage(result.trailer);
-          watchCaller();
-        },
-      });
-    await universalResponseToNodeResponse({ ...result, ...(counted && { body: counted }) }, asHttp1(response));
+      },
+    );
   } catch (error) {
     if (received.signal.aborted || response.headersSent) {
       // The client has disconnected, or will see a truncated response.
@@ -346,37 +336,4 @@ function protocolOf({ headers }: NodeRequest): CallRecord['protocol'] {
   const contentType = headers['content-type'] ?? '';
   if (contentType.startsWith('application/grpc-web')) return 'grpc-web';
   return contentType.startsWith('application/grpc') ? 'grpc' : 'connect';
-}
-
-interface BodyObserver {
-  /** Called when the previous pieces have been consumed. */
-  requested(): void;
-  given(bytes: number): void;
-  ended(): void;
-  onClose(callback: () => void): void;
-}
-
-function observed(
-  body: AsyncIterable<Uint8Array>,
-  { requested, given, ended, onClose }: BodyObserver,
-): AsyncIterable<Uint8Array> {
-  return {
-    [Symbol.asyncIterator]() {
-      const iterator = body[Symbol.asyncIterator]();
-      // On Node 20, Connect's write to a response that has closed may never settle. The method would keep its files open.
-      onClose(() => void iterator.return?.().catch(() => {}));
-      const observing: AsyncIterator<Uint8Array> = {
-        async next() {
-          requested();
-          const step = await iterator.next();
-          if (step.done) ended();
-          else given(step.value.length);
-          return step;
-        },
-      };
-      if (iterator.return) observing.return = iterator.return.bind(iterator);
-      if (iterator.throw) observing.throw = iterator.throw.bind(iterator);
-      return observing;
-    },
-  };
 }

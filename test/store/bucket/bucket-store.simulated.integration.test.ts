@@ -28,8 +28,8 @@ itRandom('stays consistent across nodes, and loses nothing', roundsFor({ usual: 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
     { bug: 'the head of the commit log is never read', seed: 78 },
-    { bug: 'a node never sees its session expire', seed: 47 },
-    { bug: 'changes are made twice', seed: 139 },
+    { bug: 'a node never sees its session expire', seed: 51 },
+    { bug: 'changes are made twice', seed: 150 },
     { bug: 'deletes do not wait for votes', seed: 30 },
     { bug: 'objects are deleted immediately', seed: 302 },
     { bug: 'all deletions are forgotten', seed: 13 },

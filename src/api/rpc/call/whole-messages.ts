@@ -142,7 +142,8 @@ async function* envelopes(source: MessageSource, format: Format, endFlag: number
       for (let run = take(reader); run !== undefined; run = take(reader)) await runs.add(run, reader.remaining);
       if (reader.remaining > 0) break;
       const envelope = await runs.whole();
-      yield await checked(envelope, format, endFlag, cost);
+      const message = await checked(envelope, format, endFlag, cost);
+      if (message !== undefined) yield message;
       // Connect has copied the message out of its envelope.
       freeBuffer(envelope);
       // A method with a single request message keeps it until the call ends.
@@ -155,19 +156,21 @@ async function* envelopes(source: MessageSource, format: Format, endFlag: number
   if (reader.isInside) throw incompleteEnvelope();
 }
 
+/** Undefined for an end of the stream, which a client may send. */
 async function checked(
   envelope: Uint8Array,
   { schema, encoding }: Format,
   endFlag: number,
   cost: MessageCost,
-): Promise<Uint8Array> {
+): Promise<Uint8Array | undefined> {
   const flags = envelope[0]!;
   const isCompressed = (flags & compressedFlag) !== 0;
   // Leave it to Connect to refuse.
   if (isCompressed && encoding === undefined) return envelope;
   const sent = envelope.subarray(envelopeHeadBytes);
   const message = isCompressed ? await cost.decompress(sent, encoding!) : sent;
-  if ((flags & endFlag) === 0) cost.addFields(message, schema);
+  if ((flags & endFlag) !== 0) return undefined;
+  cost.addFields(message, schema);
   return isCompressed ? envelopeOf(message, flags & ~compressedFlag) : envelope;
 }
 

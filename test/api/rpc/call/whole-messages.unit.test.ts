@@ -1,5 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { Code } from '@connectrpc/connect';
+import { compressedFlag } from '@connectrpc/connect/protocol';
+import { endStreamFlag } from '@connectrpc/connect/protocol-connect';
 import { describe, expect, it } from 'vitest';
 import { MessageCost } from '../../../../src/api/rpc/call/message-limits.js';
 import { wholeMessages } from '../../../../src/api/rpc/call/whole-messages.js';
@@ -46,14 +48,16 @@ const random = seededRandom(1);
 const text = (length: number) => Buffer.from(Buffer.from(random.bytes(length)).toString('hex').slice(0, length));
 
 describe('a body of envelopes', () => {
-  it('yields one envelope per piece however it is split, and charges long ones', async () => {
+  it('yields each message in one piece however it is split, and charges long ones', async () => {
     for (let round = 0; round < 30; round++) {
       const envelopes = Array.from({ length: random.below(5) }, () =>
         Buffer.from(envelopeOf(text(random.pick([0, 1, 300, 20_000, 40_000])), random.below(256))),
       );
       const pieceBytesMax = round % 10 === 0 ? 1 : random.pick([700, 1000, 30_000]);
       const { messages, charged } = await read(randomSplit(random, Buffer.concat(envelopes), pieceBytesMax), stream);
-      expect(messages).toEqual(envelopes);
+      // Connect refuses a compressed envelope, since the request names no encoding.
+      const isEnd = ([flags]: Buffer) => (flags! & (endStreamFlag | compressedFlag)) === endStreamFlag;
+      expect(messages).toEqual(envelopes.filter((envelope) => !isEnd(envelope)));
       const longest = Math.max(0, ...envelopes.map(({ length }) => length - 5));
       expect(charged).toEqual({ now: 0, most: longest > callLimits.fastPathHeldBytesMax ? longest : 0 });
     }
