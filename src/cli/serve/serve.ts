@@ -65,7 +65,7 @@ async function run(config: ServerConfig, flags: { oidc?: string; surviveSighup?:
     // The exit code of `unavailable` means an unreachable server, which would mislead here.
     process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
   }
-  await collectSooner(config);
+  collectSooner(config);
   const reloadIssuers = followsIssuers ? server.followIssuers(() => readOidcFile(oidcFile)) : undefined;
   onHangUp(() => void Promise.all([server.reloadCertificates(), reloadIssuers?.()]));
   for (const { url, protocol } of server.listeners)

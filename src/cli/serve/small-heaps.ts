@@ -3,13 +3,11 @@
 
 import { spawnSync } from 'node:child_process';
 import { fstatSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { systemClock } from '../../base/clock.js';
+import { setFlagsFromString } from 'node:v8';
 import { memoryLimits } from '../../base/limits/memory.js';
 import type { ServerConfig } from '../../server/config/config.js';
 
 const sizeFlag = '--max-semi-space-size';
-/** The delay before the growth of the heaps is set. At least that of `bin/cairn`, whose setting it replaces. */
-const heapGrowthDelayMilliseconds = 1000;
 
 type HeapConfig = Pick<ServerConfig, 'workers' | 'meta' | 'fastPath'> & { readonly cache?: object | undefined };
 
@@ -22,15 +20,12 @@ function growthFlag({ cache, meta, fastPath }: HeapConfig): string {
   return `--heap-growing-percent=${meta === 'level' && fastPath ? 100 : 300}`;
 }
 
-/** Missing before Node 22.15, whose young generation is small anyway. */
-type Process = NodeJS.Process & { execve?(file: string, args: string[], env: NodeJS.ProcessEnv): never };
-
 /**
  * Only Node's command line can limit the young generation, so this replaces the program in this process with the same command
  * and that flag. It returns instead if the operator has set the flag, if Node lacks a flag, or if the restart could lose an
  * input or a lock. `values` are those of the server's flags.
  */
-export function restartWithSmallHeaps(values: readonly unknown[], config: HeapConfig, node: Process = process): void {
+export function restartWithSmallHeaps(values: readonly unknown[], config: HeapConfig, node = process): void {
   const { execPath, execArgv, argv, env } = node;
   const isSet = [...execArgv, env.NODE_OPTIONS ?? ''].some((text) => text.replaceAll('_', '-').includes(sizeFlag));
   if (isSet || node.platform === 'win32' || node.channel !== undefined || values.flat().some(isReadOnce)) return;
@@ -91,8 +86,7 @@ function isReadOnce(value: unknown): boolean {
 }
 
 /** For a server that has not restarted. It applies to all threads, but only after their next full collection. */
-export async function collectSooner(config: HeapConfig): Promise<void> {
+export function collectSooner(config: HeapConfig): void {
   if (process.execArgv.some((flag) => flag.startsWith('--heap-growing-percent'))) return;
-  const { setFlagsFromString } = await import('node:v8');
-  systemClock.after(heapGrowthDelayMilliseconds, () => setFlagsFromString(growthFlag(config)));
+  setFlagsFromString(growthFlag(config));
 }

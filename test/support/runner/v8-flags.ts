@@ -12,7 +12,6 @@ export const v8Flags: readonly string[] = [
   '--invocation-count-for-maglev=3000',
   '--invocation-count-for-turbofan=60000',
   '--no-flush-bytecode',
-  // As in `bin/cairn`.
   '--heap-growing-percent=300',
 ];
 
