@@ -29,6 +29,15 @@ await files.download('copy', { to: pathToFileURL('copy') });
 assert(content.equals(readFileSync('copy')));
 console.log('files');
 
+const compressing = connect(process.env.CAIRN_SERVER, { compression: 'always' });
+const text = Buffer.from(bytesOf('text').toString('hex'));
+assert(text.equals(await compressing.bytes((await compressing.put(text)).digest)));
+const compressingFiles = await compressing.files();
+await compressingFiles.upload('text', text.reverse());
+assert(text.equals(await compressingFiles.download('text')));
+compressing.close();
+console.log('compression');
+
 const { url } = await (await client.access()).createLink({
   uploadFile: 'linked',
   bytesMax: blob.length,

@@ -28,7 +28,7 @@ describeWith(
       const quiet = { DO_NOT_TRACK: '1', DENO_NO_UPDATE_CHECK: '1', AWS_EC2_METADATA_DISABLED: 'true' };
       const env = { CAIRN_SERVER: server.url, HOME: cwd, ...quiet };
       const { stdout } = await run(join(await npmTools(), program), [...flags, 'main.js'], [0], { cwd, env });
-      expect(stdout.trim().split('\n')).toEqual(['blobs', 'files', 'links', 'directories', embedded]);
+      expect(stdout.trim().split('\n')).toEqual(['blobs', 'files', 'compression', 'links', 'directories', embedded]);
     });
   },
 );

@@ -16,7 +16,7 @@ const agent = '@opentelemetry/auto-instrumentations-node';
 
 it('serves forwarded and direct requests, which the agent traces', async () => {
   const prefix = join(madeDirectory, 'tracing-agent');
-  await run('npm', ['install', '--prefix', prefix, '--ignore-scripts', '--no-audit', '--no-fund', `${agent}@0.82`]);
+  await run('npm', ['install', '--prefix', prefix, '--ignore-scripts', '--no-audit', '--no-fund', `${agent}@0.85`]);
   const exported: Buffer[] = [];
   const collector = createServer((request, response) => {
     request.on('data', (piece) => exported.push(piece)).on('end', () => response.end());
