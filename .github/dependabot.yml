@@ -9,7 +9,7 @@ updates:
       compatible:
         update-types: [minor, patch]
     ignore:
-      # The types follow the oldest supported Node.
+      # The types follow the required Node.
       - dependency-name: "@types/node"
         update-types: ["version-update:semver-major"]
   - package-ecosystem: gomod
