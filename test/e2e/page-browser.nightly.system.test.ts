@@ -320,6 +320,24 @@ describeWith('the folder browser in Chromium', 'chromium', browserPath, (program
     await page.getByText('cannot decode the file').waitFor();
   });
 
+  it('loads the character map that a PDF names', async () => {
+    const font = '/BaseFont /STSong-Light';
+    const system = '/CIDSystemInfo << /Registry (Adobe) /Ordering (GB1) /Supplement 4 >>';
+    const text = 'BT /F 24 Tf 20 50 Td <59D3540D> Tj ET';
+    const objects = [
+      '<< /Type /Catalog /Pages 2 0 R >>',
+      '<< /Type /Pages /Kids [3 0 R] /Count 1 >>',
+      '<< /Type /Page /Parent 2 0 R /MediaBox [0 0 200 100] /Resources << /Font << /F 4 0 R >> >> /Contents 6 0 R >>',
+      `<< /Type /Font /Subtype /Type0 ${font} /Encoding /UniGB-UCS2-H /DescendantFonts [5 0 R] >>`,
+      `<< /Type /Font /Subtype /CIDFontType0 ${font} ${system} /FontDescriptor << /FontName /STSong-Light /Flags 6 >> >>`,
+      `<< /Length ${text.length} >>\nstream\n${text}\nendstream`,
+    ].map((object, index) => `${index + 1} 0 obj\n${object}\nendobj\n`);
+    await files.upload('chinese/sheet.pdf', `%PDF-1.4\n${objects.join('')}trailer\n<< /Root 1 0 R >>\n%%EOF\n`);
+    await visit('files/chinese%2F');
+    await link('sheet.pdf').click();
+    await expect.poll(() => page.locator('main').textContent()).toContain('姓名');
+  });
+
   it('reports a missing name, until a new folder of that name has a file', async () => {
     await visit('named/plans');
     await page.getByRole('alert').getByText('Not found').waitFor();
