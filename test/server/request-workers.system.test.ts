@@ -468,10 +468,8 @@ describe('a worker that fails', () => {
     await withDeps(async (given) => {
       // Only the first thread starts.
       const script = `
-        import { connect } from 'node:net';
         import { workerData } from 'node:worker_threads';
         if (Atomics.add(workerData.numbers.credentialGeneration, 0, 1) > 0) throw new Error('cannot start');
-        connect(workerData.sockets);
         workerData.port.postMessage([{ kind: 'notify', service: 'startup', method: 'ready', args: [] }]);
         workerData.port.on('message', (messages) => {
           if (messages.some(({ method }) => method === 'snapshot')) throw new Error('a defect');
