@@ -1,6 +1,6 @@
 module cairn/file-client
 
-go 1.23
+go 1.27
 
 require github.com/lumeofs/lumeofs-go-sdk v0.0.0
 

@@ -1,6 +1,6 @@
 module example.com/app
 
-go 1.26.0
+go 1.27
 
 tool (
 	connectrpc.com/connect/v2/cmd/protoc-gen-connect-go
@@ -10,10 +10,11 @@ tool (
 require (
 	connectrpc.com/connect/v2 v2.2.0
 	google.golang.org/protobuf v1.36.12
-	lukechampine.com/blake3 v1.4.1
+	lukechampine.com/blake3 v1.5.3
 )
 
 require (
-	github.com/coder/websocket v1.8.15 // indirect
-	github.com/klauspost/cpuid/v2 v2.0.9 // indirect
+	github.com/coder/websocket v1.8.17 // indirect
+	github.com/klauspost/cpuid/v2 v2.4.2 // indirect
+	golang.org/x/sys v0.41.0 // indirect
 )

@@ -32,15 +32,13 @@ func inParallel(ctx context.Context, count, concurrencyMax int, work func(ctx co
 	defer cancel(nil)
 	var workers sync.WaitGroup
 	for next, i := new(atomic.Int64), 0; i < min(count, concurrencyMax); i++ {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
+		workers.Go(func() {
 			for taken := int(next.Add(1)); taken <= count && ctx.Err() == nil; taken = int(next.Add(1)) {
 				if err := work(ctx, taken-1); err != nil {
 					cancel(err)
 				}
 			}
-		}()
+		})
 	}
 	workers.Wait()
 	return context.Cause(ctx)

@@ -1,6 +1,4 @@
-//go:build go1.25
-
-// All changes go through an os.Root, which no path or concurrently created link can escape. It can rename since Go 1.25.
+// All changes go through an os.Root, which no path or concurrently created link can escape.
 
 package cairn
 
@@ -50,7 +48,7 @@ func (e *ConflictError) Error() string {
 }
 
 // Checkout writes a tree to a directory, which it creates if necessary. It validates the whole tree first, downloads
-// only files that differ, and renames each into place once it is verified. It requires Go 1.25.
+// only files that differ, and renames each into place once it is verified.
 // The server keeps the tree meanwhile. If a cache has evicted part of it, Checkout fails with ErrNotFound, and writes nothing.
 //
 // If this Store has recently returned a named version with that hash, Checkout acts like CheckoutVersion.

@@ -104,7 +104,7 @@ func isRelative(text string) bool {
 }
 
 func staysInside(target string, depth int) bool {
-	for _, name := range strings.Split(target, "/") {
+	for name := range strings.SplitSeq(target, "/") {
 		switch name {
 		case "", ".":
 		case "..":

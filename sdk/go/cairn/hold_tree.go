@@ -1,5 +1,3 @@
-//go:build go1.25
-
 // What keeps a checkout from ending halfway: a read hold on its tree, and a check for content that a cache has evicted.
 
 package cairn

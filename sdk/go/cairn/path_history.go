@@ -27,7 +27,7 @@ func (s *Store) PathVersions(ctx context.Context, name, path string) iter.Seq2[T
 		for older, err := range s.TreeVersions(ctx, name) {
 			var rows []row
 			if err == nil {
-				rows, err = s.rowsOf(ctx, scope(path), row{branch: branch{subtree: subtree{node: Digest{Hash: older.Hash}}}})
+				rows, err = s.rowsOf(ctx, scope(path), row{node: Digest{Hash: older.Hash}})
 			}
 			if err != nil {
 				yield(Tree{}, err)

@@ -54,9 +54,10 @@ func compilePatterns(lines []string) (compiled patterns) {
 }
 
 func translateGlob(tokens []string) string {
-	expression := "(?s)^"
+	var expression strings.Builder
+	expression.WriteString("(?s)^")
 	if !slices.Contains(tokens, "/") {
-		expression += "(?:.*/)?"
+		expression.WriteString("(?:.*/)?")
 	} else if tokens[0] == "/" {
 		tokens = tokens[1:]
 	}
@@ -64,21 +65,21 @@ func translateGlob(tokens []string) string {
 		token := tokens[i]
 		switch isGlobstar := token == "**" && (i == 0 || tokens[i-1] == "/"); {
 		case isGlobstar && i == len(tokens)-1:
-			expression += ".+"
+			expression.WriteString(".+")
 		case isGlobstar && tokens[i+1] == "/":
-			expression += "(?:.*/)?"
+			expression.WriteString("(?:.*/)?")
 			i++
 		case token[0] == '*':
-			expression += "[^/]*"
+			expression.WriteString("[^/]*")
 		case token == "?":
-			expression += "[^/]"
+			expression.WriteString("[^/]")
 		case token[0] == '[' && len(token) > 2:
-			expression += translateBracket(token[1 : len(token)-1])
+			expression.WriteString(translateBracket(token[1 : len(token)-1]))
 		default:
-			expression += quoteToken(token)
+			expression.WriteString(quoteToken(token))
 		}
 	}
-	return expression + "$"
+	return expression.String() + "$"
 }
 
 func translateBracket(members string) string {

@@ -1,5 +1,3 @@
-//go:build go1.25
-
 // Everything that a checkout deletes. It does so only after its writes have succeeded.
 
 package cairn

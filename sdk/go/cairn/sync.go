@@ -117,7 +117,7 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 		if err := s.refuseEvicted(ctx, root.node.Hash); err != nil {
 			return NewVersion{}, err
 		}
-		return NewVersion{Tree: Tree{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}}, nil
+		return NewVersion{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
 	}
 	omissions := encodeOmissions(lines, excluded)
 	if !isEdit {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"io"
 	"io/fs"
@@ -114,13 +113,10 @@ func (s *Store) uploadChanges(
 	if err != nil || mustBeNew && base != nil {
 		return "", nil
 	}
-	idempotencyKey := make([]byte, 16)
-	// crypto/rand.Read never fails.
-	_, _ = rand.Read(idempotencyKey)
 	file := wire.Message{}.Text(pb.AssembleRequestFileName, fileName).
 		Text(pb.AssembleRequestFileContentType, options.ContentType).Bool(pb.AssembleRequestFileFailIfExists, mustBeNew).
 		Int(pb.AssembleRequestFileKnownVersion, version).
-		Text(pb.AssembleRequestFileIdempotencyKey, hex.EncodeToString(idempotencyKey))
+		Text(pb.AssembleRequestFileIdempotencyKey, rand.Text())
 	return s.tryFileDelta(ctx, fileName, content, base, wire.Message{}.Bytes(pb.AssembleRequestHeaderFile, file), options)
 }
 

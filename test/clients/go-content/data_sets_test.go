@@ -12,8 +12,6 @@ import (
 	"github.com/lumeofs/lumeofs-go-sdk/client"
 )
 
-func count(value int) *int { return &value }
-
 // dataSet adds folders around d/1, which fill many nodes.
 func dataSet(t *testing.T, files texts) string {
 	for _, folder := range []string{"a", "d/1-", "z"} {
@@ -45,7 +43,7 @@ func TestIntoGivesTheTreeOfAWholeSync(t *testing.T) {
 		equal(t, latest.Message, "why")
 		want := cairn.NewVersion{Tree: latest, Removed: 1, RemovedPaths: []string{"d/1/old"}}
 		if job == writer {
-			want = cairn.NewVersion{Tree: cairn.Tree{Name: name, Version: 3, StoredAt: latest.StoredAt}}
+			want = cairn.NewVersion{Name: name, Version: 3, StoredAt: latest.StoredAt}
 		}
 		equal(t, result, want)
 	}
@@ -53,10 +51,10 @@ func TestIntoGivesTheTreeOfAWholeSync(t *testing.T) {
 
 func TestAVersionIsRestrictedAndReportsItsRemovals(t *testing.T) {
 	f, name := connect(t), t.Name()
-	first := cairn.SyncOptions{Name: name, ExpectedVersion: count(0), Message: "first"}
+	first := cairn.SyncOptions{Name: name, ExpectedVersion: new(0), Message: "first"}
 	equal(t, must(f.Sync(ctx, directoryOf(t, texts{"a": "", "b": "", "d/c": ""}), first)).Message, "first")
 	less := directoryOf(t, texts{"a": "", "d/c": ""})
-	for _, each := range []cairn.VersionOptions{{ExpectedVersion: count(0)}, {MaxRemoved: count(0)}} {
+	for _, each := range []cairn.VersionOptions{{ExpectedVersion: new(0)}, {MaxRemoved: new(0)}} {
 		equal(t, cairn.CodeOf(errorOf(f.RemovePath(ctx, name, "d", each))), cairn.CodeFailedPrecondition)
 		options := cairn.SyncOptions{ExpectedVersion: each.ExpectedVersion, MaxRemoved: each.MaxRemoved}
 		equal(t, cairn.CodeOf(errorOf(f.Sync(ctx, less, options))), cairn.CodeInvalidArgument)
@@ -67,7 +65,7 @@ func TestAVersionIsRestrictedAndReportsItsRemovals(t *testing.T) {
 		equal(t, cairn.CodeOf(errorOf(f.Sync(ctx, less, wrong))), cairn.CodeInvalidArgument)
 	}
 	equal(t, must(f.SyncVersion(ctx, less, cairn.SyncOptions{Name: name})).RemovedPaths, []string{"b"})
-	last := must(f.RemovePath(ctx, name, "d", cairn.VersionOptions{Message: "wrong", ExpectedVersion: count(2)}))
+	last := must(f.RemovePath(ctx, name, "d", cairn.VersionOptions{Message: "wrong", ExpectedVersion: new(2)}))
 	equal(t, []any{last.Version, last.Message, last.RemovedPaths}, []any{3, "wrong", []string{"d/c"}})
 }
 

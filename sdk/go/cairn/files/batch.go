@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -78,7 +79,7 @@ func (c *Client) UploadBatch(ctx context.Context, files []NamedContent, ifExists
 	var hasBegun bool
 	send := call{
 		method: http.MethodPost,
-		path:   pathOf(url.Values{"if_exists": {orDefault(ifExists, IfExistsVersion)}}, "files", "batch"),
+		path:   pathOf(url.Values{"if_exists": {cmp.Or(ifExists, IfExistsVersion)}}, "files", "batch"),
 		header: http.Header{"Content-Type": {form.FormDataContentType()}},
 		open: func() (io.Reader, error) {
 			if !hasBegun {
@@ -214,8 +215,7 @@ func (c *Client) nextFile(
 }
 
 func brokenBatch(err error) error {
-	var ours *Error
-	if errors.As(err, &ours) {
+	if ours, ok := errors.AsType[*Error](err); ok {
 		return ours
 	}
 	return ErrNetwork.withMessage("the batch response was interrupted: %v", err).causedBy(err)
@@ -247,7 +247,7 @@ func headOf(file NamedContent) (textproto.MIMEHeader, error) {
 	}
 	return textproto.MIMEHeader{
 		"Content-Disposition": {`form-data; name="file"; ` + name},
-		"Content-Type":        {orDefault(file.ContentType, "application/octet-stream")},
+		"Content-Type":        {cmp.Or(file.ContentType, "application/octet-stream")},
 		// Signals that %22 in the name is literal, not a browser's escape for a quote.
 		"Content-Transfer-Encoding": {"binary"},
 	}, nil

@@ -2,6 +2,7 @@ package files
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -292,7 +294,7 @@ func refusal(response *http.Response, mayBeNamed bool) error {
 	reason := response.Header.Get("Cairn-Error-Reason")
 	var named struct{ Code, Message string }
 	if mayBeNamed && json.Unmarshal(text, &named) == nil && named.Code != "" {
-		return namedError(orDefault(response.Header.Get("Cairn-Error"), named.Code), named.Message).withReason(reason)
+		return namedError(cmp.Or(response.Header.Get("Cairn-Error"), named.Code), named.Message).withReason(reason)
 	}
 	var body struct {
 		Code    int               `json:"code"`
@@ -320,9 +322,10 @@ func textOf(response *http.Response) ([]byte, error) {
 
 // pathOf builds an API path from segments and a query, omitting empty values.
 func pathOf(query url.Values, segments ...string) string {
-	path := "/api/v1"
+	var path strings.Builder
+	path.WriteString("/api/v1")
 	for _, segment := range segments {
-		path += "/" + url.PathEscape(segment)
+		path.WriteString("/" + url.PathEscape(segment))
 	}
 	for name, values := range query {
 		if values[0] == "" {
@@ -330,9 +333,9 @@ func pathOf(query url.Values, segments ...string) string {
 		}
 	}
 	if len(query) == 0 {
-		return path
+		return path.String()
 	}
-	return path + "?" + query.Encode()
+	return path.String() + "?" + query.Encode()
 }
 
 // withJSON adds a body to a call.

@@ -3,6 +3,7 @@
 package files
 
 import (
+	"cmp"
 	"crypto/tls"
 	"time"
 )
@@ -53,12 +54,12 @@ type Client struct {
 
 // NewClient validates the addresses and credentials and returns a client. It does not connect yet.
 func NewClient(config Config) (*Client, error) {
-	config.Timeout = orDefault(config.Timeout, 30*time.Second)
-	config.ConnectTimeout = orDefault(config.ConnectTimeout, 5*time.Second)
-	config.RetryCount = orDefault(config.RetryCount, 3)
-	config.RetryInterval = orDefault(config.RetryInterval, time.Second)
-	config.MaxConnections = orDefault(config.MaxConnections, 16)
-	config.CacheSize = orDefault(config.CacheSize, 1000)
+	config.Timeout = cmp.Or(config.Timeout, 30*time.Second)
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, 5*time.Second)
+	config.RetryCount = cmp.Or(config.RetryCount, 3)
+	config.RetryInterval = cmp.Or(config.RetryInterval, time.Second)
+	config.MaxConnections = cmp.Or(config.MaxConnections, 16)
+	config.CacheSize = cmp.Or(config.CacheSize, 1000)
 	calls, err := newCalls(config)
 	if err != nil {
 		return nil, err
@@ -69,14 +70,6 @@ func NewClient(config Config) (*Client, error) {
 		client.cache = newInfoCache(config.CacheSize)
 	}
 	return client, nil
-}
-
-func orDefault[T comparable](given, fallback T) T {
-	var zero T
-	if given == zero {
-		return fallback
-	}
-	return given
 }
 
 // Close closes the idle connections.

@@ -1,7 +1,9 @@
 package files
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"net/http"
 	"net/url"
@@ -41,13 +43,13 @@ func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyO
 		return nil, errOldServer("Copy")
 	}
 	request := map[string]any{
-		"file_name": newName, "manifest": source.Manifest, "if_exists": orDefault(options.IfExists, IfExistsVersion),
+		"file_name": newName, "manifest": source.Manifest, "if_exists": cmp.Or(options.IfExists, IfExistsVersion),
 	}
-	if contentType := orDefault(options.ContentType, source.ContentType); contentType != "" {
+	if contentType := cmp.Or(options.ContentType, source.ContentType); contentType != "" {
 		request["content_type"] = contentType
 	}
 	add := call{method: http.MethodPost, path: pathOf(nil, "files", "stored")}.withJSON(request)
-	add.header.Set("Idempotency-Key", newSender())
+	add.header.Set("Idempotency-Key", rand.Text())
 	if options.IfMatch != "" {
 		condition, err := matchHeader(options.IfMatch)
 		if err != nil {

@@ -3,6 +3,7 @@ package files
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -80,7 +81,7 @@ func (c *Client) directCall(path string, content []byte, options UploadOptions) 
 			return put, err
 		}
 	}
-	put.header.Set("Idempotency-Key", newSender())
+	put.header.Set("Idempotency-Key", rand.Text())
 	put.header.Set("Cairn-Checksum", fmt.Sprintf("sha256:%x", sha256.Sum256(content)))
 	if options.ContentType != "" {
 		put.header.Set("Content-Type", options.ContentType)

@@ -2,6 +2,7 @@ package files
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -211,12 +212,12 @@ func (d *download) request(request call) error {
 		return err
 	}
 	named := manifestOf(response.Header)
-	contentType := orDefault(response.Header.Get("Content-Type"), "application/octet-stream")
+	contentType := cmp.Or(response.Header.Get("Content-Type"), "application/octet-stream")
 	if named.root == "" && !strings.HasPrefix(contentType, "application/octet-stream") {
 		_ = response.Body.Close()
 		return foreignContent(contentType)
 	}
-	d.manifest = orDefault(d.manifest, named)
+	d.manifest = cmp.Or(d.manifest, named)
 	// A weak ETag means the same content, compressed in transit.
 	tag := strings.TrimPrefix(response.Header.Get("ETag"), "W/")
 	if d.tag != "" && tag != d.tag {

@@ -1,10 +1,11 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
-	"sort"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
@@ -146,8 +147,8 @@ func (c *Client) findResumable(
 	if err != nil && !errors.Is(err, ErrPermissionDenied) {
 		return nil, err
 	}
-	sort.Slice(sessions, func(i, j int) bool { return sessions[i].UploadedSize > sessions[j].UploadedSize })
-	ifExists := orDefault(options.IfExists, IfExistsVersion)
+	slices.SortFunc(sessions, func(a, b *UploadSession) int { return cmp.Compare(b.UploadedSize, a.UploadedSize) })
+	ifExists := cmp.Or(options.IfExists, IfExistsVersion)
 	for _, session := range sessions {
 		if session.UploadedSize == 0 || session.FileName != fileName || session.FileSize != whole.size ||
 			session.state.IfExists != ifExists || !options.acceptsType(session.state.ContentType) {

@@ -111,7 +111,7 @@ func (c *Client) createSession(
 	if err := checkFileName(options.FileName); err != nil {
 		return nil, err
 	}
-	sender := newSender()
+	sender := rand.Text()
 	request := map[string]any{"file_name": options.FileName, "file_size": options.FileSize, "sender": sender}
 	if options.ChunkSize != 0 {
 		request["chunk_size"] = options.ChunkSize
@@ -159,7 +159,7 @@ func (c *Client) listSessions(ctx context.Context, fileName string, allPages boo
 			return nil, err
 		}
 		for _, state := range found.Uploads {
-			sessions = append(sessions, c.session(ctx, state, newSender()))
+			sessions = append(sessions, c.session(ctx, state, rand.Text()))
 		}
 		if !allPages || number*found.PageSize >= found.Total {
 			return sessions, nil
@@ -171,13 +171,6 @@ func (c *Client) session(ctx context.Context, state sessionState, sender string)
 	session := &UploadSession{ctx: ctx, calls: c.calls, compression: c.compression, sender: sender, partLimit: partBytesMax}
 	session.learn(state)
 	return session
-}
-
-func newSender() string {
-	name := make([]byte, 16)
-	// crypto/rand.Read never fails.
-	_, _ = rand.Read(name)
-	return hex.EncodeToString(name)
 }
 
 func (s *UploadSession) learn(state sessionState) {
