@@ -15,7 +15,7 @@ import { describeWith } from '../support/runner/shared.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { seededRandom } from '../support/simulation/random.js';
 import { installPython } from './installed-clients.js';
-import { installed, run } from './toolchains.js';
+import { installed, pythonCommand, run } from './toolchains.js';
 
 const reports = ['uploaded', 'already stored'].map((outcome) => `${outcome}\nbytes 7 to 11: Cairn\n`);
 const env: NodeJS.ProcessEnv = { ...process.env };
@@ -158,7 +158,7 @@ describeWith('connect-go', 'go', installed('go'), () => {
   });
 });
 
-describeWith('with the Python package', 'python3', installed('python3'), () => {
+describeWith('with the Python package', pythonCommand, installed(pythonCommand), () => {
   beforeAll(async () => {
     env.PYTHONPATH = await mkdtemp(join(work, 'python-'));
     addToPath(dirname((await installPython(env.PYTHONPATH))[0]!));

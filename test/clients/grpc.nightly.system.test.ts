@@ -9,7 +9,15 @@ import { freshBlob } from '../conformance/wire-blobs.js';
 import { describeWith } from '../support/runner/shared.js';
 import { type Served, serve } from '../support/servers/served.js';
 import { MemoryStore } from '../support/stores/memory-store.js';
-import { clientsDirectory, goProgram, installed, pythonProgram, run, rustProgram } from './toolchains.js';
+import {
+  clientsDirectory,
+  goProgram,
+  installed,
+  pythonCommand,
+  pythonProgram,
+  run,
+  rustProgram,
+} from './toolchains.js';
 
 interface Ended {
   readonly code: number;
@@ -39,7 +47,7 @@ async function callBy(program: string, args: readonly string[], ...[method, mess
 const libraries: readonly { name: string; needs: string; prepare: () => Promise<Call> }[] = [
   {
     name: 'grpcio',
-    needs: 'python3',
+    needs: pythonCommand,
     prepare: async () => {
       const python = await pythonProgram();
       return (...call) => callBy(python, [join(clientsDirectory, 'python/call.py')], ...call);

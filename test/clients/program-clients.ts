@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { clientsDirectory, madeDirectory, pythonProgram, run } from './toolchains.js';
+import { clientsDirectory, madeDirectory, pythonCommand, pythonProgram, run } from './toolchains.js';
 import { type Case, runCase } from './typescript-cases.js';
 
 type RunCases = (cases: readonly Case[]) => Promise<readonly unknown[][]>;
@@ -32,14 +32,14 @@ const pythonCases = join(clientsDirectory, 'cases/cases.py');
 
 export const asyncPython: ProgramClient = {
   language: 'Python with an event loop',
-  needs: 'python3',
+  needs: pythonCommand,
   prepare: async () => cases(await pythonProgram(), pythonCases, '--async'),
 };
 
 export const programClients: readonly ProgramClient[] = [
   {
     language: 'Python',
-    needs: 'python3',
+    needs: pythonCommand,
     prepare: async () => cases(await pythonProgram(), pythonCases),
   },
   {

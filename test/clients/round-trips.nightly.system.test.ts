@@ -18,7 +18,7 @@ import { lowerLimits } from '../support/runner/lower-limits.js';
 import { describeWith } from '../support/runner/shared.js';
 import { type Served, serve } from '../support/servers/served.js';
 import { MemoryStore } from '../support/stores/memory-store.js';
-import { clientsDirectory, installed, pythonProgram } from './toolchains.js';
+import { clientsDirectory, installed, pythonCommand, pythonProgram } from './toolchains.js';
 
 const kib = 1024;
 const mib = 1024 * kib;
@@ -75,7 +75,7 @@ describeWith('round trips', "Linux's /proc", threadStates, () => {
     expect(await readdir(join(cwd, 'target'))).toHaveLength(64);
   });
 
-  describeWith('of grpcio', 'python3', installed('python3'), () => {
+  describeWith('of grpcio', pythonCommand, installed(pythonCommand), () => {
     it('64 MiB up and down, and then 512 KiB', async () => {
       const args = [join(clientsDirectory, 'python/byte_stream.py'), new URL(proxy.url).host];
       const child = spawn(await pythonProgram(), args, { stdio: ['pipe', 'pipe', 'inherit'] });

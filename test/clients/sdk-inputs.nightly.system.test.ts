@@ -6,9 +6,9 @@ import { projectRoot } from '../support/runner/project-root.js';
 import { describeWith } from '../support/runner/shared.js';
 import { serve } from '../support/servers/served.js';
 import { MemoryStore } from '../support/stores/memory-store.js';
-import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
+import { clientsDirectory, installed, pythonCommand, pythonProgram, run } from './toolchains.js';
 
-describeWith('Python', 'python3', installed('python3'), () => {
+describeWith('Python', pythonCommand, installed(pythonCommand), () => {
   it('converts or refuses input, and works after a fork', async () => {
     const { url, server } = await serve(new MemoryStore());
     try {

@@ -15,15 +15,15 @@ import { describeWith } from '../support/runner/shared.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { seededRandom } from '../support/simulation/random.js';
 import { installGo, installPython, installTypeScript } from './installed-clients.js';
-import { installed, run } from './toolchains.js';
+import { installed, pythonCommand, run } from './toolchains.js';
 
 const installers = { TypeScript: installTypeScript, Go: installGo, Python: installPython };
 const languages = Object.keys(installers);
 
 describeWith(
   'the installed clients',
-  'go, python3 and chromium',
-  installed('go') && installed('python3') && browserProgram,
+  `go, ${pythonCommand} and chromium`,
+  installed('go') && installed(pythonCommand) && browserProgram,
   (chromium) => {
     const commands = new Map<string, string[]>();
     let work: string;

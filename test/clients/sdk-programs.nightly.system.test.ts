@@ -11,7 +11,7 @@ import { projectRoot } from '../support/runner/project-root.js';
 import { describeShared, describeWith } from '../support/runner/shared.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { goAdditions } from './go-additions.js';
-import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
+import { clientsDirectory, installed, pythonCommand, pythonProgram, run } from './toolchains.js';
 
 /** Arguments of `unshare`. Root needs no user namespace. */
 const network = ['-n', '-rn'].find((flags) => spawnSync('unshare', [flags, 'ip', 'link', 'show']).status === 0);
@@ -42,7 +42,7 @@ async function runWithServer(...command: readonly string[]): Promise<string> {
   return (await run('unshare', [network!, 'bash', script, ...command])).stdout;
 }
 
-describeWith('Python', 'python3 and unshare', installed('python3') && network, () => {
+describeWith('Python', `${pythonCommand} and unshare`, installed(pythonCommand) && network, () => {
   let python: string;
   beforeAll(async () => {
     python = await pythonProgram();
@@ -82,7 +82,7 @@ describeWith('Go', 'go and unshare', installed('go') && network, () => {
     const folder = join(directory, name);
     await mkdir(folder);
     const module = 'github.com/lumeofs/lumeofs-go-sdk';
-    const lines = ['module program', 'go 1.23', `require ${module} v0.0.0`, `replace ${module} => ${sdk}`];
+    const lines = ['module program', 'go 1.27', `require ${module} v0.0.0`, `replace ${module} => ${sdk}`];
     await writeFile(join(folder, 'go.mod'), lines.join('\n'));
     await writeFile(join(folder, 'main.go'), program);
     if (flags.includes('-mod=mod')) await copyFile(join(sdk, 'go.sum'), join(folder, 'go.sum'));

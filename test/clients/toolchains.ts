@@ -5,10 +5,14 @@ import { mkdir, readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { projectRoot } from '../support/runner/project-root.js';
+import { readProjectFile } from '../support/runner/source-tree.js';
 
 export const clientsDirectory = join(projectRoot, 'test/clients');
 /** The directory for all build outputs. */
 export const madeDirectory = join(projectRoot, 'dist-test-clients');
+
+/** The Python from which `pythonProgram` makes its environments by default. */
+export const pythonCommand = `python${readProjectFile('.python-version').trim()}`;
 
 /** The program's path, if it is installed. */
 export function installed(program: string): string | undefined {
@@ -49,7 +53,7 @@ export async function goProgram(name: string, goPackage: string): Promise<string
 /** Fetches the dependencies of the folder's pom.xml. Returns the paths of their jars. */
 export async function mavenJars(folder: string): Promise<string[]> {
   const [pom, list] = [join(clientsDirectory, folder, 'pom.xml'), join(madeDirectory, `${folder}.classpath`)];
-  const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath';
+  const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath';
   await run('mvn', ['--quiet', '--batch-mode', '--file', pom, goal, `-Dmdep.outputFile=${list}`]);
   return (await readFile(list, 'utf8')).split(delimiter);
 }
@@ -73,6 +77,6 @@ export async function rustProgram(): Promise<string> {
 }
 
 /** Returns a Python that has the packages of the folder's requirements.txt. That of `python` also has the project's SDK. */
-export async function pythonProgram(folder: 'python' | 'data-tools' = 'python'): Promise<string> {
-  return (await run(join(clientsDirectory, 'make-python'), [folder])).stdout.trim();
+export async function pythonProgram(folder: 'python' | 'data-tools' = 'python', version = ''): Promise<string> {
+  return (await run(join(clientsDirectory, 'make-python'), [folder, version])).stdout.trim();
 }

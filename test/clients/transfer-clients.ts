@@ -7,7 +7,7 @@ import { errorCode } from '../../src/base/errors.js';
 import { FileClient as BrowserFileClient } from '../../src/client/browser.js';
 import { FileClient } from '../../src/client/client.js';
 import { runCairn } from '../support/processes/cairn-process.js';
-import { clientsDirectory, madeDirectory, pythonProgram, run } from './toolchains.js';
+import { clientsDirectory, madeDirectory, pythonCommand, pythonProgram, run } from './toolchains.js';
 
 type Step = readonly [action: 'put' | 'batch' | 'get' | 'cp', name: string, pathOrNewName: string];
 
@@ -100,7 +100,7 @@ export const sdkClients = [
   },
   {
     client: 'Python',
-    needs: 'python3',
+    needs: pythonCommand,
     prepare: python(),
   },
 ] as const;
@@ -136,9 +136,9 @@ export const transferClients: readonly TransferClient[] = [
 ];
 
 /** These only upload. */
-export const fsspecClient: TransferClient = { client: 'fsspec', needs: 'python3', prepare: python('--fsspec') };
+export const fsspecClient: TransferClient = { client: 'fsspec', needs: pythonCommand, prepare: python('--fsspec') };
 export const asyncPythonClient: TransferClient = {
   client: 'async Python',
-  needs: 'python3',
+  needs: pythonCommand,
   prepare: python('--async'),
 };

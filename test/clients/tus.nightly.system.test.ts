@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { describeWith } from '../support/runner/shared.js';
 import { FileServer } from '../support/servers/file-server.js';
 import { seededRandom } from '../support/simulation/random.js';
-import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
+import { clientsDirectory, installed, pythonCommand, pythonProgram, run } from './toolchains.js';
 
 const content = Buffer.from(seededRandom(5).bytes(2_500_000));
 let server: FileServer;
@@ -22,7 +22,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
-describeWith('tuspy', 'python3', installed('python3'), () => {
+describeWith('tuspy', pythonCommand, installed(pythonCommand), () => {
   it('uploads in chunks, and resumes at the stored offset', async () => {
     const path = join(directory, 'file');
     await writeFile(path, content);

@@ -1,7 +1,5 @@
 """Argument validation. Failures raise `InvalidParameter` with the argument's name."""
 
-from __future__ import annotations
-
 from typing import SupportsIndex
 
 from .errors import InvalidParameter
@@ -27,13 +25,13 @@ def check_bytes(value: object, name: str) -> memoryview:
         raise wrong_argument(name, "is text: encode it, open a file with 'rb', or give a pathlib.Path for a file")
     try:
         view = memoryview(value)  # type: ignore[arg-type]
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise wrong_argument(name, f"must be bytes, not {type(value).__name__}") from None
     if view.format == "O":
         raise wrong_argument(name, "is an array of Python objects, not of bytes")
     try:
         return view.cast("B")
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return memoryview(view.tobytes())
 
 

@@ -1,12 +1,11 @@
 """The asynchronous client, with failover between servers."""
 
-from __future__ import annotations
-
 import os
 import uuid
 from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
 from types import TracebackType
-from typing import TYPE_CHECKING, BinaryIO, cast, overload
+from typing import BinaryIO, Self, cast, overload
 
 from .arguments import check_text
 from .batch import DownloadedFile, download_batch, upload_batch
@@ -28,9 +27,6 @@ from .targets import joined, write_pieces
 from .upload_session import AsyncUploadSession, create_session, list_sessions
 from .uploads import Uploads
 from .wire import WaitingWire, Wire
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 class AsyncClient(ContentClient):
@@ -108,15 +104,14 @@ class AsyncClient(ContentClient):
 
     async def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Streams a file or a range, resuming if the connection breaks. A whole file is verified by its checksums."""
         route = self._download_route if is_name(self._calls, file_id) else None
-        pieces = download(self._calls, Asked(file_id, version, start, length, self._compression), route)
-        try:
+        async with aclosing(
+            download(self._calls, Asked(file_id, version, start, length, self._compression), route)
+        ) as pieces:
             async for piece in pieces:
                 yield piece
-        finally:
-            await pieces.aclose()
 
     async def get_file_info(self, file_id: str, *, version: int | None = None) -> FileInfo:
         file_id = await id_of(self._calls, file_id)
@@ -143,11 +138,11 @@ class AsyncClient(ContentClient):
         asked = Asked(check_text(file_name, "file_name"), version, start, length, self._compression)
         return await joined(download(self._calls, asked, self._download_route))
 
-    def iter_files(self, prefix: str = "") -> AsyncGenerator[FileEntry, None]:
+    def iter_files(self, prefix: str = "") -> AsyncGenerator[FileEntry]:
         """Yields all files whose names have this prefix, sorted bytewise by name."""
         return iter_files(self._calls, check_text(prefix, "prefix"))
 
-    async def iter_versions(self, file_id: str) -> AsyncGenerator[FileInfo, None]:
+    async def iter_versions(self, file_id: str) -> AsyncGenerator[FileInfo]:
         """Yields all versions of a file, newest first."""
         file_id = await id_of(self._calls, file_id)
         page, last = 1, None
@@ -165,13 +160,13 @@ class AsyncClient(ContentClient):
     async def list_files(self, prefix: str = "", page: int = 1, page_size: int = 20) -> list[FileEntry]:
         """Returns one page of at most 100 files, sorted bytewise by name."""
         path = path_of("files", prefix=prefix or None, page=page, page_size=page_size)
-        return cast("list[FileEntry]", (await self._calls.data("GET", path))["files"])
+        return cast(list[FileEntry], (await self._calls.data("GET", path))["files"])
 
     async def list_versions(self, file_id: str, page: int = 1, page_size: int = 20) -> list[FileInfo]:
         """Returns one page of a file's versions, newest first."""
         file_id = await id_of(self._calls, file_id)
         path = path_of("files", file_id, "versions", page=page, page_size=page_size)
-        return cast("list[FileInfo]", (await self._calls.data("GET", path))["versions"])
+        return cast(list[FileInfo], (await self._calls.data("GET", path))["versions"])
 
     async def restore_version(self, file_id: str, version: int) -> FileInfo:
         """Restores an earlier version as the latest one."""
@@ -239,7 +234,7 @@ class AsyncClient(ContentClient):
         """Stores up to 1,000 files in one request, and returns each file's id or error, in order."""
         return await upload_batch(self._calls, files, if_exists)
 
-    def download_batch(self, file_ids: Sequence[str]) -> AsyncGenerator[DownloadedFile, None]:
+    def download_batch(self, file_ids: Sequence[str]) -> AsyncGenerator[DownloadedFile]:
         """Downloads up to 1,000 files in one request, and yields them in order. Each is buffered in memory."""
         return download_batch(self._calls, file_ids)
 

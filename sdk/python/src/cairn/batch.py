@@ -1,7 +1,5 @@
 """Batch uploads (one multipart form) and downloads (one multipart response), streamed one file at a time."""
 
-from __future__ import annotations
-
 import json
 import os
 import posixpath
@@ -55,7 +53,7 @@ async def upload_batch(
     boundary = uuid.uuid4().hex
     heads = [_head(boundary, name, content_type or "application/octet-stream") for name, _ in files]
 
-    async def form() -> AsyncGenerator[bytes, None]:
+    async def form() -> AsyncGenerator[bytes]:
         for head, (_, content) in zip(heads, files):
             yield head
             async for piece in pieces_of(content, calls.wire):
@@ -80,7 +78,7 @@ async def upload_batch(
 
 async def download_batch(
     calls: Calls, file_ids: Sequence[str], bytes_max: float = inf
-) -> AsyncGenerator[DownloadedFile, None]:
+) -> AsyncGenerator[DownloadedFile]:
     """
     Yields the verified files in request order.
 
@@ -124,7 +122,7 @@ async def _file_of(calls: Calls, file_id: str, head: Message, content: bytes) ->
     if manifest is None:
         return None
 
-    async def pieces() -> AsyncGenerator[bytes, None]:
+    async def pieces() -> AsyncGenerator[bytes]:
         for at in range(0, len(content), PIECE_BYTES):
             yield content[at : at + PIECE_BYTES]
 

@@ -1,16 +1,11 @@
 """Groups blobs or files into the batches that one request can carry."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 from .limits import BATCH_BYTES_MAX, BATCH_ITEM_BYTES_MAX, DIGESTS_MAX
 
-T = TypeVar("T")
 
-
-def in_batches(items: Iterable[T], size_of: Callable[[T], int], count_max: int = DIGESTS_MAX) -> Iterator[list[T]]:
+def in_batches[T](items: Iterable[T], size_of: Callable[[T], int], count_max: int = DIGESTS_MAX) -> Iterator[list[T]]:
     """Keeps the order. An item above `BATCH_ITEM_BYTES_MAX` is alone in its batch."""
     batch: list[T] = []
     total = 0

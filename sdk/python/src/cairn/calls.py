@@ -6,15 +6,13 @@ have been tried, it waits with exponential backoff and jitter. A server that rej
 so each other server is tried once.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import random
 import ssl
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from .arguments import check_text
@@ -36,9 +34,6 @@ from .errors import (
 )
 from .limits import ANSWER_BYTES_MAX, PAUSE_SECONDS_MAX
 from .wire import Answer, Body, Request, Wire
-
-T = TypeVar("T")
-Item = TypeVar("Item")
 
 
 class Calls:
@@ -82,7 +77,7 @@ class Calls:
             serves_download=serves_download,
         )
 
-    async def exchange(
+    async def exchange[T](
         self,
         method: str,
         path: str,
@@ -103,7 +98,7 @@ class Calls:
         is_replayable = body is None or body.size is not None or body.is_replayable
         return await self.retry(attempt, is_repeatable=is_repeatable, is_replayable=is_replayable)
 
-    async def retry(
+    async def retry[T](
         self,
         attempt: Callable[[str], Awaitable[T]],
         *,
@@ -162,7 +157,9 @@ class Calls:
             headers = {**(headers or {}), "content-type": "application/json"}
         return await self.exchange(method, path, data_of, headers=headers, body=body, is_repeatable=is_repeatable)
 
-    async def map(self, work: Callable[[Item], Awaitable[T]], items: Sequence[Item], count_max: int) -> list[T]:
+    async def map[Item, T](
+        self, work: Callable[[Item], Awaitable[T]], items: Sequence[Item], count_max: int
+    ) -> list[T]:
         """Works on up to `count_max` items concurrently, and returns the results in order. `work` must be thread-safe."""
         count = min(count_max, len(items), self.config.max_connections or count_max)
         if count <= 1:
@@ -211,7 +208,7 @@ def path_of(*segments: str, **query: object) -> str:
 
 
 def body_of(content: bytes) -> Body:
-    async def pieces() -> AsyncGenerator[bytes, None]:
+    async def pieces() -> AsyncGenerator[bytes]:
         yield content
 
     return Body(len(content), pieces)
@@ -308,7 +305,7 @@ async def _refusal(response: Answer) -> CairnError:
             name = response.headers.get("cairn-error", body["code"])
             return with_reason(error_of_name(name, str(body.get("message", name)), status), reason)
         return with_reason(error_of(body["code"], str(body["message"]), status, body.get("details")), reason)
-    except (CairnError, ValueError, KeyError, TypeError):
+    except CairnError, ValueError, KeyError, TypeError:
         return _foreign_errors.get(status, InternalError)(_foreign(response), status)
 
 

@@ -1,12 +1,10 @@
 """The blocking client. It has the same methods as `AsyncClient`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
 from functools import wraps
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, BinaryIO, TypeVar, overload
+from typing import Any, BinaryIO, Concatenate, Self, overload
 
 from .async_client import AsyncClient
 from .batch import DownloadedFile
@@ -19,20 +17,13 @@ from .shapes import FileEntry, FileInfo, IfExists
 from .upload_session import AsyncUploadSession
 from .wire import BlockingWire, Wire
 
-if TYPE_CHECKING:
-    from typing_extensions import Concatenate, ParamSpec, Self
-
-    P = ParamSpec("P")
-
-T = TypeVar("T")
-
 
 class _BlockingClient(AsyncClient):
     def _wire(self, config: ClientConfig) -> Wire:
         return BlockingWire(config)
 
 
-def _method(
+def _method[**P, T](
     method: Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Client, P], T]:
     """Derives a blocking method, with the same signature and documentation."""
@@ -44,11 +35,11 @@ def _method(
     return blocking
 
 
-def _iterator(
-    method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
-) -> Callable[Concatenate[Client, P], Generator[T, None, None]]:
+def _iterator[**P, T](
+    method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T]],
+) -> Callable[Concatenate[Client, P], Generator[T]]:
     @wraps(method)
-    def blocking(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+    def blocking(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> Generator[T]:
         return iterate(method(self._client, *args, **kwargs))
 
     return blocking
@@ -155,7 +146,7 @@ class Client:
 
     def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
-    ) -> Generator[bytes, None, None]:
+    ) -> Generator[bytes]:
         """Streams a file or a range, resuming if the connection breaks. A whole file is verified by its checksums."""
         return iterate(self._client.download_stream(file_id, version=version, start=start, length=length))
 
@@ -206,7 +197,7 @@ class Client:
         """Stores up to 1,000 files in one request, and returns each file's id or error, in order."""
         return run(self._client.upload_batch(files, if_exists=if_exists))
 
-    def download_batch(self, file_ids: Sequence[str]) -> Generator[DownloadedFile, None, None]:
+    def download_batch(self, file_ids: Sequence[str]) -> Generator[DownloadedFile]:
         """Downloads up to 1,000 files in one request, and yields them in order. Each is buffered in memory."""
         return iterate(self._client.download_batch(file_ids))
 

@@ -5,8 +5,6 @@ The first failure cancels the other copies, and is raised unchanged once all hav
 there is no pool that a fork could break.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
@@ -50,7 +48,7 @@ def run_in_threads(worker: Worker, count: int) -> None:
         # A process at its limit of threads, or in an exit handler, continues with those that it has.
         with suppress(RuntimeError):
             for _ in range(count - 1):
-                thread = Thread(target=copy_context().run, args=(work,), daemon=True)
+                thread = Thread(target=work, context=copy_context(), daemon=True)
                 thread.start()
                 threads.append(thread)
         copy_context().run(work)

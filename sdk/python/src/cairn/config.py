@@ -1,7 +1,5 @@
 """Client configuration: addresses, credentials, timeouts and retries."""
 
-from __future__ import annotations
-
 import base64
 import ssl
 from collections.abc import Sequence
@@ -89,7 +87,12 @@ def tls_context_of(config: ClientConfig) -> ssl.SSLContext:
     if config.ca is None and config.cert is None and all(url.startswith("http:") for url in addresses_of(config)):
         # Loading the default CAs costs more than many requests. This context trusts no server.
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context = httpx.create_ssl_context() if config.ca is None else ssl.create_default_context(cafile=config.ca)
+    if config.ca is None:
+        context = httpx.create_ssl_context()
+    else:
+        context = ssl.create_default_context(cafile=config.ca)
+        # Like the other clients, accept a private CA without a key usage, as `openssl req -x509` makes by default.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if config.cert is not None:
         context.load_cert_chain(config.cert, config.key)
     return context

@@ -1,7 +1,5 @@
 """Creates clients, with the defaults and the environment variables of the `cairn` command."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from typing import Any

@@ -1,12 +1,10 @@
 """Adapts upload content (bytes, open files and streams) to parts that can be resent after a failure."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import os
 from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Mapping
-from typing import TYPE_CHECKING, BinaryIO, Protocol, Union
+from typing import BinaryIO, Protocol, TypeIs
 
 from .arguments import check_bytes, wrong_argument
 from .errors import InvalidParameter
@@ -14,11 +12,8 @@ from .file_stamp import Stamp, reliable_stamp, stamp_of
 from .limits import COMPRESS_BYTES_MIN, PART_BYTES, PIECE_BYTES
 from .wire import Body, Wire
 
-if TYPE_CHECKING:
-    from typing_extensions import TypeIs
-
-BlockingContent = Union[bytes, bytearray, memoryview, BinaryIO, Iterable[bytes]]
-Content = Union[BlockingContent, AsyncIterable[bytes]]
+BlockingContent = bytes | bytearray | memoryview | BinaryIO | Iterable[bytes]
+Content = BlockingContent | AsyncIterable[bytes]
 
 
 class Truncated(InvalidParameter):
@@ -30,7 +25,7 @@ class Part(Protocol):
 
     size: int
 
-    def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]: ...
+    def pieces(self, start: int, end: int) -> AsyncGenerator[bytes]: ...
 
 
 class BytesPart:
@@ -39,7 +34,7 @@ class BytesPart:
         self._is_mutable = not isinstance(content, bytes)
         self.size = len(self._bytes)
 
-    async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
+    async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes]:
         for at in range(start, end, PIECE_BYTES):
             yield bytes(self._bytes[at : min(end, at + PIECE_BYTES)])
 
@@ -86,7 +81,7 @@ class FilePart:
         """Whether only another read can show that the file has not changed since `watch`."""
         return self._stamp is None or self._stamp != stamp_of(self._file)
 
-    async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
+    async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes]:
         self._file.seek(self._begin + start)
         while start < end:
             piece = _piece(await self._wire.read(self._file, min(PIECE_BYTES, end - start)))
@@ -96,7 +91,7 @@ class FilePart:
             yield piece
 
 
-WholePart = Union[BytesPart, FilePart]
+WholePart = BytesPart | FilePart
 
 
 def open_path(path: os.PathLike[str]) -> BinaryIO:
@@ -127,7 +122,7 @@ def whole_part(content: Content, wire: Wire) -> WholePart | None:
     return BytesPart(content) if _has_buffer(content) else None
 
 
-async def pieces_of(content: Content | os.PathLike[str], wire: Wire) -> AsyncGenerator[bytes, None]:
+async def pieces_of(content: Content | os.PathLike[str], wire: Wire) -> AsyncGenerator[bytes]:
     """Streams all of the content, in a single pass."""
     if isinstance(content, os.PathLike):
         with open_path(content) as file:
@@ -148,7 +143,7 @@ async def pieces_of(content: Content | os.PathLike[str], wire: Wire) -> AsyncGen
             yield _piece(piece)
 
 
-async def gathered(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[BytesPart, None]:
+async def gathered(pieces: AsyncGenerator[bytes]) -> AsyncGenerator[BytesPart]:
     """Regroups the pieces into fixed-size parts, buffering one at a time."""
     part = bytearray()
     async for piece in pieces:
@@ -181,7 +176,7 @@ def _has_size(file: BinaryIO) -> bool:
         is_empty = file.seek(0, 2) <= begin
         has_more = is_empty and len(file.read(1)) > 0
         file.seek(begin)
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return False
     return not has_more
 
@@ -189,7 +184,7 @@ def _has_size(file: BinaryIO) -> bool:
 def _has_buffer(content: object) -> TypeIs[bytes | bytearray | memoryview]:
     try:
         memoryview(content)  # type: ignore[arg-type]
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return False
     return True
 

@@ -1,11 +1,8 @@
 """The content-addressed methods of `AsyncClient`: blobs, trees and signed links."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, Callable, Iterable
 from pathlib import Path
-from typing import TypeVar
 
 from .arguments import check_bytes, check_count, check_text, wrong_argument
 from .blobs.lookup import find_missing, with_sizes
@@ -32,7 +29,6 @@ from .trees.reader import TreeReader
 from .trees.scan import scan
 from .trees.sync import SyncResult, store_tree
 
-D = TypeVar("D", bound="Digest | str")
 _BLOBS = Listing(
     "BlobService/List", pb.LIST_REQUEST_PAGE_TOKEN, pb.LIST_RESPONSE_DIGESTS, pb.LIST_RESPONSE_NEXT_PAGE_TOKEN
 )
@@ -60,11 +56,11 @@ class ContentClient:
         end = None if length is None else start + check_count(length, "length")
         return await read_blob(self._calls, digest, start, end)
 
-    def get_stream(self, digest: Digest | str) -> AsyncGenerator[bytes, None]:
+    def get_stream(self, digest: Digest | str) -> AsyncGenerator[bytes]:
         """Streams a blob. It is verified only once the iteration has ended without an error."""
         return stream_blob(self._calls, digest)
 
-    async def get_many(self, digests: Iterable[Digest | str]) -> AsyncGenerator[bytes, None]:
+    async def get_many(self, digests: Iterable[Digest | str]) -> AsyncGenerator[bytes]:
         """Fetches verified blobs in batches, and yields them in order. A missing one raises `FileNotFound`."""
         given = list(digests)
         sized = await with_sizes(self._calls, given)
@@ -77,14 +73,14 @@ class ContentClient:
         """Returns the digest with the blob's size, or None if the blob is missing."""
         return (await with_sizes(self._calls, [str(digest)]))[0]
 
-    async def find_missing(self, digests: Iterable[D]) -> list[D]:
+    async def find_missing[D: Digest | str](self, digests: Iterable[D]) -> list[D]:
         """Returns those that are not stored as standalone blobs, in order and without duplicates."""
         given = list(dict.fromkeys(digests))
         sized = await with_sizes(self._calls, given)
         missing = {None, *await find_missing(self._calls, filter(None, sized))}
         return [each for each, digest in zip(given, sized) if digest in missing]
 
-    async def iter_blobs(self) -> AsyncGenerator[Digest, None]:
+    async def iter_blobs(self) -> AsyncGenerator[Digest]:
         """Yields all blobs, sorted by hash."""
         async for item in paged(self._calls, _BLOBS):
             yield decode_digest(item)
@@ -172,17 +168,17 @@ class ContentClient:
         options = CheckoutOptions(force, delete, delete_excluded, Patterns(ignore), folder)
         return await check_out(self._calls, tree, previous, Path(directory), options)
 
-    async def iter_tree(self, tree: Digest | str, directory: str = "") -> AsyncGenerator[TreeEntry, None]:
+    async def iter_tree(self, tree: Digest | str, directory: str = "") -> AsyncGenerator[TreeEntry]:
         """Yields the files, links and empty directories below a directory of a tree, sorted by path."""
         reader = TreeReader(NodeCache(self._calls), await root_of(self._calls, tree), is_named=not is_digest(tree))
         async for entry in reader.entries(directory.strip("/")):
             yield entry
 
-    def iter_trees(self) -> AsyncGenerator[NamedTree, None]:
+    def iter_trees(self) -> AsyncGenerator[NamedTree]:
         """Yields the latest version of each named tree."""
         return iter_trees(self._calls)
 
-    def iter_tree_versions(self, name: str, path: str | None = None) -> AsyncGenerator[NamedTree, None]:
+    def iter_tree_versions(self, name: str, path: str | None = None) -> AsyncGenerator[NamedTree]:
         """Yields the versions of a named tree, newest first. With `path`, only those that have changed it."""
         if path is None:
             return iter_tree_versions(self._calls, check_text(name, "name"))

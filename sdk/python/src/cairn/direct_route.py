@@ -4,16 +4,11 @@ Decides when a file travels through `/files/{name}`, which needs neither a looku
 Older servers lack the route, and a proxy may block it, so every use has a fallback under `/api/v1`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 from urllib.parse import quote
 
 from .limits import FILE_NAME_BYTES_MAX, SKIPPED_CALLS
-
-T = TypeVar("T")
 
 # Proxies and httpx remove empty and dot segments, and some proxies decode or refuse these characters.
 _FRAGILE_NAME = re.compile(r"(^|/)\.{0,2}(/|$)|[\\%?#\x00-\x1f\x7f-\x9f\ud800-\udfff]")
@@ -25,7 +20,7 @@ class DirectRoute:
     def __init__(self) -> None:
         self._skips_left = 0
 
-    async def use(
+    async def use[T](
         self, name: str, direct: Callable[[str], Awaitable[T | None]], fall_back: Callable[[], Awaitable[T]]
     ) -> T:
         """Calls `fall_back` if the route cannot be used for this name, or if `direct` returns None."""

@@ -4,8 +4,6 @@ Stores a small file with one request, whose idempotency key lets the server reco
 A session has no such key, so after a lost response the caller may fall back to one only if the file has not been stored.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import uuid

@@ -5,10 +5,9 @@ A cache or proxy may respond to a range request with the whole file or a differe
 Content-Range are always checked. A whole file is verified against its manifest.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from dataclasses import dataclass, replace
 from urllib.parse import urlencode
 
@@ -38,7 +37,7 @@ class Asked:
         return self.start == 0 and self.length is None
 
 
-async def download(calls: Calls, asked: Asked, by_name: DirectRoute | None = None) -> AsyncGenerator[bytes, None]:
+async def download(calls: Calls, asked: Asked, by_name: DirectRoute | None = None) -> AsyncGenerator[bytes]:
     """
     With `by_name`, `asked.file_id` is the file's name. Raises `StorageError` for wrong bytes.
 
@@ -52,11 +51,9 @@ async def download(calls: Calls, asked: Asked, by_name: DirectRoute | None = Non
         return
     asked, first = await (_open_by_id(calls, asked) if by_name is None else _open_by_name(calls, asked, by_name))
     pieces = _whole(calls, asked, first) if asked.is_whole else _resumed(calls, asked, first)
-    try:
+    async with aclosing(pieces):
         async for piece in pieces:
             yield piece
-    finally:
-        await pieces.aclose()
 
 
 async def _open_by_id(calls: Calls, asked: Asked) -> tuple[Asked, Answer]:
@@ -92,7 +89,7 @@ def _pinned(asked: Asked, response: Answer) -> Asked | None:
     return replace(asked, file_id=file_id, version=int(version)) if file_id and version.isdecimal() else None
 
 
-async def _whole(calls: Calls, asked: Asked, first: Answer) -> AsyncGenerator[bytes, None]:
+async def _whole(calls: Calls, asked: Asked, first: Answer) -> AsyncGenerator[bytes]:
     manifest = manifest_named_by(first.headers.get("etag"), first.headers.get("cairn-manifest"))
     if manifest is None:
         # A proxy dropped the ETag, so the response does not identify its version.
@@ -112,7 +109,7 @@ async def _whole(calls: Calls, asked: Asked, first: Answer) -> AsyncGenerator[by
         await first.close()
 
 
-async def _resumed(calls: Calls, asked: Asked, first: Answer | None) -> AsyncGenerator[bytes, None]:
+async def _resumed(calls: Calls, asked: Asked, first: Answer | None) -> AsyncGenerator[bytes]:
     at = asked.start
     tag: str | None = None
     while asked.end is None or at < asked.end:
@@ -160,7 +157,7 @@ def _tag_of(response: Answer) -> str | None:
     return None if tag is None else tag.removeprefix("W/")
 
 
-async def wanted_range(response: Answer, start: int, end: int | None) -> AsyncGenerator[bytes, None]:
+async def wanted_range(response: Answer, start: int, end: int | None) -> AsyncGenerator[bytes]:
     """Yields the bytes from `start` to `end`, from a response with that range or the whole file."""
     at = _start_of(response, start, end)
     if "content-length" not in response.headers and response.headers.get("transfer-encoding") != "chunked":

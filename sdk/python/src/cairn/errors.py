@@ -1,7 +1,5 @@
 """`CairnError` with the codes of docs/reference/errors.md, and a subclass for each error number of the file API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import ClassVar, Literal, cast, get_args

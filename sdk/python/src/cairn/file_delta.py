@@ -1,7 +1,5 @@
 """Uploads a version of a file as its changes to the latest one, or to all that the server has stored."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
@@ -56,7 +54,7 @@ async def upload_changes(calls: Calls, new: NewVersion, content: WholePart, resu
         if found is not None and must_be_new:
             return None
         latest = {} if found is None else await calls.data("GET", path_of("files", found["file_id"], "info"))
-    except (FileNotFound, PermissionDenied):
+    except FileNotFound, PermissionDenied:
         return None
     base = field(pb.STORED_CONTENT_MANIFEST, hash_of(latest["manifest"])) if "manifest" in latest else None
     condition = field(pb.ASSEMBLE_REQUEST_FILE_FAIL_IF_EXISTS, must_be_new or None)
@@ -182,7 +180,7 @@ class _WatchedPart:
         self._is_read = False
         self._has_changed: bool | None = None
 
-    async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
+    async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes]:
         is_first = not self._is_read
         async for piece in self._content.pieces(start, end):
             self._is_read = True

@@ -1,7 +1,5 @@
 """Lets a file's attributes show that it has not changed while it was read, which saves reading it again."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys
@@ -26,7 +24,7 @@ def stamp_of(file: BinaryIO) -> Stamp | None:
         return None
     try:
         found = os.fstat(file.fileno())
-    except (AttributeError, NotImplementedError, OSError, TypeError, ValueError):
+    except AttributeError, NotImplementedError, OSError, TypeError, ValueError:
         return None
     return Stamp(found.st_dev, found.st_size, found.st_mtime, found.st_ctime) if stat.S_ISREG(found.st_mode) else None
 

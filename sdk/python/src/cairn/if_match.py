@@ -1,7 +1,5 @@
 """The argument `if_match`, which the server checks atomically with the change."""
 
-from __future__ import annotations
-
 import re
 
 from .arguments import check_text, wrong_argument

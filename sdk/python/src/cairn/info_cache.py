@@ -1,7 +1,5 @@
 """An LRU cache of file details. Callers must revalidate an entry with the server by its ETag."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from threading import Lock
 

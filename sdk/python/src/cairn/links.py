@@ -1,9 +1,7 @@
 """Signed links (access_service.proto)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from .arguments import check_count
 from .calls import Calls
@@ -32,5 +30,5 @@ async def create_link(calls: Calls, target: bytes, expires_in: int, *, has_optio
         raise old_server("inline, named or stable links")
     return Link(
         f"{calls.address}/{link.text(pb.CREATE_LINK_RESPONSE_PATH)}",
-        datetime.fromtimestamp(link.integer(pb.CREATE_LINK_RESPONSE_EXPIRES_AT_MS) / 1000, timezone.utc),
+        datetime.fromtimestamp(link.integer(pb.CREATE_LINK_RESPONSE_EXPIRES_AT_MS) / 1000, UTC),
     )

@@ -5,11 +5,9 @@ httpx cannot extend a timeout, so the request gets the longest one at once. A th
 timeout of silence, and shuts the request's socket down if that fails. This works for blocking and asynchronous requests.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncGenerator, Callable
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from contextvars import ContextVar
 from threading import Event, Lock, Thread
 from time import monotonic
@@ -46,16 +44,14 @@ class LivenessWatch:
         with self._lock:
             self._ended.set()
 
-    async def watched(self, pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+    async def watched(self, pieces: AsyncGenerator[bytes]) -> AsyncGenerator[bytes]:
         """Passes on the request's body."""
-        try:
+        async with aclosing(pieces):
             async for piece in pieces:
                 self._silent_since = monotonic()
                 yield piece
                 self._silent_since = None
             self._silent_since = monotonic()
-        finally:
-            await pieces.aclose()
 
     def _watch(self) -> None:
         delay = self._timeout

@@ -5,8 +5,6 @@ The ETag identifies the manifest, whose nodes are immutable blobs (docs/referenc
 small manifest on request; otherwise each node (512 chunks) costs one request.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import struct
@@ -44,13 +42,13 @@ def foreign_content(content_type: str) -> StorageError:
     return StorageError(f"the response is {content_type}, not stored content: does a proxy require a login?")
 
 
-async def checked(calls: Calls, manifest: Manifest, pieces: AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
+async def checked(calls: Calls, manifest: Manifest, pieces: AsyncIterable[bytes]) -> AsyncGenerator[bytes]:
     """
     Yields only verified bytes, and raises `StorageError` at the first mismatching chunk.
 
     For a chunk above `HELD_BACK_BYTES_MAX`, only the tail is withheld until the check.
     """
-    source = pieces.__aiter__()
+    source = aiter(pieces)
     rest = b""
     at = 0
     async for checksum, size in _chunks(calls, await _root(calls, manifest), None):
@@ -61,7 +59,7 @@ async def checked(calls: Calls, manifest: Manifest, pieces: AsyncIterable[bytes]
             held_end = min(end, at + HELD_BACK_BYTES_MAX)
             while at < held_end:
                 try:
-                    rest = rest or await source.__anext__()
+                    rest = rest or await anext(source)
                 except StopAsyncIteration:
                     raise StorageError(f"the download ended early, after {at} bytes") from None
                 piece, rest = rest[: held_end - at], rest[held_end - at :]
@@ -107,7 +105,7 @@ def _rows_of(node: bytes, wanted_level: int | None) -> tuple[int, bytes]:
     return level, rows
 
 
-async def _chunks(calls: Calls, node: bytes, wanted_level: int | None) -> AsyncGenerator[tuple[bytes, int], None]:
+async def _chunks(calls: Calls, node: bytes, wanted_level: int | None) -> AsyncGenerator[tuple[bytes, int]]:
     """Yields the hash and size of each chunk below a node. `wanted_level` is None for the root."""
     level, rows = _rows_of(node, wanted_level)
     if level == 0:

@@ -1,7 +1,5 @@
 """Files by name: lookups, and listings with a cursor."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator
 from itertools import count
@@ -47,7 +45,7 @@ async def id_of(calls: Calls, file: str) -> str:
     return await id_of_name(calls, file) if is_name(calls, file) else file
 
 
-async def iter_files(calls: Calls, prefix: str, page_size: int = LIST_PAGE) -> AsyncGenerator[FileEntry, None]:
+async def iter_files(calls: Calls, prefix: str, page_size: int = LIST_PAGE) -> AsyncGenerator[FileEntry]:
     position: dict[str, object] = {"after": ""}
     for next_page in count(2):
         page = await calls.data("GET", path_of("files", prefix=prefix or None, page_size=page_size, **position))
@@ -60,7 +58,7 @@ async def iter_files(calls: Calls, prefix: str, page_size: int = LIST_PAGE) -> A
         position = {"after": files[-1]["file_name"]} if "more" in page else {"page": next_page}
 
 
-async def iter_folder(calls: Calls, prefix: str) -> AsyncGenerator[Any, None]:
+async def iter_folder(calls: Calls, prefix: str) -> AsyncGenerator[Any]:
     """Yields the files and folders directly below a prefix."""
     after = None
     while True:

@@ -1,15 +1,10 @@
 """State that a forked child must not share with its parent: connections, locks and sender ids."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """
     One value for each process, created at its first use there.
 

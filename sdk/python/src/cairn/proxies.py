@@ -1,7 +1,5 @@
 """Chooses a server's forward proxy from the environment. httpx's own choice would include loopback addresses."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from urllib.request import getproxies
 
@@ -20,7 +18,7 @@ def proxy_for(address: str) -> httpx.Proxy | None:
         return None
     try:
         return httpx.Proxy(given if "://" in given else f"http://{given}")
-    except (ValueError, httpx.InvalidURL):
+    except ValueError, httpx.InvalidURL:
         # The value, which the cause would quote, may contain a password.
         raise InvalidParameter(f"{scheme.upper()}_PROXY must be an http://, https:// or socks5:// URL") from None
 

@@ -4,14 +4,11 @@ Calls the services of proto/cairn/v1 with the Connect protocol, over the same co
 All methods that the client uses are safe to repeat.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import AsyncGenerator, Callable
+from compression import zstd
 from contextlib import asynccontextmanager
-
-import zstandard
 
 from .calls import Calls, body_of, text_of
 from .errors import NetworkError, error_of_name, with_reason
@@ -43,7 +40,7 @@ class Listing:
         self.method, self.token, self.items, self.next_token = method, token, items, next_token
 
 
-async def paged(calls: Calls, listing: Listing, *fields: bytes) -> AsyncGenerator[Message, None]:
+async def paged(calls: Calls, listing: Listing, *fields: bytes) -> AsyncGenerator[Message]:
     """Yields the items of all pages."""
     token = ""
     while True:
@@ -58,13 +55,13 @@ async def paged(calls: Calls, listing: Listing, *fields: bytes) -> AsyncGenerato
 async def send_stream(
     calls: Calls,
     method: str,
-    messages: Callable[[], AsyncGenerator[bytes, None]],
+    messages: Callable[[], AsyncGenerator[bytes]],
     work_seconds: float,
     is_repeatable: bool = True,
 ) -> Message:
     """Returns the last response message."""
 
-    async def envelopes() -> AsyncGenerator[bytes, None]:
+    async def envelopes() -> AsyncGenerator[bytes]:
         async for message in messages():
             shorter = await _compress(calls, message)
             data = shorter or message
@@ -79,7 +76,7 @@ async def send_stream(
 
 
 @asynccontextmanager
-async def hold(calls: Calls) -> AsyncGenerator[None, None]:
+async def hold(calls: Calls) -> AsyncGenerator[None]:
     """Asks the server not to collect the blobs that are stored or looked up meanwhile. It may refuse, or restart."""
     path, body = "/cairn.v1.RetentionService/HoldParts", body_of(_ENVELOPE.pack(0, 0))
     # The call occupies a connection, so it must not use the pool of the calls that it protects.
@@ -97,7 +94,7 @@ async def hold(calls: Calls) -> AsyncGenerator[None, None]:
 async def _compress(calls: Calls, message: bytes) -> bytes | None:
     if not calls.config.compression or len(message) < COMPRESS_BYTES_MIN:
         return None
-    shorter = await calls.wire.offload(lambda: zstandard.compress(message))
+    shorter = await calls.wire.offload(lambda: zstd.compress(message))
     return shorter if len(shorter) < len(message) else None
 
 

@@ -1,8 +1,6 @@
 """Response types of the API, with its field names."""
 
-from __future__ import annotations
-
-from typing import Literal, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 IfExists = Literal["version", "fail"]
 """The policy for an existing name: add a version, or fail with `FileAlreadyExists`."""
@@ -20,11 +18,8 @@ class FileEntry(TypedDict):
     """Servers before 0.6.0 omit it from listings."""
 
 
-class _Manifest(TypedDict, total=False):
-    manifest: str
+class FileInfo(FileEntry):
+    manifest: NotRequired[str]
     """The digest of the chunk list, for `if_match`. Servers of 0.1.0 omit it."""
-
-
-class FileInfo(FileEntry, _Manifest):
     chunk_count: int
     replica_count: int

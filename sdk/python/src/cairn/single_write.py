@@ -5,8 +5,6 @@ httpcore writes them separately, and httpx has no setting for its streams. These
 therefore wrap the `write` of each new connection, and mark the heads that it may hold back until the body follows.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import Any
 

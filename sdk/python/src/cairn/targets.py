@@ -1,9 +1,8 @@
 """Where a download goes: into memory, or into an open file."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import AsyncGenerator
+from contextlib import aclosing
 from typing import BinaryIO
 
 from .arguments import wrong_argument
@@ -11,7 +10,7 @@ from .limits import WRITE_BATCH_BYTES
 from .wire import Wire
 
 
-async def joined(pieces: AsyncGenerator[bytes, None]) -> bytes:
+async def joined(pieces: AsyncGenerator[bytes]) -> bytes:
     # Unlike a join, this does not hold the content twice.
     content = io.BytesIO()
     async for piece in pieces:
@@ -19,7 +18,7 @@ async def joined(pieces: AsyncGenerator[bytes, None]) -> bytes:
     return content.getvalue()
 
 
-async def write_pieces(pieces: AsyncGenerator[bytes, None], file: BinaryIO, wire: Wire) -> int:
+async def write_pieces(pieces: AsyncGenerator[bytes], file: BinaryIO, wire: Wire) -> int:
     """Returns the number of bytes, and closes `pieces`."""
     size = written = 0
     batch: list[bytes] = []
@@ -29,7 +28,7 @@ async def write_pieces(pieces: AsyncGenerator[bytes, None], file: BinaryIO, wire
             _write_all(file, piece)
         batch.clear()
 
-    try:
+    async with aclosing(pieces):
         if not _is_writable(file):
             raise wrong_argument("to", "must be a file that is opened with 'wb'")
         async for piece in pieces:
@@ -39,8 +38,6 @@ async def write_pieces(pieces: AsyncGenerator[bytes, None], file: BinaryIO, wire
                 await wire.offload(write_batch)
                 written = size
         await wire.offload(write_batch)
-    finally:
-        await pieces.aclose()
     return size
 
 

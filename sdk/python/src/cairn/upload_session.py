@@ -5,8 +5,6 @@ The server keeps the received bytes and reports the offset. Each session object 
 the server records, so the object can recognize its own writes and never appends after another sender's.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 import uuid
@@ -231,7 +229,7 @@ class AsyncUploadSession:
         try:
             if await self._compare(whole) is not None:
                 return
-        except (PermissionDenied, FileNotFound):
+        except PermissionDenied, FileNotFound:
             # The server's checksums need the right to read, and a server since 0.2.0.
             if await self._equals_sent(whole):
                 return
@@ -263,7 +261,7 @@ class AsyncUploadSession:
             at = end
         return at
 
-    async def _received(self) -> AsyncGenerator[dict[str, Any], None]:
+    async def _received(self) -> AsyncGenerator[dict[str, Any]]:
         page = 1
         while True:
             found = await self._calls.data("GET", path_of("uploads", self.upload_id, "chunks", page=page))
@@ -356,7 +354,7 @@ class AsyncUploadSession:
         path, headers = self._part_path(), dict(_OCTETS)
         at = self.uploaded_size
 
-        async def checksummed() -> AsyncGenerator[bytes, None]:
+        async def checksummed() -> AsyncGenerator[bytes]:
             self._sent.append(sent := _SentRange(at, at))
             async for piece in part.pieces(start, end):
                 sent.end, sent.checksum = sent.end + len(piece), zlib.crc32(piece, sent.checksum)

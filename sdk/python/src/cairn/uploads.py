@@ -1,7 +1,5 @@
 """The upload of a file. The size selects the route: one request, or else a session. A delta is either too."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator
 from contextlib import suppress
@@ -78,7 +76,7 @@ class Uploads:
         await session.upload_rest(content)
         return await _finish(session, new.if_match)
 
-    async def _upload_small(self, new: NewVersion, pieces: AsyncGenerator[bytes, None], size: int) -> str:
+    async def _upload_small(self, new: NewVersion, pieces: AsyncGenerator[bytes], size: int) -> str:
         content = bytearray()
         async for piece in pieces:
             content += piece

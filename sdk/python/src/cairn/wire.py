@@ -5,14 +5,12 @@ httpx exceptions are converted to `CairnError`s; `ConnectionRefused` means that 
 request. Connections are per process, so a client may be used after a fork.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from time import sleep
-from typing import Any, BinaryIO, Protocol, TypeVar
+from typing import Any, BinaryIO, Protocol
 
 import anyio
 import httpcore
@@ -28,15 +26,13 @@ from .per_process import PerProcess
 from .proxies import proxy_for
 from .single_write import async_trace, trace
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
 class Body:
     """`pieces` can be called again for each attempt. A body of unknown `size` is sent in chunks."""
 
     size: int | None
-    pieces: Callable[[], AsyncGenerator[bytes, None]]
+    pieces: Callable[[], AsyncGenerator[bytes]]
     is_replayable: bool = False
     """It can be sent again although its size is unknown."""
     work_seconds: float = 0
@@ -68,7 +64,7 @@ class Answer(Protocol):
     def proxy(self) -> str | None:
         """The host of the forward proxy that passed the request."""
 
-    def pieces(self) -> AsyncGenerator[bytes, None]:
+    def pieces(self) -> AsyncGenerator[bytes]:
         """The body, decompressed."""
 
     async def close(self) -> None: ...
@@ -79,7 +75,7 @@ class Wire(Protocol):
 
     async def read(self, file: BinaryIO, size: int) -> bytes: ...
 
-    async def offload(self, work: Callable[[], T]) -> T:
+    async def offload[T](self, work: Callable[[], T]) -> T:
         """Runs work that would block an event loop."""
 
     async def run_concurrently(self, worker: Worker, count: int) -> None:
@@ -123,7 +119,7 @@ class _Settings:
         self._proxies = {_origin_of(address): proxy_for(address) for address in self._addresses}
 
     @contextmanager
-    def sending(self, request: Request) -> Iterator[tuple[AsyncGenerator[bytes, None] | None, dict[str, float | None]]]:
+    def sending(self, request: Request) -> Iterator[tuple[AsyncGenerator[bytes] | None, dict[str, float | None]]]:
         """Yields the body of a request and its extension `timeout`, and converts the errors of sending it."""
         body, usual, watch = request.body, self.timeout.read, None
         timeouts = self.timeout.as_dict()
@@ -207,7 +203,7 @@ class _BlockingResponse:
         self.status = response.status_code
         self.headers: Mapping[str, str] = response.headers
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def pieces(self) -> AsyncGenerator[bytes]:
         received = direct = 0
         # Keep a reference, because finalizing the iterator would close the connection.
         pieces = self._response.iter_bytes()
@@ -265,7 +261,7 @@ class BlockingWire:
         raise_if_cancelled()
         return file.read(size)
 
-    async def offload(self, work: Callable[[], T]) -> T:
+    async def offload[T](self, work: Callable[[], T]) -> T:
         return work()
 
     async def run_concurrently(self, worker: Worker, count: int) -> None:
@@ -288,7 +284,7 @@ class _AsyncResponse:
         self.status = response.status_code
         self.headers: Mapping[str, str] = response.headers
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def pieces(self) -> AsyncGenerator[bytes]:
         received = direct = 0
         # Keep a reference, because finalizing the iterator would close the connection.
         pieces = self._response.aiter_bytes()
@@ -342,7 +338,7 @@ class WaitingWire:
     async def read(self, file: BinaryIO, size: int) -> bytes:
         return await anyio.to_thread.run_sync(file.read, size)
 
-    async def offload(self, work: Callable[[], T]) -> T:
+    async def offload[T](self, work: Callable[[], T]) -> T:
         return await anyio.to_thread.run_sync(work)
 
     async def run_concurrently(self, worker: Worker, count: int) -> None:

@@ -8,7 +8,6 @@ from random import Random
 from types import SimpleNamespace
 
 import fsspec
-import h5py
 import numpy as np
 import pytest
 import zarr
@@ -48,6 +47,9 @@ def local_files_of_at_most(size):
 
 @pytest.mark.parametrize("top", ["files", "trees"])
 def test_h5py_lists_100_groups(fs, proxy, tmp_path, top):
+    # The environment for Python 3.15 has no h5py, and deselects this test.
+    import h5py
+
     values = np.random.default_rng(5).random((100, 7500))
     with h5py.File(tmp_path / "runs.h5", "w") as local:
         for index, row in enumerate(values):

@@ -1,7 +1,5 @@
 """The transfer chunks by which a delta compares local content with a stored base, which is an encoded StoredContent."""
 
-from __future__ import annotations
-
 import math
 import struct
 from collections import deque
@@ -41,7 +39,7 @@ async def list_page(calls: Calls, base: bytes, *fields: bytes) -> tuple[list[Row
     return [] if len(rows) % _ROW.size else list(_ROW.iter_unpack(rows)), page
 
 
-async def local_rows(calls: Calls, content: Part, start: int, end: int) -> AsyncGenerator[Row, None]:
+async def local_rows(calls: Calls, content: Part, start: int, end: int) -> AsyncGenerator[Row]:
     chunker = Chunker(average_for(content.size))
     async for piece in content.pieces(start, end):
         for chunk in await calls.wire.offload(partial(chunker.feed, piece)):
@@ -70,7 +68,7 @@ async def list_base(calls: Calls, base: bytes, average: int, end: int) -> tuple[
 
 async def list_ranges(
     calls: Calls, base: bytes, average: int, ranges: Iterable[range]
-) -> AsyncGenerator[tuple[Row, int], None]:
+) -> AsyncGenerator[tuple[Row, int]]:
     """Yields each chunk of ascending ranges that do not touch, and its offset."""
     left = deque(ranges)
     while left:

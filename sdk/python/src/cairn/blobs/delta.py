@@ -4,8 +4,6 @@ Uploads content as ranges of a stored base plus new bytes (delta_service.proto).
 The server verifies the digest of the result, so neither a wrong chunk list nor changing content can store wrong bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import suppress
 
@@ -68,7 +66,7 @@ async def assemble(
         if check is not None and end == content.size:
             await check()
 
-    async def messages() -> AsyncGenerator[bytes, None]:
+    async def messages() -> AsyncGenerator[bytes]:
         yield field(
             pb.ASSEMBLE_REQUEST_HEADER,
             field(pb.ASSEMBLE_REQUEST_HEADER_DIGEST, None if digest is None else encode_digest(digest))

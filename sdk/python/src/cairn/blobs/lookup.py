@@ -1,8 +1,7 @@
 """Finds out which blobs the server has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
+from itertools import batched
 
 from ..calls import Calls
 from ..errors import CairnError, StorageError
@@ -17,10 +16,8 @@ async def with_sizes(calls: Calls, digests: Sequence[Digest | str]) -> list[Dige
     """Looks up the sizes of digests that are given as text. None stands for such a blob that is missing."""
     hashes = [hash_of(digest) for digest in digests if not isinstance(digest, Digest)]
     found: dict[bytes, Digest] = {}
-    for at in range(0, len(hashes), DIGESTS_MAX):
-        response = await unary(
-            calls, "BlobService/Stat", *(field(pb.STAT_REQUEST_HASHES, each) for each in hashes[at : at + DIGESTS_MAX])
-        )
+    for batch in batched(hashes, DIGESTS_MAX):
+        response = await unary(calls, "BlobService/Stat", *(field(pb.STAT_REQUEST_HASHES, each) for each in batch))
         found |= {
             item.data(pb.STAT_RESPONSE_ITEM_HASH): Digest(
                 item.data(pb.STAT_RESPONSE_ITEM_HASH), item.integer(pb.STAT_RESPONSE_ITEM_SIZE_BYTES)
@@ -35,10 +32,8 @@ async def find_missing(calls: Calls, digests: Iterable[Digest], *, collectable: 
     """Collectable blobs count as present only with `collectable`."""
     unique = list(dict.fromkeys(digests))
     missing: list[Digest] = []
-    for at in range(0, len(unique), DIGESTS_MAX):
-        fields = (
-            field(pb.FIND_MISSING_REQUEST_DIGESTS, encode_digest(digest)) for digest in unique[at : at + DIGESTS_MAX]
-        )
+    for batch in batched(unique, DIGESTS_MAX):
+        fields = (field(pb.FIND_MISSING_REQUEST_DIGESTS, encode_digest(digest)) for digest in batch)
         response = await unary(
             calls, "BlobService/FindMissing", *fields, field(pb.FIND_MISSING_REQUEST_AS_PARTS, collectable)
         )

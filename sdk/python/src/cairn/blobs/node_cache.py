@@ -1,7 +1,5 @@
 """A cache of the verified nodes of trees and manifests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ..calls import Calls

@@ -5,15 +5,13 @@ A chunk that the base has stored is reused. Each run of other chunks, a gap, is 
 compared with those of the base's spare chunks alone.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from dataclasses import field as attribute
 from functools import partial
-from itertools import accumulate
+from itertools import accumulate, pairwise
 
 from blake3 import blake3
 
@@ -231,7 +229,7 @@ class _Comparison:
         """
         spare = Counter(self._stored)
         spare.subtract(self._stored[part] for part in self._parts if isinstance(part, int))
-        runs = {row for row, following in zip(self._stored, self._stored[1:]) if row == following}
+        runs = {row for row, following in pairwise(self._stored) if row == following}
         left = dict.fromkeys((True, False), self._gap_bytes * limits.DELTA_RATIO_MAX)
         ranges: list[range] = []
         for index, (row, start) in enumerate(zip(self._stored, self._starts)):

@@ -4,8 +4,6 @@ Plans the upload of a file that has no base, from the chunks that the server has
 A sample comes first, so that unrelated content costs two small calls and no pass over the file.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 

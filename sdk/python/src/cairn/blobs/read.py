@@ -1,7 +1,5 @@
 """Verified reads of whole blobs, ranges and batches."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Iterable
 from functools import partial
 
@@ -20,7 +18,7 @@ from ..rpc import unary
 from ..wire import Answer
 
 
-async def stream_blob(calls: Calls, digest: Digest | str) -> AsyncGenerator[bytes, None]:
+async def stream_blob(calls: Calls, digest: Digest | str) -> AsyncGenerator[bytes]:
     """Resumes after an interruption. The last piece is withheld until the hash of the whole blob is verified."""
     blob = hash_of(digest)
     size = digest.size if isinstance(digest, Digest) else None
@@ -79,7 +77,7 @@ async def read_blob(
     return b"".join(pieces)
 
 
-async def _proven(calls: Calls, response: Answer, decoder: SliceDecoder) -> AsyncGenerator[bytes, None]:
+async def _proven(calls: Calls, response: Answer, decoder: SliceDecoder) -> AsyncGenerator[bytes]:
     step = bytearray()
     async for piece in response.pieces():
         step += piece
@@ -90,7 +88,7 @@ async def _proven(calls: Calls, response: Answer, decoder: SliceDecoder) -> Asyn
     decoder.finish()
 
 
-async def read_blobs(calls: Calls, digests: Iterable[Digest]) -> AsyncGenerator[bytes, None]:
+async def read_blobs(calls: Calls, digests: Iterable[Digest]) -> AsyncGenerator[bytes]:
     """Yields the blobs in order."""
     for batch in in_batches(digests, lambda digest: digest.size):
         received = {}

@@ -3,8 +3,6 @@ Retries a large upload from the offset that the server has reached. Only the ser
 an attempt stays with its server for as long as it makes progress.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from ..calls import Calls, has_lost_server

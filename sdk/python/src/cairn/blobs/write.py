@@ -1,7 +1,5 @@
 """Stores blobs: small ones in batches, and large ones whole or as deltas."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import AsyncGenerator, Collection, Mapping
@@ -97,7 +95,7 @@ def _load(source: bytes | memoryview | os.PathLike[str], digest: Digest) -> byte
 
 
 @asynccontextmanager
-async def _rereadable(calls: Calls, content: Content | os.PathLike[str]) -> AsyncGenerator[Part, None]:
+async def _rereadable(calls: Calls, content: Content | os.PathLike[str]) -> AsyncGenerator[Part]:
     """A stream is spooled, because its digest is needed before its bytes."""
     if isinstance(content, os.PathLike):
         with open_path(content) as file:

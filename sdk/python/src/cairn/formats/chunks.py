@@ -1,7 +1,5 @@
 """Content-defined chunking with the server's parameters."""
 
-from __future__ import annotations
-
 from itertools import repeat
 from typing import NamedTuple
 

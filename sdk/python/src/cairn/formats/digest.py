@@ -1,7 +1,5 @@
 """Digests, which identify blobs."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The Protocol Buffers wire format. Trees need a canonical encoding, which the protobuf library does not guarantee."""
 
-from __future__ import annotations
-
 from ..errors import StorageError
 
 

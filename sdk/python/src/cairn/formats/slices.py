@@ -1,7 +1,5 @@
 """Verifies a slice: a range of a blob with its Merkle proof."""
 
-from __future__ import annotations
-
 from .digest import Digest, mismatch
 from .subtree_hashes import GROUP_BYTES, hash_groups, hash_parents
 

@@ -5,8 +5,6 @@ Many inputs are hashed together. Each word of the state is a vector with one ele
 installed and faster, and otherwise one long integer with 64 bits per element.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from importlib import import_module

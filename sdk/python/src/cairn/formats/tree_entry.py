@@ -1,7 +1,5 @@
 """The entries of a tree, and the rules that keep their paths and links inside it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import dropwhile
 from typing import Literal

@@ -1,7 +1,5 @@
 """The nodes of a tree: their canonical encoding, and the boundaries that give equal entries equal trees."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

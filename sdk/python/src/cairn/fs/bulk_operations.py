@@ -5,8 +5,6 @@ The inherited `get` and `put` still decide which source goes where: with the opt
 only record their arguments.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from typing import Any

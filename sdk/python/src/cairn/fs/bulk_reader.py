@@ -1,7 +1,5 @@
 """Reads many paths concurrently, and small files in batches. Each name is looked up once, before the first read."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
@@ -18,7 +16,7 @@ from .infos import Info, digest_of
 from .local_files import LocalFiles
 from .os_errors import os_errors
 
-Range = tuple[str, "int | None", "int | None"]
+Range = tuple[str, int | None, int | None]
 
 
 class BulkReader:

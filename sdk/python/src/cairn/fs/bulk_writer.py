@@ -1,7 +1,5 @@
 """Stores many small files in batches."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import suppress
@@ -16,7 +14,7 @@ from ..limits import BATCH_FILES_MAX, SHORT_REQUESTS_MAX, SMALL_BYTES_MAX
 from ..named_files import find_file
 
 
-async def try_batches(calls: Calls, files: Iterable[tuple[str, bytes | None]]) -> AsyncGenerator[tuple[str, int], None]:
+async def try_batches(calls: Calls, files: Iterable[tuple[str, bytes | None]]) -> AsyncGenerator[tuple[str, int]]:
     """
     Takes names with their contents, or with None for a file that is not small. Yields each stored name and its size.
 

@@ -1,12 +1,10 @@
 """Maps `files/NAME` and `trees/TREE/PATH` to fsspec's info dicts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from urllib.parse import unquote
 
 from ..arguments import check_text
@@ -60,11 +58,8 @@ class Catalog:
     @contextmanager
     def memoized(self) -> Iterator[None]:
         """Surrounds an operation that changes nothing. Its lookups are not repeated; other threads are unaffected."""
-        token = self._current_memo.set(self._memo())
-        try:
+        with self._current_memo.set(self._memo()):
             yield
-        finally:
-            self._current_memo.reset(token)
 
     def _memo(self) -> _Memo:
         return self._current_memo.get(None) or _Memo()
@@ -174,7 +169,7 @@ class Catalog:
     async def _resolve(self, path: str) -> tuple[TreeReader, TreeEntry, datetime]:
         tree, _, inner = path.removeprefix("trees/").partition("/")
         # Over HTTP, a name follows an @.
-        tree, stored_at = unquote(tree).removeprefix("@"), datetime.fromtimestamp(0, timezone.utc)
+        tree, stored_at = unquote(tree).removeprefix("@"), datetime.fromtimestamp(0, UTC)
         root, is_named, omissions = tree, not is_digest(tree), NO_OMISSIONS
 
         def refuse_skipped(missing: str) -> None:

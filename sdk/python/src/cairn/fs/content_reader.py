@@ -6,10 +6,8 @@ a read needs only little is read as a slice with its proof, concurrently. Withou
 of a chunk or blob has no proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from functools import partial
 from itertools import groupby
 from typing import NamedTuple
@@ -119,7 +117,7 @@ class ContentReader:
 
     async def _leaves(
         self, node: bytes, start: int, end: int, at: int = 0, wanted_level: int | None = None
-    ) -> AsyncGenerator[list[_Chunk], None]:
+    ) -> AsyncGenerator[list[_Chunk]]:
         """Yields the chunks that overlap a range, for each leaf below the node whose content begins at `at`."""
         level, children = children_of(await self._nodes.get(node), wanted_level)
         chunks = []
@@ -146,7 +144,7 @@ class ContentReader:
         start, end = chunks[0].start, chunks[-1].end
         pieces = download(self._calls, Asked(info["file_id"], info["version"], start, end - start))
         buffer, count = bytearray(), 0
-        try:
+        async with aclosing(pieces):
             with suppress(CairnError):
                 async for piece in pieces:
                     buffer += piece
@@ -157,17 +155,12 @@ class ContentReader:
                         write(data)
                         del buffer[:size]
                         count += 1
-        finally:
-            await pieces.aclose()
         return count
 
     async def _copy_blob(self, digest: Digest, write: Sink) -> None:
-        pieces = stream_blob(self._calls, digest)
-        try:
+        async with aclosing(stream_blob(self._calls, digest)) as pieces:
             async for piece in pieces:
                 write(piece)
-        finally:
-            await pieces.aclose()
 
 
 def _is_sliced(start: int, end: int, chunk: _Chunk) -> bool:

@@ -4,8 +4,6 @@ The directories that `mkdir` has made, which exist even without a file.
 The server has only the names of files, but DuckDB lists a directory between making it and writing to it.
 """
 
-from __future__ import annotations
-
 from ..limits import EMPTY_DIRECTORIES_MAX
 
 

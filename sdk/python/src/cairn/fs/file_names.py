@@ -4,13 +4,10 @@ Maps paths below `files/` to the names of files.
 A name is any text, but a listing shows only those that form a hierarchy of paths. So the file system creates no others.
 """
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left, insort
 from collections.abc import Sequence
 from contextlib import suppress
-from os.path import commonprefix
 from threading import Lock
 
 from ..calls import Calls
@@ -18,6 +15,7 @@ from ..errors import PermissionDenied
 from ..limits import BURST_SECONDS, BURST_WRITES_MAX, BURST_WRITES_MIN, CURSOR_PAGE, LISTED_PER_WANTED_MAX
 from ..named_files import find_file, first_file, iter_files
 from ..per_process import PerProcess
+from .listings import common_prefix
 
 
 async def canonical_path(calls: Calls, path: str) -> str:
@@ -79,7 +77,7 @@ class _Burst:
             if time.monotonic() > self._ends_at or self._count == BURST_WRITES_MAX:
                 self._ends_at, self._count, self._folder, self._known = time.monotonic() + BURST_SECONDS, 0, name, None
             self._count += 1
-            shared = commonprefix([self._folder, name])  # noqa: RUF071
+            shared = common_prefix(self._folder, name)
             folder = shared[: shared.rfind("/") + 1]
             if self._count > BURST_WRITES_MIN and (self._known is None or folder != self._folder):
                 known = _KnownNames(self._calls)
@@ -92,7 +90,7 @@ class _Burst:
 async def _check_anew(calls: Calls, names: Sequence[str]) -> None:
     known = _KnownNames(calls)
     if len(names) > 1:
-        await known.preload(commonprefix(list(names)), max(CURSOR_PAGE, len(names) * LISTED_PER_WANTED_MAX))  # noqa: RUF071
+        await known.preload(common_prefix(*names), max(CURSOR_PAGE, len(names) * LISTED_PER_WANTED_MAX))
     for name in sorted(names):
         await _check(known, name)
         known.accepted.append(name)

@@ -1,11 +1,9 @@
 """fsspec's operations. Errors are the `OSError`s that its callers expect, caused by a `CairnError`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from shutil import SameFileError, copyfileobj
 from tempfile import TemporaryFile
 from typing import Any, BinaryIO, cast
@@ -104,7 +102,7 @@ class CairnFileSystem(BulkOperations):
         return super().walk(path, maxdepth, topdown, on_error or _raise_unless_missing, **kwargs)
 
     def modified(self, path: str) -> datetime:
-        return datetime.fromtimestamp(self.info(path).get("mtime", 0), timezone.utc)
+        return datetime.fromtimestamp(self.info(path).get("mtime", 0), UTC)
 
     def mkdir(self, path: str, create_parents: bool = True, **kwargs: Any) -> None:
         """Only this object sees it while it is empty. `makedirs` does nothing, since fsspec calls it for each write."""

@@ -1,7 +1,5 @@
 """fsspec's info dicts."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 
@@ -21,7 +19,7 @@ def file_info(file: FileEntry) -> Info:
         "name": f"files/{file['file_name']}",
         "type": "file",
         "size": file["file_size"],
-        "mtime": datetime.fromisoformat(file["modified_at"].replace("Z", "+00:00")).timestamp(),
+        "mtime": datetime.fromisoformat(file["modified_at"]).timestamp(),
         "file_id": file["file_id"],
         "version": file["version"],
     }

@@ -1,10 +1,7 @@
 """Gets from a few prefix listings what would cost a request for each folder or file below `files/`."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable
-from os.path import commonprefix
 
 from ..calls import Calls
 from ..limits import CURSOR_PAGE, LISTED_PER_WANTED_MAX
@@ -40,7 +37,7 @@ async def find_neighbors(calls: Calls, names: Iterable[str]) -> list[Info]:
     pending, found = sorted(wanted), []
     while len(pending) > 1:
         page_size = min(CURSOR_PAGE, len(pending) * LISTED_PER_WANTED_MAX)
-        prefix = commonprefix([pending[0], pending[-1]])  # noqa: RUF071
+        prefix = common_prefix(pending[0], pending[-1])
         files, has_more = await list_after(calls, prefix, pending[0][:-1], page_size)
         found += [file_info(file) for file in files if file["file_name"] in wanted]
         count = bisect_right(pending, files[-1]["file_name"]) if files else 0
@@ -48,3 +45,8 @@ async def find_neighbors(calls: Calls, names: Iterable[str]) -> list[Info]:
             break
         del pending[:count]
     return found
+
+
+def common_prefix(*names: str) -> str:
+    first, last = min(names), max(names)
+    return next((first[:at] for at, character in enumerate(first) if character != last[at]), first)

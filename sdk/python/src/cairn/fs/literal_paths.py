@@ -1,7 +1,5 @@
 """Makes an existing name win over a pattern. fsspec takes `r[1].csv` for a pattern, and so would delete `r1.csv`."""
 
-from __future__ import annotations
-
 import os
 from glob import escape, has_magic
 from typing import Any

@@ -1,7 +1,5 @@
 """Writes the files of one `get`, and reports their progress."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile
@@ -102,7 +100,7 @@ def _check_space(descriptor: int, new_size: int) -> None:
         return
     try:
         os.posix_fallocate(descriptor, old_size, end - old_size)
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         # macOS and some file systems allocate only by writing. A full disk fails here too.
         at = old_size
         while at < end:

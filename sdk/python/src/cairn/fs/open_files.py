@@ -1,7 +1,5 @@
 """The file objects of the file system."""
 
-from __future__ import annotations
-
 import io
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """The keyword arguments that fsspec passes on without checking them."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Converts a `CairnError` to the `OSError` that the callers of fsspec expect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Finds the patterns that were meant as paths, such as `work/results/` for the directory `work`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

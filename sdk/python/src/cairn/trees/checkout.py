@@ -4,11 +4,9 @@ Writes a tree to a directory, as docs/reference/checkout.md defines it.
 The whole tree is validated, and compared with the directory, before the first write. Nothing is deleted before the last.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -139,26 +137,20 @@ async def _write_all(calls: Calls, writes: Sequence[Write], destination: Destina
     offload = calls.wire.offload
 
     async def stream(write: Write, digest: Digest) -> None:
-        pieces = stream_blob(calls, digest)
-        try:
+        async with aclosing(stream_blob(calls, digest)) as pieces:
             with destination.create_file(write) as file:
                 async for piece in pieces:
                     await offload(partial(file.write, piece))
                     await hold.renew()
-        finally:
-            await pieces.aclose()
 
     async def write_batch(batch: list[Write]) -> None:
         await hold.renew()
         digests = [write.entry.digest for write in batch]
         if digests[0] and digests[0].size > BATCH_ITEM_BYTES_MAX:
             return await stream(batch[0], digests[0])
-        contents = read_blobs(calls, filter(None, digests))
-        try:
+        async with aclosing(read_blobs(calls, filter(None, digests))) as contents:
             for write, digest in zip(batch, digests):
-                await offload(partial(destination.write, write, await contents.__anext__() if digest else b""))
-        finally:
-            await contents.aclose()
+                await offload(partial(destination.write, write, await anext(contents) if digest else b""))
 
     # In this order, no large file interrupts a batch.
     ordered = sorted(writes, key=lambda write: _size_of(write) <= BATCH_ITEM_BYTES_MAX)

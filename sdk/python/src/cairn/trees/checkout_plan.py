@@ -1,7 +1,5 @@
 """Decides what a checkout writes and deletes, from the tree, the previous tree and the directory."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Iterable

@@ -5,8 +5,6 @@ Each path is opened one name at a time without following links, so no write leav
 under a temporary name, and gets its own only when it is complete. Threads may write different entries concurrently.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import stat

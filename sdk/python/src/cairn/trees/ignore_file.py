@@ -1,7 +1,5 @@
 """The file `.cairnignore` at the top of a directory or a tree. One that cannot be read fails the sync."""
 
-from __future__ import annotations
-
 import re
 import stat
 from collections.abc import Callable
@@ -38,7 +36,7 @@ async def read_stored(calls: Calls, name: str, folder: str) -> Callable[[str, bo
     """What the file of the name's latest version excludes below a folder. A caller that may only write gets None."""
     try:
         root = await root_of(calls, name)
-    except (FileNotFound, PermissionDenied):
+    except FileNotFound, PermissionDenied:
         return None
     entry = await TreeReader(NodeCache(calls), root, is_named=True).find(_FILE_NAME)
     if entry is None or entry.digest is None:

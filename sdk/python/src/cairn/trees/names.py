@@ -1,10 +1,8 @@
 """Named trees (tree_service.proto)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from ..arguments import check_text
 from ..calls import Calls
@@ -63,12 +61,12 @@ async def resolve_tree(calls: Calls, tree: Digest | str) -> tuple[bytes, Omissio
     return hash_of(named.tree), named.omissions
 
 
-async def iter_trees(calls: Calls) -> AsyncGenerator[NamedTree, None]:
+async def iter_trees(calls: Calls) -> AsyncGenerator[NamedTree]:
     async for item in paged(calls, _TREES, field(pb.LIST_NAMED_TREES_REQUEST_PAGE_SIZE, LIST_PAGE)):
         yield decode_named_tree(item)
 
 
-async def iter_tree_versions(calls: Calls, name: str) -> AsyncGenerator[NamedTree, None]:
+async def iter_tree_versions(calls: Calls, name: str) -> AsyncGenerator[NamedTree]:
     async for item in paged(
         calls,
         _VERSIONS,
@@ -80,7 +78,7 @@ async def iter_tree_versions(calls: Calls, name: str) -> AsyncGenerator[NamedTre
 
 def decode_named_tree(item: Message) -> NamedTree:
     tree = f"blake3:{item.data(pb.NAMED_TREE_TREE).hex()}"
-    stored_at = datetime.fromtimestamp(item.integer(pb.NAMED_TREE_STORED_AT_MS) / 1000, timezone.utc)
+    stored_at = datetime.fromtimestamp(item.integer(pb.NAMED_TREE_STORED_AT_MS) / 1000, UTC)
     omissions = decode_omissions(item.message(pb.NAMED_TREE_OMISSIONS))
     return NamedTree(
         item.text(pb.NAMED_TREE_NAME),

@@ -1,7 +1,5 @@
 """Stores the next version of a name."""
 
-from __future__ import annotations
-
 import logging
 import socket
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What a sync left out of a named version (`TreeOmissions` in tree_service.proto)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Which versions of a named tree have changed a path."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 
 from ..blobs.node_cache import NodeCache
@@ -11,7 +9,7 @@ from .names import NamedTree, iter_tree_versions
 from .reader import TreeReader
 
 
-async def iter_changing_versions(calls: Calls, name: str, path: str) -> AsyncGenerator[NamedTree, None]:
+async def iter_changing_versions(calls: Calls, name: str, path: str) -> AsyncGenerator[NamedTree]:
     """Yields those that differ from the next older one at or below the path, and the oldest if it has the path."""
     nodes = NodeCache(calls)
 

@@ -1,7 +1,5 @@
 """Exclude patterns, with the semantics of a .gitignore file at the root of the directory."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The permissions of the files that a checkout writes. A tree records only the owner's write and execute bits."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 

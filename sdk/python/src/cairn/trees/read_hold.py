@@ -1,7 +1,5 @@
 """Keeps a tree from GC and eviction while it is read. If the server refuses or loses the hold, the read continues."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -1,7 +1,5 @@
 """Reads a tree from its verified nodes, and loads only those that can contain the requested paths."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import nullcontext
 from functools import lru_cache
@@ -22,14 +20,14 @@ class TreeReader:
         self._root = root
         self._is_named = is_named
 
-    async def entries(self, directory: str = "") -> AsyncGenerator[TreeEntry, None]:
+    async def entries(self, directory: str = "") -> AsyncGenerator[TreeEntry]:
         """Yields all files, links and empty directories below a directory, sorted by path."""
         rules = EntryCheck()
         async for entry in self._walk(None, None, 1, f"{directory}/" if directory else ""):
             rules.check(entry)
             yield entry
 
-    async def children(self, directory: str) -> AsyncGenerator[TreeEntry, None]:
+    async def children(self, directory: str) -> AsyncGenerator[TreeEntry]:
         """Yields what is directly in a directory, including the directories that are not empty."""
         start = prefix = f"{directory}/" if directory else ""
         while entries := await self._seek(start):
@@ -111,9 +109,7 @@ class TreeReader:
                 return entries
         return [row for row in rows if isinstance(row, TreeEntry) and row.path >= start]
 
-    async def _walk(
-        self, child: Child | None, end: str | None, depth: int, prefix: str
-    ) -> AsyncGenerator[TreeEntry, None]:
+    async def _walk(self, child: Child | None, end: str | None, depth: int, prefix: str) -> AsyncGenerator[TreeEntry]:
         rows = await self._load(child, end, depth)
         if not prefix and sum(row.entry_count for row in rows if isinstance(row, Child)) > TREE_ENTRIES_MAX:
             raise InvalidParameter(f"the tree has more than {TREE_ENTRIES_MAX} entries")

@@ -1,7 +1,5 @@
 """Describes local files as the entries of a tree. Links are recorded, not followed."""
 
-from __future__ import annotations
-
 import os
 import re
 import stat

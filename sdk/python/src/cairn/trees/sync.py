@@ -5,8 +5,6 @@ The blobs of a named tree are collectable, and a hold protects them until the na
 trees, so a lost hold costs another round, and never data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
