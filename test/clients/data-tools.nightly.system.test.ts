@@ -13,8 +13,17 @@ import { type CairnServerProcess, cairnScript, startCairnServer } from '../suppo
 import { describeWith } from '../support/runner/shared.js';
 import { readProjectFile } from '../support/runner/source-tree.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
-import { hasVersion } from './build-tools/workbench.js';
-import { clientsDirectory, goProgram, installed, mavenJars, pythonProgram, type Ran, run } from './toolchains.js';
+import { hasMaven, hasVersion } from './build-tools/workbench.js';
+import {
+  clientsDirectory,
+  goProgram,
+  installed,
+  mavenJars,
+  pythonCommand,
+  pythonProgram,
+  type Ran,
+  run,
+} from './toolchains.js';
 
 const guide = readProjectFile('docs/guides/data-tools.md');
 /** More than a page of a listing. */
@@ -66,7 +75,7 @@ const tableWriters = {
   'Delta Lake': [
     'delta',
     `from deltalake import DeltaTable
-pq.write_table(DeltaTable("s3://files/ml/delta").to_pyarrow_table(), "copy/sales.parquet")`,
+pq.write_table(DeltaTable("s3://files/ml/delta").to_pyarrow_table(engine="datafusion"), "copy/sales.parquet")`,
   ],
   PyIceberg: ['iceberg', 'pq.write_table(catalog.load_table("shop.sales").scan().to_arrow(), "copy/sales.parquet")'],
   Spark: ['spark', 'spark.read.parquet("s3a://files/ml/spark").write.parquet("copy/spark")'],
@@ -99,10 +108,13 @@ function reading(tool: Tool, place: string): Tool {
 }
 
 const hasPrograms =
-  ['python3', 'rclone', 'go', 'mvn', 'keytool', 'caddy'].every(installed) &&
+  [pythonCommand, 'rclone', 'go', 'keytool', 'caddy'].every(installed) &&
+  hasMaven() &&
   hasVersion(/^aws-cli\/2\./, 'aws', '--version');
 
-describeWith('the data tools', 'python3, rclone, Go, Maven, Caddy and the AWS CLI 2', hasPrograms || undefined, () => {
+const needs = `${pythonCommand}, rclone, Go, Maven 3.10 on Java 25, Caddy and the AWS CLI 2`;
+
+describeWith('the data tools', needs, hasPrograms || undefined, () => {
   const directory = suiteDirectory('data-tools');
   const authority = useAuthority();
   let server: CairnServerProcess;
@@ -396,7 +408,7 @@ describeWith('the data tools', 'python3, rclone, Go, Maven, Caddy and the AWS CL
         ${credentials.code.replace(/.*/, writeCredentials.code)}
         ${toolNamed('rclone').code.split('\n')[0]}`);
     });
-    beforeEach(() => shell('rm -rf copy stored && mkdir copy').then(() => {}));
+    beforeEach(() => shell('rm -rf copy stored ca.jks && mkdir copy').then(() => {}));
     afterAll(async () => {
       await server.stop();
       await shell('rm -rf written models catalog.db mlflow.db');
@@ -411,16 +423,27 @@ describeWith('the data tools', 'python3, rclone, Go, Maven, Caddy and the AWS CL
       await shell(`python ${scripts}/compare_sales.py copy stored`);
     });
 
-    it.each(Object.entries(tableWriters))('%s writes a table, and reads it back', async (name, [folder, readBack]) => {
+    async function expectTable(name: string, folder: string, lines: string, calls?: string[]): Promise<void> {
       // Maven has fetched the connector that the guide names.
-      const code = writer(name).code.replace(/jars\.packages": "[\w.]+:(.*):(.*)"/, (_, artifact, version) => {
+      const code = lines.replace(/jars\.packages": "[\w.]+:(.*):(.*)"/, (_, artifact, version) => {
         expect(jars).toContain(`/${artifact}-${version}.jar`);
         return `jars": "${jars}"`;
       });
-      const calls = name === 'Spark' ? ['UploadPart', 'UploadPartCopy'] : ['UploadPart'];
-      await expectParts(() => runAs(name, code + readBack), calls);
+      await expectParts(() => runAs(name, code), calls);
       await fetchStored(folder);
       await shell(`python ${scripts}/compare_sales.py copy stored`);
+    }
+
+    it.each(Object.entries(tableWriters))('%s writes a table, and reads it back', (name, [folder, readBack]) =>
+      expectTable(name, folder, writer(name).code + readBack),
+    );
+
+    // With its default input stream, Hadoop copies a file of any size in one call.
+    it("Spark with Hadoop's classic input stream renames by copying ranges", () => {
+      const code = (writer('Spark').code + tableWriters.Spark[1])
+        .replace('map={', '$&"spark.hadoop.fs.s3a.input.stream.type": "classic",')
+        .replaceAll('ml/spark', 'ml/classic');
+      return expectTable('Spark', 'classic', code, ['UploadPart', 'UploadPartCopy']);
     });
 
     it('Delta Lake loses no row of two concurrent appenders', async () => {
@@ -442,7 +465,7 @@ describeWith('the data tools', 'python3, rclone, Go, Maven, Caddy and the AWS CL
       );
       const read = `from deltalake import DeltaTable
 table = DeltaTable("s3://files/ml/appended")
-print([table.version(), sorted(table.to_pyarrow_table()["total"].to_pylist())])`;
+print([table.version(), sorted(table.to_pyarrow_table(engine="datafusion")["total"].to_pylist())])`;
       expect(JSON.parse(await runAs('Delta Lake', read))).toEqual([20, [...Array(21).keys()]]);
     });
 

@@ -17,7 +17,7 @@ import {
   gradleEnv,
   gradleFlags,
   hasGradle,
-  hasVersion,
+  hasMaven,
   isLinuxOnX64,
   openWorkbench,
   type Workbench,
@@ -277,14 +277,14 @@ describeWith('Gradle', 'Gradle 9 or later', hasGradle(), () => {
   });
 });
 
-describeWith('Maven', 'Maven 3.9 or later', hasVersion(/Maven (3\.9|[4-9])\./, 'mvn', '--version'), () => {
+describeWith('Maven', 'Maven 3.10 on Java 25, or later', hasMaven(), () => {
   it('with the build cache extension, and a token as the password', () =>
     expectSharedCache('maven', async (token, input) => {
       const place = await bench.workspace({
         '.mvn/extensions.xml': `<extensions><extension>
             <groupId>org.apache.maven.extensions</groupId>
             <artifactId>maven-build-cache-extension</artifactId>
-            <version>1.2.0</version>
+            <version>1.3.0</version>
           </extension></extensions>`,
         '.mvn/maven-build-cache-config.xml': `<cache xmlns="http://maven.apache.org/BUILD-CACHE-CONFIG/1.0.0">
             <configuration><remote enabled="true" id="cairn"><url>${bench.url}/cache/maven</url></remote></configuration>
@@ -312,12 +312,12 @@ describeWith('Maven', 'Maven 3.9 or later', hasVersion(/Maven (3\.9|[4-9])\./, '
     }));
 });
 
-describeWith('Go', 'Go 1.24 or later', hasVersion(/go1\.(2[4-9]|[3-9]\d)/, 'go', 'version'), () => {
+describeWith('Go', 'go', installed('go'), () => {
   it('through cairn gocacheprog', () =>
     expectSharedCache('go', async (token, input) => {
       // A package without imports, so that the standard library is not compiled.
       const place = await bench.workspace({
-        'go.mod': 'module example.org/app\n\ngo 1.24\n',
+        'go.mod': 'module example.org/app\n\ngo 1.27\n',
         'app.go': `package app\n\nvar Input = "${input}"\n`,
       });
       const env = {

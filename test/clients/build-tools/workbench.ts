@@ -39,6 +39,10 @@ export const isLinuxOnX64 = process.platform === 'linux' && process.arch === 'x6
 export const hasVersion = (version: RegExp, program: string, flag: string) =>
   version.test(`${spawnSync(program, [flag]).stdout}`) || undefined;
 
+/** Whether Maven is at least 3.10, and runs on at least Java 25. */
+export const hasMaven = () =>
+  hasVersion(/Maven (3\.\d\d|[4-9])\..*Java version: (2[5-9]|[3-9]\d)/s, 'mvn', '--version');
+
 export const hasGradle = () => hasVersion(/Gradle (9|\d\d)\./, 'gradle', '--version');
 export const gradleFlags = ['--no-daemon', '--build-cache', '--console=plain'];
 export const gradleEnv = ({ path }: Workspace) => ({

@@ -8,7 +8,7 @@ import pyarrow.parquet
 
 random = numpy.random.default_rng(1)
 
-# One row group gives Spark one file. Above 128 MiB, Spark renames it by copying ranges.
+# One row group gives Spark one file. Above 128 MiB, Spark can rename it by copying ranges.
 totals = range(140_000)
 sales = {
     "year": [2026 if total > 9 else 2025 for total in totals],
