@@ -16,10 +16,10 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version-file: .nvmrc
       - run: npm ci && npm run release
@@ -27,7 +27,7 @@ jobs:
         run: |
           mkdir unpacked && tar -xzf dist-release/*.tar.gz -C unpacked --strip-components 1
           test "v$(unpacked/bin/cairn --version)" = "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: archive-${{ matrix.os }}
           path: dist-release/
@@ -41,7 +41,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - name: Build the image, and save it for `docker load`
@@ -56,7 +56,7 @@ jobs:
           file=cairn-$version-linux-$ARCH.image.tgz
           docker save "cairn:$version" | gzip >"$file"
           sha256sum "$file" >"$file.sha256"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: image-${{ matrix.arch }}
           path: dist-release/
@@ -68,7 +68,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           path: files
           merge-multiple: true
