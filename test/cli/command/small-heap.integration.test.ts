@@ -12,7 +12,9 @@ function youngBytes(isKeptSmall: boolean): number {
     for (let i = 0; i < 3e6; i++) recent[i % 2e5] = { i };
     console.log(v8.getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space').space_size);
   })`;
-  const { stdout, stderr } = spawnSync(process.execPath, ['--eval', script], { encoding: 'utf8' });
+  // Depending on its timing, V8 would allocate these objects in the old generation.
+  const args = ['--no-allocation-site-pretenuring', '--eval', script];
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' });
   // V8 reports a flag that it does not know.
   expect(stderr).toBe('');
   return Number(stdout);
