@@ -10,15 +10,25 @@ interface PassedSocket {
   readonly address: number;
 }
 
-/** The connection must be unread. On failure, as without a free descriptor, destroys it and returns false. */
+/** Node's internal handle of a socket. Its descriptor is negative once it has been closed or transferred. */
+interface Handle {
+  readonly fd: number;
+  close(): void;
+}
+
+/** The connection must be unread. On failure, closes it and returns false. */
 export function sendSocket(port: MessagePort, socket: Socket, address: number): boolean {
+  const handle = Reflect.get(socket, '_handle') as Handle;
   try {
     port.postMessage({ socket, address } satisfies PassedSocket, [socket]);
-    return true;
   } catch {
     socket.destroy();
     return false;
   }
+  if (handle.fd < 0) return true;
+  // Node duplicates the descriptor. If the process has none left, Node reports nothing, and never closes the original.
+  handle.close();
+  return false;
 }
 
 /** Calls `ended` once for each connection that was sent: when it has closed, or if it was lost on the way. */

@@ -1,5 +1,6 @@
 // Both ends of the port are in one thread, which makes no difference to the connections.
 
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -72,4 +73,21 @@ it('closes the connections that a worker has not taken when it ends', async () =
     void worker.terminate();
   });
   expect(await text(open())).toBe('');
+});
+
+it('closes a connection for which the process has no second descriptor', () => {
+  const compiled = new URL('../../../dist/server/threads/socket-port.js', import.meta.url);
+  const script = `import('${compiled}').then(({ sendSocket }) => {
+    const { port1 } = new MessageChannel();
+    const server = net.createServer({ pauseOnConnect: true }, (socket) => {
+      assert.throws(() => { for (;;) fs.openSync('/dev/null'); }, { code: 'EMFILE' });
+      fs.writeSync(1, 'sent: ' + sendSocket(port1, socket, 0));
+      server.close();
+    });
+    server.listen(0, '127.0.0.1', () => {
+      net.connect(server.address().port, '127.0.0.1').resume().on('close', () => fs.writeSync(1, ', closed'));
+    });
+  })`;
+  const args = ['-c', 'ulimit -n 128 && exec "$0" --eval "$1"', process.execPath, script];
+  expect(execFileSync('sh', args, { encoding: 'utf8', timeout: 60_000 })).toBe('sent: false, closed');
 });
