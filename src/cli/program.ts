@@ -96,8 +96,7 @@ export async function createProgram(name?: string): Promise<Command> {
     .configureHelp({ formatHelp, minWidthToWrap: 20 })
     .configureOutput({
       writeOut: (text) => void import('./terminal/print.js').then(({ print }) => print(text)),
-      // The error may quote a URL with a password.
-      outputError: (text, write) => write(text.replace(/(:\/\/[^\s:/]*:)\S*@/g, '$1***@')),
+      outputError: (text, write) => write(withoutSecrets(text)),
       getOutHelpWidth: () => helpWidth(process.stdout),
       getErrHelpWidth: () => helpWidth(process.stderr),
     })
@@ -114,4 +113,11 @@ export async function createProgram(name?: string): Promise<Command> {
     for (const [each, load] of Object.entries(group)) if (!isKnown || each === name) (await load())(program);
   }
   return program;
+}
+
+/** An error may quote a URL with a password, or list surplus arguments, one of which may be a misplaced password. */
+function withoutSecrets(error: string): string {
+  return error
+    .replace(/(:\/\/[^\s:/]*:)\S*@/g, '$1***@')
+    .replace(/^(error: too many arguments.*? but got \d+): .*\./s, '$1.');
 }

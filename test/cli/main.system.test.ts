@@ -211,3 +211,9 @@ describe('a closed output pipe', () => {
     await goesAway(['put', ...Array.from({ length: 10_000 }, () => 'same')]);
   });
 });
+
+it('does not print a surplus argument, which may be a password', async () => {
+  const { code, stderr } = await run(['user', 'passwd', 'ann', 'hunter2']);
+  expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining('too many arguments')]);
+  expect(stderr).not.toContain('hunter2');
+});

@@ -33,3 +33,8 @@ it("does not load those of Node's modules that would delay every command", () =>
   expect(stderr).toContain('NativeModule fs');
   expect(stderr.match(/^NativeModule (child_process|.*undici)$/gm)).toBeNull();
 });
+
+it('does not open the standard input, which other programs may share', () => {
+  const watch = "Object.defineProperty(process, 'stdin', { enumerable: true, get: () => console.error('opened') })";
+  expect(launchAfter(watch)).toMatchObject({ status: 0, stderr: '' });
+});

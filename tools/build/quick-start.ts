@@ -5,14 +5,14 @@ import type { Plugin, PluginContext } from 'rolldown';
 import { compiled } from '../project.js';
 
 /**
- * An `import` of these modules evaluates their lazy exports: all of `fetch` for `node:http`, and worker
- * threads for `node:util`. A `require` does not.
+ * An `import` of these modules evaluates their lazy exports: all of `fetch` for `node:http`, worker threads for
+ * `node:util`, and the standard streams for `node:process`, which would make a shared pipe non-blocking. A `require` does not.
  */
 const lazyExports: Plugin = {
   name: 'lazy-exports',
-  resolveId: { filter: { id: /^(node:)?(http|util)$/ }, handler: (id) => `\0${id.replace('node:', '')}.cjs` },
+  resolveId: { filter: { id: /^(node:)?(http|process|util)$/ }, handler: (id) => `\0${id.replace('node:', '')}.cjs` },
   load: {
-    filter: { id: /^.(http|util)\.cjs$/ },
+    filter: { id: /^.(http|process|util)\.cjs$/ },
     handler: (id) => `module.exports = process.getBuiltinModule('node:${id.slice(1, -'.cjs'.length)}');`,
   },
 };
