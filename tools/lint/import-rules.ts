@@ -10,7 +10,7 @@ const moduleTable = readModuleTable();
 const fileSystemModules = ['lib/log', 'lib/leveldb', 'lib/zstd', 'store/cas', 'store/trust', 'meta', 'server', 'cli'];
 const fileSystemFolders = /^src\/(base\/node|client\/(local|sync|checkout|cache))\//;
 /** The metadata engines that talk to other machines. */
-const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/|session-manager)/.test(path);
+const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/)/.test(path);
 const transportErrorModules = ['api', 'client'];
 
 const imports = [...sources, ...generated].flatMap((file) =>

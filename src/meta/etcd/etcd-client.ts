@@ -6,7 +6,7 @@
 
 import type { SecureContext } from 'node:tls';
 import { type CallOptions, type Client, Code, ConnectError, createClient, type Interceptor } from '@connectrpc/connect';
-import { createGrpcTransport } from '@connectrpc/connect-node';
+import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { backoff } from '../../base/async/backoff.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../base/clock.js';
@@ -17,7 +17,6 @@ import type { EngineObserver, EngineRequest } from '../../base/monitoring/engine
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import { mib } from '../../base/units.js';
 import { Auth, Cluster, KV, Maintenance, Watch } from '../../gen/etcd/etcdserverpb_pb.js';
-import { SessionManager } from '../session-manager.js';
 
 /** Tokens that one call tries. Each change to etcd's users or roles may invalidate a token. */
 const etcdLoginsCountMax = 3;
@@ -204,7 +203,7 @@ function observing(onRequest: (request: EngineRequest) => void, clock: Clock): I
 
 function connect(url: string, { secureContext, onEngineRequest }: EtcdAccess, clock: Clock): EtcdConnection {
   const interceptors = onEngineRequest ? [observing(onEngineRequest, clock)] : [];
-  const sessionManager = new SessionManager(
+  const sessionManager = new Http2SessionManager(
     url,
     { pingIntervalMs: clientLimits.clientPingIntervalMilliseconds, pingTimeoutMs: etcdPingMillisecondsMax },
     secureContext && { secureContext },

@@ -4,10 +4,10 @@
 import type { ClientHttp2Stream, Http2ServerRequest, Http2ServerResponse, IncomingHttpHeaders } from 'node:http2';
 import querystring from 'node:querystring';
 import { Code, ConnectError } from '@connectrpc/connect';
+import type { Http2SessionManager } from '@connectrpc/connect-node';
 import { envelopeOf } from '../../base/network/envelope.js';
 import { EnvelopeCollector } from '../../base/node/envelope-collector.js';
 import { mib } from '../../base/units.js';
-import type { SessionManager } from '../session-manager.js';
 import { decodeExchanged, type Exchanged } from './exchange-codec.js';
 
 export const exchangePath = '/cairn.raft.v1.PeerService/Exchange';
@@ -16,7 +16,7 @@ export const raftPeerMessageBytesMax = 8 * mib;
 
 const grpcType = { 'content-type': 'application/grpc+proto' };
 
-export function openExchange(sessions: SessionManager): Promise<ClientHttp2Stream> {
+export function openExchange(sessions: Http2SessionManager): Promise<ClientHttp2Stream> {
   return sessions.request('POST', exchangePath, { ...grpcType, te: 'trailers' }, {});
 }
 

@@ -4,7 +4,7 @@
 
 import { type ClientHttp2Stream, constants } from 'node:http2';
 import { type Client, type Code, ConnectError, createClient } from '@connectrpc/connect';
-import { createGrpcTransport } from '@connectrpc/connect-node';
+import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
@@ -12,7 +12,6 @@ import { mib } from '../../base/units.js';
 import { PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import { type Message, messageBytes } from '../../lib/raft/message.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
-import { SessionManager } from '../session-manager.js';
 import { encodeExchanged, encodeHail, type Forwarded } from './exchange-codec.js';
 import { failureOf, openExchange } from './exchange-stream.js';
 
@@ -49,7 +48,7 @@ export interface PeerLinksDeps {
 
 interface Connection {
   readonly client: Client<typeof PeerService>;
-  readonly sessions: SessionManager;
+  readonly sessions: Http2SessionManager;
 }
 
 type Item = Message | Forwarded;
@@ -118,7 +117,7 @@ export class PeerLinks {
 
 function connect(address: string, tls: PeerTls | undefined): Connection {
   const baseUrl = `${tls === undefined ? 'http' : 'https'}://${address}`;
-  const sessions = new SessionManager(baseUrl, {}, tls);
+  const sessions = new Http2SessionManager(baseUrl, {}, tls);
   const transport = createGrpcTransport({ baseUrl, sessionManager: sessions });
   return { client: createClient(PeerService, transport), sessions };
 }
@@ -127,7 +126,7 @@ function connect(address: string, tls: PeerTls | undefined): Connection {
 class PeerLink {
   readonly address: string;
   readonly #to: NodeId;
-  readonly #sessions: () => SessionManager;
+  readonly #sessions: () => Http2SessionManager;
   readonly #closing = new AbortController();
   /** Aborts the current stream. */
   #ending = new AbortController();
@@ -145,7 +144,7 @@ class PeerLink {
     private readonly deps: PeerLinksDeps,
     to: NodeId,
     address: string,
-    sessions: () => SessionManager,
+    sessions: () => Http2SessionManager,
   ) {
     this.#to = to;
     this.address = address;

@@ -60,13 +60,8 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
         readMaxBytes: raftPeerMessageBytesMax,
       });
       server.on('request', (request, response) => {
-        try {
-          if (request.url === exchangePath) serveExchange(request, response, receiveExchange());
-          else routes(request, response);
-        } catch {
-          // The adapter throws if the host is not valid in a URL.
-          response.writeHead(400).end();
-        }
+        if (request.url === exchangePath) serveExchange(request, response, receiveExchange());
+        else routes(request, response);
       });
     },
     async close() {
