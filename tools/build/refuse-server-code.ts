@@ -8,8 +8,7 @@ export const refuseServerCode: Plugin = {
     // A bundler cannot drop the unused members of a group of limits.
     const group = importedIds.find((path) => /\/base\/limits\/(?!client\.|protocol\.)/.test(path));
     if (group !== undefined) this.error(`${id} runs in browsers, and must not import ${group}`);
-    if (!id.includes('/node_modules/') && /^\s*(await )?using \w+ =/m.test(code ?? '')) {
-      this.error(`${id} runs in browsers, and WebKit lacks "using"`);
-    }
+    const [recent] = /\busing (?=\w+ =)|\bgetOrInsert/.exec(id.includes('/node_modules/') ? '' : (code ?? '')) ?? [];
+    if (recent !== undefined) this.error(`${id} runs in browsers, and many of those lack ${recent}`);
   },
 };

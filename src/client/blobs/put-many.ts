@@ -167,7 +167,11 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     for (const item of group) {
       const name = digestKey(item.digest);
       if (!missing.has(name)) this.#settle(item, present);
-      else duplicates.getOrInsert(name, []).push(item);
+      else {
+        const others = duplicates.get(name);
+        if (others === undefined) duplicates.set(name, [item]);
+        else others.push(item);
+      }
     }
     const all = [...duplicates.values()];
     const isSmall = ([item]: Duplicates<Item>) => item!.digest.size <= clientLimits.batchedBlobBytesMax;

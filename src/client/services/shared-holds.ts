@@ -19,7 +19,8 @@ const holdsByClient = new WeakMap<HoldingClient, Set<SharedHold>>();
 
 /** Like `RetentionClient.holdParts`, but `signal` only cancels the wait. Call the result exactly once. */
 export async function joinHold(client: HoldingClient, signal: AbortSignal | undefined): Promise<() => void> {
-  const open = holdsByClient.getOrInsert(client, new Set());
+  const open = holdsByClient.get(client) ?? new Set();
+  holdsByClient.set(client, open);
   const hold = open.size < holdsCountMax ? beginHold(client, open) : [...open].at(-1)!;
   hold.usersCount += 1;
   const leave = () => {

@@ -53,7 +53,8 @@ export class WasmGearHash implements GearHash {
   #hash: Halves = zero;
 
   constructor(table: GearTable) {
-    const loop = loops.getOrInsertComputed(table, () => createLoop(table));
+    const loop = loops.get(table) ?? createLoop(table);
+    loops.set(table, loop);
     this.#loop = loop;
   }
 
