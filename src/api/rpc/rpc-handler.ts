@@ -201,7 +201,7 @@ async function serve(
       },
     );
   } catch (error) {
-    if (received.signal.aborted || response.headersSent) {
+    if (received.signal.aborted || response.headersSent || response.destroyed) {
       // The client has disconnected, or will see a truncated response.
       response.destroy();
       return;
