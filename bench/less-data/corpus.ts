@@ -1,7 +1,7 @@
 // Two versions each of real packages, which `bench/fetch-corpus` fetches. A quick run generates a small corpus instead.
 
 import { existsSync } from 'node:fs';
-import { appendFile, copyFile, cp, mkdir, readdir, readFile, stat, truncate } from 'node:fs/promises';
+import { appendFile, copyFile, cp, mkdir, opendir, readFile, stat, truncate } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join, relative } from 'node:path';
 import { makeFiles } from '../scenarios/sync.js';
@@ -57,7 +57,8 @@ function versionsIn(directory: string): [string, string] {
 }
 
 export async function filesIn(directory: string): Promise<string[]> {
-  const entries = await readdir(directory, { recursive: true, withFileTypes: true });
+  // A recursive `readdir` would follow links.
+  const entries = await Array.fromAsync(await opendir(directory, { recursive: true }));
   return entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
 }
 

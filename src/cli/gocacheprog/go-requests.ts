@@ -101,5 +101,5 @@ function hexOf(base64: unknown, field: string): string {
 }
 
 function invalid(reason: string): CairnError {
-  return new CairnError('invalid_argument', `standard input is not a request of Go 1.24 or later: ${reason}`);
+  return new CairnError('invalid_argument', `standard input is not a request of the go command: ${reason}`);
 }

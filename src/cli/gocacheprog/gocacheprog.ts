@@ -28,7 +28,7 @@ export function addGocacheprogCommand(program: Command): void {
   addClientCommand(program, 'gocacheprog', {
     summary: "share Go's build cache through the server",
     details: [
-      'Go 1.24 or later runs this command if $GOCACHEPROG names it. The server needs --gateway http. If the server is unreachable or full, the command warns once and the build continues. Transfers use zstd on any link, unless --compression is never.',
+      'Go runs this command if $GOCACHEPROG names it. The server needs --gateway http. If the server is unreachable or full, the command warns once and the build continues. Transfers use zstd on any link, unless --compression is never.',
     ],
     examples: ['cairn gocacheprog --namespace backend --max-size 2GiB'],
   })

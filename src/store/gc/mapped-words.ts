@@ -2,8 +2,6 @@
 // leaves a hole in malloc's heap that the next, larger table does not fit into, so growing tables take nearly twice
 // their size. V8 maps a resizable buffer by itself, and releases its pages when it shrinks.
 
-/// <reference lib="es2024.arraybuffer" />
-
 const mappedBytesMin = 64 * 1024;
 
 /** Returns an array of zeros. */

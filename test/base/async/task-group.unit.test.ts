@@ -1,16 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { TaskGroup } from '../../../src/base/async/task-group.js';
 
-function deferred(): { promise: Promise<void>; resolve: () => void; reject: (error: Error) => void } {
-  let resolve = () => {};
-  let reject = (_: Error) => {};
-  const promise = new Promise<void>((yes, no) => {
-    resolve = yes;
-    reject = no;
-  });
-  return { promise, resolve, reject };
-}
-
 describe('TaskGroup', () => {
   it('limits concurrency, and drains', async () => {
     const slots = new TaskGroup(3);
@@ -31,7 +21,7 @@ describe('TaskGroup', () => {
 
   it('starts no task after a failure, and reports it to every caller', async () => {
     const slots = new TaskGroup(1);
-    const first = deferred();
+    const first = Promise.withResolvers<void>();
     await slots.start(() => first.promise);
     let started = false;
     const waiting = slots.start(async () => {
@@ -46,7 +36,7 @@ describe('TaskGroup', () => {
 
   it('drains only when all tasks have ended, also after a failure', async () => {
     const slots = new TaskGroup(2);
-    const [bad, slow] = [deferred(), deferred()];
+    const [bad, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     await slots.start(() => bad.promise);
     await slots.start(() => slow.promise);
     bad.reject(new Error('broken'));

@@ -74,7 +74,7 @@ it.each(['disk', 'bucket'])('opens a chunked blob above the limit unread on a %s
   const range = { headers: { range: 'bytes=0-9' } };
   expect(await server.status(path, range)).toBe(206);
   const headers = { 'accept-encoding': kind === 'disk' ? 'identity' : 'zstd' };
-  // From Node 24 on, `fetch` would stop reading after the first zstd frame.
+  // `fetch` would stop reading after the first zstd frame.
   await expect(ask('h1', server.url + path, { headers })).rejects.toThrow();
   expect(await server.status(path, range)).toBeGreaterThanOrEqual(400);
 });
