@@ -3,6 +3,9 @@
 
 import { CairnError } from './errors.js';
 
+// Every program that uses the library loads this file, and would otherwise find each digest invalid.
+if (!('fromHex' in Uint8Array)) throw new Error('cairn needs Node 26.10 or newer, or a browser of late 2025 or newer');
+
 declare const checked: unique symbol;
 
 /** 32 bytes of BLAKE3. Must not be modified. */

@@ -120,7 +120,7 @@ describe('a project with tools', () => {
     ['Jest', 'cjs', [jest, ...jestFlags]],
     ['Jest', 'mjs', ['--experimental-vm-modules', jest, ...jestFlags]],
     ["Vitest's vmThreads", 'mjs', ['node_modules/vitest/vitest.mjs', 'run', ...vitestFlags]],
-  ])('runs in %s, from a .%s file', async (_, format, args) => {
+  ])('runs in %s, from a .%s file', async (runner, format, args) => {
     const modules = { whole: 'cairn', small: 'cairn-client', embedded: 'cairn/server', proto: 'cairn-client/proto' };
     const test = `
       ${Object.entries(modules)
@@ -145,12 +145,13 @@ describe('a project with tools', () => {
         expect(proto.BlobService.typeName).toBe('cairn.v1.BlobService');
       });`;
     await write(`store.test.${format}`, test);
-    const { stdout } = await execute(process.execPath, [...args, `store.test.${format}`]);
-    expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 3, success: true });
+    const report = join(work, `${runner}.${format}.json`);
+    await execute(process.execPath, [...args, `--outputFile=${report}`, `store.test.${format}`]);
+    expect(JSON.parse(await readFile(report, 'utf8'))).toMatchObject({ numPassedTests: 3, success: true });
   });
 
   describe.each(['cjs', 'esm'])('bundled by esbuild as %s', (format) => {
-    /** Runs the bundle where no package is installed. The oldest Node has no zstd of its own. */
+    /** Runs the bundle where no package is installed. */
     async function runBundled(program: string): Promise<string> {
       await write('program.js', program);
       const output = join(work, format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');

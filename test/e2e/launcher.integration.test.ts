@@ -28,6 +28,12 @@ it.each([`${needed}.0`, '27.0.0', '100.1.0'])('runs on Node %s', (version) => {
   expect(launchOn(version)).toMatchObject({ status: 0, stderr: '' });
 });
 
+it('names the needed Node when the library is loaded on an older one', () => {
+  const args = ['--eval', "delete Uint8Array.fromHex; require('cairn')"];
+  const { status, stderr } = spawnSync(process.execPath, args, { cwd: projectRoot, encoding: 'utf8' });
+  expect([status, stderr]).toEqual([1, expect.stringContaining(`Error: cairn needs Node ${needed} or newer`)]);
+});
+
 it("does not load those of Node's modules that would delay every command", () => {
   const { stderr } = launchAfter("process.on('exit', () => console.error(process.moduleLoadList.join('\\n')))");
   expect(stderr).toContain('NativeModule fs');
