@@ -99,12 +99,12 @@ export class ClientCall {
     const stream = requestOn(session, headers);
     this.#stream = stream;
     signal?.addEventListener('abort', this.#abort);
+    // Deno may emit the first data before the headers. Until they come, assume the encoding that the call has asked for.
+    this.#reader.encoding = deps.compression.headers['grpc-accept-encoding'] === 'zstd' ? 'zstd' : 'gzip';
     stream.on('response', (received: IncomingHttpHeaders) => {
       this.#headers = received;
-      if (received['grpc-encoding'] === 'zstd') {
-        this.#reader.encoding = 'zstd';
-        this.#link.hasZstd ??= true;
-      }
+      this.#reader.encoding = received['grpc-encoding'] === 'zstd' ? 'zstd' : 'gzip';
+      if (this.#reader.encoding === 'zstd') this.#link.hasZstd ??= true;
       this.#awaken();
     });
     stream.on('trailers', (received: IncomingHttpHeaders) => {
