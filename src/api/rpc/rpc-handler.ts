@@ -30,11 +30,17 @@ import { revocationStatus, watchCall } from './call/call-revocation.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { getAsPost } from './call/connect-get.js';
 import { withoutRestrictions } from './call/json-restrictions.js';
-import { acceptedCompression, compressedResponse, responseCompression } from './call/message-compression.js';
+import {
+  acceptedCompression,
+  compressedResponse,
+  hasUnknownEncoding,
+  listEncodings,
+  responseCompression,
+} from './call/message-compression.js';
 import { MessageCost } from './call/message-limits.js';
 import { messageLimitsOf, permissionOfMethod, refuseInMaintenance, rulesOf } from './call/method-rules.js';
 import { nodeRequestKey, sessionOf } from './call/peer.js';
-import { streamingProtocol } from './call/protocols.js';
+import { streamingProtocol, unaryConnect } from './call/protocols.js';
 import { RequestBody } from './call/request-body.js';
 import { normalizeHeaders } from './call/request-header.js';
 import type { RpcDeps } from './call/rpc-deps.js';
@@ -185,6 +191,8 @@ async function serve(
     if (isText) result.header?.set('content-type', textResponseType);
     if (result.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf, handler.requestPath));
     if (result.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
+    if (hasUnknownEncoding(request.headers, protocol ?? unaryConnect))
+      listEncodings(result.header, protocol ?? unaryConnect);
     if (protocol && compression) result.header?.set(protocol.encodingHeader, 'zstd');
     const envelopes = result.body && compression === 'all' ? compressedResponse(result.body) : result.body;
     const sent = envelopes && isText ? encodeText(envelopes) : envelopes;

@@ -200,3 +200,20 @@ it.each([createConnectTransport, createGrpcWebTransport])('serves NegotiateBlobs
     [8n, 9n].map((sizeBytes) => ({ missingBlobDigests: [{ sizeBytes }] })),
   );
 });
+
+it.each([
+  ['application/grpc-web+proto', 'zako.v1.transport.Transport/Download', 'grpc-encoding', 'grpc-accept-encoding'],
+  [
+    'application/connect+proto',
+    'zako.v1.transport.Transport/Download',
+    'connect-content-encoding',
+    'connect-accept-encoding',
+  ],
+  ['application/proto', 'cairn.v1.BlobService/FindMissing', 'content-encoding', 'accept-encoding'],
+])('lists the encodings when it refuses one in %s', async (type, method, encoding, accepted) => {
+  const { server } = await setUp();
+  const headers = { 'content-type': type, [encoding]: 'snappy' };
+  const response = await fetch(`${server.baseUrl}/${method}`, { method: 'POST', headers, body: new Uint8Array(5) });
+  expect(await response.text()).toContain('snappy');
+  expect(response.headers.get(accepted)).toBe('gzip,zstd');
+});

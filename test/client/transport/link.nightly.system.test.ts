@@ -216,6 +216,7 @@ describe('a server without zstd', () => {
     const url = await listening(
       createServer((received, response) => {
         encodings.push(received.headers['grpc-encoding']);
+        response.setHeader('grpc-accept-encoding', 'gzip');
         handler(received, response);
       }),
     );

@@ -4,6 +4,7 @@
 // text, because many clients accept encodings by default, and compressing blobs slows down a fast link. A client that
 // wants zstd from any method also sends `cairn-compression`.
 
+import type { IncomingHttpHeaders } from 'node:http';
 import { Code, ConnectError } from '@connectrpc/connect';
 import type { Compression } from '@connectrpc/connect/protocol';
 import { compressionGzip } from '@connectrpc/connect-node';
@@ -30,9 +31,20 @@ export function messageEncoding(name: string | null | undefined): MessageEncodin
   return name === 'gzip' || name === 'zstd' ? name : undefined;
 }
 
+/** Connect refuses such a request. */
+export function hasUnknownEncoding(headers: IncomingHttpHeaders, { encodingHeader }: RpcProtocol): boolean {
+  const name = headers[encodingHeader];
+  return name !== undefined && name !== 'identity' && messageEncoding(String(name)) === undefined;
+}
+
+/** The protocols require this list in the refusal of an encoding, and Connect omits it. */
+export function listEncodings(response: Headers | undefined, { acceptEncodingHeader }: RpcProtocol): void {
+  response?.set(acceptEncodingHeader, acceptedCompression.map(({ name }) => name).join(','));
+}
+
 /** Returns what a request asks for with `cairn-compression`, provided that it accepts zstd in envelopes. */
 export function responseCompression(
-  headers: Readonly<Record<string, string | string[] | undefined>>,
+  headers: IncomingHttpHeaders,
   { acceptEncodingHeader, hasEnvelopes }: RpcProtocol,
 ): ResponseCompression | undefined {
   const wanted = headers[compressionHeader];

@@ -113,7 +113,7 @@ const connect: StreamingProtocol = {
   },
 };
 
-const unaryConnect: UnaryProtocol = {
+export const unaryConnect: UnaryProtocol = {
   name: 'connect',
   contentType: 'application/proto',
   hasEnvelopes: false,

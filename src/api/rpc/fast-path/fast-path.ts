@@ -4,7 +4,6 @@
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { compressionNegotiate } from '@connectrpc/connect/protocol';
 import { connectionLimits } from '../../../base/limits/connection.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
 import { TransientMap } from '../../../base/memory/transient-map.js';
@@ -17,9 +16,8 @@ import type { NodeRequest, NodeResponse } from '../../common/request-listener.js
 import { watchCall } from '../call/call-revocation.js';
 import { boundedDeadline } from '../call/deadline.js';
 import {
-  acceptedCompression,
   compressEnvelopes,
-  type MessageEncoding,
+  hasUnknownEncoding,
   messageEncoding,
   responseCompression,
 } from '../call/message-compression.js';
@@ -33,11 +31,12 @@ import { Http2Exchange } from './http2-exchange.js';
 import type { FastPathMethod } from './method.js';
 import { RequestMessages } from './request-messages.js';
 
-/** Undefined if the protocol is unsupported, or if Connect would compress the response of a text method. */
+/** Undefined if the protocol or the encoding is unsupported, or if Connect would compress the response of a text method. */
 function protocolOf({ isText, isUnary, json }: FastPathMethod, headers: IncomingHttpHeaders): RpcProtocol | undefined {
   const protocol = fastPathProtocol(headers['content-type']);
   // Connect has one content type for unary methods, and another for streams.
   if (protocol === undefined || protocol.hasEnvelopes === (isUnary && protocol.name === 'connect')) return undefined;
+  if (hasUnknownEncoding(headers, protocol)) return undefined;
   // Stored zstd frames hold binary messages.
   if (protocol.format === 'json') return json && !responseCompression(headers, protocol) ? protocol : undefined;
   if (!isText || responseCompression(headers, protocol) !== undefined) return protocol;
@@ -144,7 +143,7 @@ export class FastPath {
       refuseInMaintenance(this.deps, method.name);
       exchange.invite();
       watch = watchCall(this.deps, method.name, call.principal, (reason) => call.revoke(reason));
-      const encoding = requestEncoding(exchange, protocol);
+      const encoding = messageEncoding(header(exchange, protocol.encodingHeader));
       if (timeoutError !== undefined) throw timeoutError;
       messages = new RequestMessages(call.envelopes, protocol, encoding, {
         clock: this.deps.clock,
@@ -174,13 +173,4 @@ export class FastPath {
 function header({ headers }: FastPathExchange, name: string): string | null {
   const value = headers[name];
   return typeof value === 'string' ? value : null;
-}
-
-/** The encoding of the request's compressed messages. Throws `unimplemented` for an unsupported one. */
-function requestEncoding(exchange: FastPathExchange, protocol: RpcProtocol): MessageEncoding | undefined {
-  const encoding = header(exchange, protocol.encodingHeader);
-  if (encoding === null) return undefined;
-  const { request, error } = compressionNegotiate(acceptedCompression, encoding, null, protocol.acceptEncodingHeader);
-  if (error !== undefined) throw error;
-  return messageEncoding(request?.name);
 }
