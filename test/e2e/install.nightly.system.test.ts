@@ -8,6 +8,7 @@ import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { platform } from '../../tools/release/node-runtime.js';
 import { run } from '../clients/toolchains.js';
@@ -16,7 +17,6 @@ import { describeWith } from '../support/runner/shared.js';
 import { projectFiles, readProjectFile } from '../support/runner/source-tree.js';
 import { seededRandom } from '../support/simulation/random.js';
 
-const bytesMax = 60_000_000;
 const large = Buffer.from(seededRandom(1).bytes(2_000_000)).toString('hex');
 let work: string;
 
@@ -157,8 +157,9 @@ describeWith(
       );
     });
 
-    it('has at most 60 MB, a checksum, and the add-ons of one platform', async () => {
-      expect((await stat(archive)).size).toBeLessThan(bytesMax);
+    it('adds at most 12 MB to Node, and has a checksum and the add-ons of one platform', async () => {
+      const nodeBytes = gzipSync(await readFile(process.execPath)).length;
+      expect((await stat(archive)).size - nodeBytes).toBeLessThan(12_000_000);
       await run('sha256sum', ['--check', `${archive}.sha256`], [0], { cwd: work });
       const addOns = (await readdir(home, { recursive: true })).filter((path) => path.endsWith('.node'));
       expect(addOns.filter((path) => !path.includes(platform))).toEqual([]);
@@ -236,7 +237,7 @@ describe('the npm package, packed from a git URL', () => {
 
   it('takes at most 60 MB with all its dependencies', async () => {
     const { stdout } = await run('du', ['-sk', 'node_modules'], [0], { cwd });
-    expect(1024 * Number.parseInt(stdout, 10)).toBeLessThan(bytesMax);
+    expect(1024 * Number.parseInt(stdout, 10)).toBeLessThan(60_000_000);
   });
 
   it('has the command, the library, the server and the descriptors', async () => {
@@ -248,8 +249,11 @@ describe('the npm package, packed from a git URL', () => {
     await cp(join(projectRoot, 'examples/vitest'), cwd, { recursive: true });
     await symlink(join(projectRoot, 'node_modules/vitest'), join(cwd, 'node_modules/vitest'));
     await compile(cwd, '--noEmit', '--skipLibCheck', 'store.test.ts');
-    const flags = ['--reporter=json', '--testTimeout=240000', '--hookTimeout=240000'];
-    const { stdout } = await run(process.execPath, ['node_modules/vitest/vitest.mjs', 'run', ...flags], [0], { cwd });
-    expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 2, success: true });
+    const flags = ['--reporter=json', '--outputFile=report.json', '--testTimeout=240000', '--hookTimeout=240000'];
+    await run(process.execPath, ['node_modules/vitest/vitest.mjs', 'run', ...flags], [0], { cwd });
+    expect(JSON.parse(await readFile(join(cwd, 'report.json'), 'utf8'))).toMatchObject({
+      numPassedTests: 2,
+      success: true,
+    });
   });
 });
