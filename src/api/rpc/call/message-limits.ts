@@ -105,9 +105,10 @@ export class MessageCost {
     const pieces: Uint8Array[] = [];
     const { bytesMax } = this.limits;
     const tooLong = () => messageTooLong(this.limits);
+    // zlib reads its input in another thread, and gets a copy, because a call that ends meanwhile frees the original.
     const output: AsyncIterable<Uint8Array> =
       encoding === 'gzip'
-        ? createGunzip().end(compressed)
+        ? createGunzip().end(new Uint8Array(compressed))
         : decompressStream([compressed], { bytesMax, tooLong, memory: this.#held });
     let bytes = 0;
     try {
