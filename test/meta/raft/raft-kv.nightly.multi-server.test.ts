@@ -13,6 +13,7 @@ import type { RaftNode } from '../../../src/meta/raft/raft-node.js';
 import { bootstrapGroup, restartNode, type StartedNode, startNode } from '../../support/cluster/raft-nodes.js';
 import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
 import { freePorts } from '../../support/network/free-ports.js';
+import { collectGarbage } from '../../support/runner/collect-garbage.js';
 
 let directory: string;
 let nodes: StartedNode[];
@@ -67,10 +68,11 @@ it('does not leak a watch on a long-lived signal', async () => {
   for (let i = 0; i < 10; i++) {
     for await (const _ of kv.watch(prefixRange(textKey('key')), { from: revision, signal })) break;
   }
-  // Where Node keeps the signals that `AbortSignal.any` has made of this one.
+  // Where Node keeps the signals that `AbortSignal.any` has made of this one. It drops those that have no listener.
   const symbol = Object.getOwnPropertySymbols(signal).find(({ description }) => description === 'kDependantSignals');
-  const dependants = symbol && (signal as unknown as Record<symbol, Set<unknown> | null | undefined>)[symbol];
-  expect([dependants?.size ?? 0, getEventListeners(signal, 'abort').length]).toEqual([0, 0]);
+  const dependants = Reflect.get(signal, symbol!) as Set<unknown>;
+  await expect.poll(() => collectGarbage().then(() => dependants.size)).toBe(0);
+  expect(getEventListeners(signal, 'abort')).toEqual([]);
 });
 
 it('survives the loss of its leader, which catches up when it returns', async () => {
