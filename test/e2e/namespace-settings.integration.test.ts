@@ -6,6 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
+import type { NewToken } from '../../src/client/services/account-client.js';
 import {
   ActionCache,
   ContentAddressableStorage,
@@ -89,8 +91,35 @@ it('does not pretend to turn off what another namespace turns on', async () => {
   expect((await run('namespace', 'set', 'bazel/main', '--public')).stderr).toContain('their namespace is main');
 });
 
-it('warns that the default role reads every namespace', async () => {
+it('gives an account only the rights that the command names', async () => {
   const add = (...args: string[]) => run('user', 'add', '--no-password', ...args);
-  expect(await add('bob')).toMatchObject({ code: 0, stderr: expect.stringContaining('warning') });
+  expect(await add('bob')).toMatchObject({ code: 0, stderr: expect.stringContaining('bob has no rights yet') });
+  const bob = teams.as((await run('token', 'create', '--account', 'bob')).stdout.trim());
+  const reads = () => Promise.all(['web', 'mobile'].map((team) => bob.get(`/cache/${team}/absent`)));
+  expect(await reads()).toEqual([403, 403]);
+  await run('user', 'grant', 'bob', 'web');
+  expect(await reads()).toEqual([404, 403]);
+
+  const both = await add('eve', '--role', 'writer', '--namespace', 'web');
+  expect(both).toMatchObject({ code: exitCodes.usage, stderr: expect.stringContaining('user grant') });
+  expect((await run('user', 'list')).stdout).not.toContain('eve');
   expect(await add('ann', '--namespace', 'web')).toMatchObject({ code: 0, stderr: '' });
+});
+
+it.each([
+  [[], 'it allows read, write, delete, admin on the whole store, and is valid until it is revoked'],
+  [['--namespace', 'web=read,cache', '--expires', '1d'], 'it allows read, cache in web, and is valid until 2'],
+  [['--namespace', 'web'], 'it allows read, write, delete in web,'],
+])('names the rights of a token with the flags %j', async (flags, rights) => {
+  expect((await run('token', 'create', ...flags)).stderr).toContain(rights);
+});
+
+it.each<NewToken>([
+  { operations: [] },
+  { grants: [{ namespace: 'web', operations: [] }] },
+  { seconds: 0 },
+  { account: '' },
+])('makes no unlimited token of %j', async (wanted) => {
+  const accounts = await teams.root.client.accounts();
+  await expect(accounts.createToken(wanted)).rejects.toMatchObject({ code: 'invalid_argument' });
 });

@@ -109,7 +109,7 @@ export class AccountStore {
   }
 
   /**
-   * Throws `invalid_argument` for a malformed name or neither roles nor grants, `already_exists` if the name is taken,
+   * Throws `invalid_argument` for a malformed name, `already_exists` if the name is taken,
    * `failed_precondition` if the first account is not an admin, and `no_space` above `accountsCountMax`.
    */
   async add({ name, roles, grants: given = [], passwordHash, email }: NewAccount): Promise<Account> {
@@ -118,7 +118,6 @@ export class AccountStore {
       throw new CairnError('invalid_argument', `invalid account name ${JSON.stringify(name)}: expected ${expected}`);
     }
     const grants = mergeGrants(checkedGrants(given));
-    refuseNoRole(roles, grants);
     if (email.length > emailCharactersMax) throw new CairnError('invalid_argument', 'the e-mail address is too long');
     const count = await this.count();
     if (count === 0 && !roles.includes('admin')) {
@@ -200,13 +199,12 @@ export class AccountStore {
   }
 
   /**
-   * Takes effect on the account's next request. Throws `not_found`, `invalid_argument` for no roles or grants, and
+   * Takes effect on the account's next request. Throws `not_found`, and
    * `failed_precondition` if no admin would be left.
    */
   async setRoles(name: string, roles: readonly Role[]): Promise<Account> {
     await this.#untilDone(async () => {
-      const { item, roles: before, grants = [] } = await this.#required(name);
-      refuseNoRole(roles, grants);
+      const { item, roles: before } = await this.#required(name);
       const isDemoted = before.includes('admin') && !roles.includes('admin');
       const otherAdmin = isDemoted ? await this.#anotherAdmin(name) : undefined;
       if (isDemoted && otherAdmin === undefined) throw lastAdmin(name);
@@ -406,11 +404,6 @@ function toAccount(item: KeyValue): Account {
 function deletionOf(name: string, { id, parent }: LongLivedToken): KvOperation[] {
   const keys = [tokenKey(name, id), ...(parent ? [childKey(parent, name, id)] : [])];
   return keys.map((start) => ({ kind: 'delete', range: { start } }));
-}
-
-function refuseNoRole(roles: readonly Role[], grants: readonly Grant[]): void {
-  if (roles.length + grants.length > 0) return;
-  throw new CairnError('invalid_argument', 'an account must have at least one role or grant');
 }
 
 function lastAdmin(name: string): CairnError {

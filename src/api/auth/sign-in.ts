@@ -22,7 +22,7 @@ export interface SignInDeps {
   readonly accounts: Accounts;
   readonly clock: Pick<Clock, 'now'>;
   /** The role of self-registered accounts; undefined if registration is disabled. */
-  readonly registrationRole: Role | undefined;
+  readonly registrationRole: Role | 'none' | undefined;
 }
 
 export interface Registration {
@@ -57,7 +57,8 @@ export class SignIn {
     const report = await accounts.failures.attempt(name, address);
     report('failed');
     const passwordHash = await accounts.hasher.hash(password);
-    const account = await accounts.accountStore.add({ name, roles: [registrationRole], passwordHash, email });
+    const roles = registrationRole === 'none' ? [] : [registrationRole];
+    const account = await accounts.accountStore.add({ name, roles, passwordHash, email });
     return { account, ...(await this.#begin(account)) };
   }
 

@@ -37,6 +37,7 @@ export function addTokenCommand(program: Command): void {
   const create = add('create', {
     summary: 'create a token and print it',
     details: [
+      'Without --allow or --namespace, the token has all rights of its account. Give a job only those that it needs.',
       'The token is shown only once. A caller with an OIDC token gets one with the same grants that lasts a build.',
     ],
     examples: [
@@ -58,12 +59,14 @@ export function addTokenCommand(program: Command): void {
       runAccountCommand(command, async (admin, { output, json, log }) => {
         const { account, label, expires, s3 } = flags;
         const byDefault = s3 ? (['read'] as const) : undefined;
-        const grants = grantsOf(flags, byDefault);
+        const grants = grantsOf(flags, byDefault)?.map((grant) =>
+          grant.operations.length > 0 ? grant : { namespace: grant.namespace },
+        );
         const made = await admin.createToken({
           account,
           label,
           grants,
-          operations: grants ? [] : (flags.allow ?? byDefault),
+          operations: grants ? undefined : (flags.allow ?? byDefault),
           seconds: expires,
         });
         const variables = s3 ? s3Variables(made.token) : undefined;
@@ -72,14 +75,9 @@ export function addTokenCommand(program: Command): void {
           if (variables === undefined) output.line(made.token);
           for (const [name, value] of Object.entries(variables ?? {})) output.line(`export ${name}=${value}`);
           if (made.id !== '') log(`token ${made.id}`);
-          if (made.parentId === undefined && expires === undefined && made.expiresAt !== undefined) {
-            log(`valid until ${formatTime(made.expiresAt)}`);
-          }
+          log(describeRights(made));
           if (made.parentId !== undefined) {
-            const latest = made.expiresAt === undefined ? '' : `, at the latest on ${formatTime(made.expiresAt)}`;
-            log(
-              `it expires with the login or token that created it${latest}; pass --user to create an independent token`,
-            );
+            log(`it expires with the login or token that created it; pass --user to create an independent token`);
           }
         }
       }),
@@ -114,6 +112,15 @@ export function addTokenCommand(program: Command): void {
       }),
     );
   addRotateKey(token);
+}
+
+function describeRights({ operations, grants = [], expiresAt }: TokenInfo): string {
+  const rights = [
+    ...(operations.length > 0 ? [`${operations.join(', ')} on the whole store`] : []),
+    ...grants.map((grant) => `${grant.operations.join(', ')} in ${grant.namespace}`),
+  ];
+  const end = expiresAt === undefined ? 'valid until it is revoked' : `valid until ${formatTime(expiresAt)}`;
+  return `it allows ${rights.join('; ') || 'nothing yet'}, and is ${end}`;
 }
 
 /** The values need no quotes in a shell. Some tools read one name of the region, and some the other. */

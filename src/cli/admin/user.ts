@@ -35,28 +35,32 @@ export function addUserCommand(program: Command): void {
   const add = (name: string, help: CommandHelp) => addAccountOptions(addCommand(user, name, help));
   const create = add('add', {
     summary: 'create an account',
-    details: ['Prompts for the password, or reads it from standard input. The first account must be an admin.'],
+    details: [
+      'Prompts for the password, or reads it from standard input. The first account must be an admin.',
+      'Without --role or --namespace, the account has no rights.',
+    ],
     examples: ['cairn user add ann --role admin', 'cairn user add ci --namespace web --no-password'],
   });
   addNamespaceOption(create, 'grant these operations in this namespace (default: read,write,delete)')
     .argument('<name>', 'account name: lower-case letters, digits and . _ @ -')
-    .addOption(
-      new Option('--role <role>', 'role on the whole store (default: reader, or none with --namespace)').choices(
-        roleNames,
-      ),
-    )
+    .addOption(new Option('--role <role>', 'role on the whole store, in every namespace').choices(roleNames))
     .option('--email <address>', 'contact address')
     .option('--no-password', 'set no password; the account uses only tokens and client certificates')
     .action((name: string, flags: AddFlags, command: Command) =>
       runAccountCommand(command, async (admin, { output, json, log }) => {
-        const password = flags.password ? await readNewPassword(name) : undefined;
+        const { role, email } = flags;
         const grants = grantsOf(flags, grantOperations);
-        const { role = grants ? undefined : 'reader', email } = flags;
+        if (role && grants) {
+          const advice =
+            'omit one of them. For both kinds of rights, add the account with its role, and then use "user grant"';
+          throw new CairnError(
+            'invalid_argument',
+            `--role applies to the whole store, which --namespace does not restrict: ${advice}`,
+          );
+        }
+        const password = flags.password ? await readNewPassword(name) : undefined;
         show(output, await admin.addAccount({ name, roles: role ? [role] : [], grants, password, email }), json);
-        if (role && grants)
-          log(`warning: --namespace does not restrict --role: ${name} has the role ${role} on the whole store`);
-        if (role === flags.role) return;
-        log(`warning: without --role or --namespace, ${name} is a reader of the whole store, in every namespace`);
+        if (!role && !grants) log(`${name} has no rights yet: use "user grant" or "user role"`);
       }),
     );
   add('list', {

@@ -63,21 +63,21 @@ export interface TokenInfo {
 export interface NewAccount {
   readonly name: string;
   readonly roles: readonly RoleName[];
-  /** An account needs a role or a grant. */
   readonly grants?: readonly GrantInfo[] | undefined;
   /** Without a password, the account can only use tokens and client certificates. */
   readonly password?: string | undefined;
   readonly email?: string | undefined;
 }
 
+/** An omitted option sets no limit. An empty one is refused, because it is usually the result of a mistake. */
 export interface NewToken {
   /** The token's account. Defaults to the caller's. */
   readonly account?: string | undefined;
   readonly label?: string | undefined;
   /** The allowed operations. Defaults to those that both the account and the caller are allowed. */
   readonly operations?: readonly OperationName[] | undefined;
-  /** Limits the token to these namespaces, in place of `operations`. A grant without operations gets all that it can. */
-  readonly grants?: readonly GrantInfo[] | undefined;
+  /** Limits the token to these namespaces, in place of `operations`. A grant that omits its operations gets all that it can. */
+  readonly grants?: readonly (Pick<GrantInfo, 'namespace'> & Partial<GrantInfo>)[] | undefined;
   /** The lifetime in seconds. By default the token lasts until it is revoked. */
   readonly seconds?: number | undefined;
 }
@@ -96,6 +96,26 @@ export interface AccountAdmin {
   /** Rotates the signing key. Existing logins and tokens stay valid for `overlapSeconds`; 0 ends them immediately. */
   rotateKey(overlapSeconds: number): Promise<void>;
   setPassword(name: string | undefined, password: string, oldPassword?: string): Promise<void>;
+}
+
+/** Returns the options as the protocol has them, where an empty value sets no limit. Throws `invalid_argument`. */
+export function tokenRequestOf({ account, label = '', operations, grants, seconds }: NewToken) {
+  const refuseEmpty = (isEmpty: boolean, option: string, effect: string) => {
+    if (isEmpty) throw new CairnError('invalid_argument', `${option}: omit it for a token ${effect}`);
+  };
+  refuseEmpty(account === '', 'the account is empty', 'of your own account');
+  refuseEmpty(seconds === 0, 'seconds is 0', 'that never expires');
+  const lists = (grants ?? [{ operations }]).map((each) => each.operations);
+  refuseEmpty(
+    lists.some((list) => list?.length === 0),
+    'operations is empty',
+    'with all of them',
+  );
+  if (grants !== undefined && operations?.length) {
+    throw new CairnError('invalid_argument', 'a token has operations or grants, not both');
+  }
+  const scope = grants?.map((grant) => ({ ...grant, operations: grant.operations ?? [] }));
+  return { account: account ?? '', label, operations: operations ?? [], grants: scope, seconds: seconds ?? 0 };
 }
 
 export class AccountClient implements AccountAdmin {
@@ -156,11 +176,9 @@ export class AccountClient implements AccountAdmin {
     await this.#call((service) => service.setPassword({ username: name ?? '', password, oldPassword }));
   }
 
-  async createToken({ account = '', label = '', operations = [], grants, seconds = 0, ...others }: NewToken) {
+  async createToken(wanted: NewToken) {
+    const { account, label, operations, grants, seconds, ...others } = { ...wanted, ...tokenRequestOf(wanted) };
     refuseRestrictions('token', others, { account: account || undefined, operations, grants, seconds });
-    if (grants !== undefined && operations.length > 0) {
-      throw new CairnError('invalid_argument', 'a token has operations or grants, not both');
-    }
     const request = { username: account, label, expiresIn: BigInt(seconds) };
     const { accessToken, token } = await this.#call<Pick<CreateTokenResponse, 'accessToken' | 'token'>>((service) =>
       grants === undefined

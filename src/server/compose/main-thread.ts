@@ -159,7 +159,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   closers.add(() => metadata.close());
 
   // Namespaces, accounts, and the keys that sign the tokens of users and nodes.
-  for (const warning of accessWarnings(config)) logger.warn(warning);
+  for (const warning of accessWarnings(config.issuers)) logger.warn(warning);
   const namespaces = await openNamespaces({ ...common, kv }, closers);
   const ownAccounts = await composeAccounts(
     { ...common, kv, numbers, namespaces, audit, closers },

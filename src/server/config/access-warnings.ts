@@ -1,12 +1,10 @@
-// Finds the settings that are valid, but may admit more callers than the operator intends.
+// Finds the OIDC rules that may admit more callers than the operator intends. Only an issuer that Cairn does not know can have
+// such a rule, and it may be a private one.
 
+import type { IssuerSettings } from '../../api/auth/oidc/issuer-settings.js';
 import { namesOwner } from '../../api/auth/oidc/rule-owner.js';
-import type { ServerConfig } from './config.js';
 
-export function accessWarnings({
-  issuers,
-  registrationRole,
-}: Pick<ServerConfig, 'issuers' | 'registrationRole'>): string[] {
+export function accessWarnings(issuers: readonly IssuerSettings[]): string[] {
   const warnings: string[] = [];
   for (const { url, rules } of issuers) {
     for (const [index, { claims }] of rules.entries()) {
@@ -15,11 +13,6 @@ export function accessWarnings({
         `rule ${index + 1} of the OIDC issuer ${url} names no repository or organization: any user of that issuer may match it`,
       );
     }
-  }
-  if (registrationRole !== undefined) {
-    warnings.push(
-      `--allow-registration lets anyone become a ${registrationRole} of the whole store, in every namespace`,
-    );
   }
   return warnings;
 }

@@ -35,7 +35,7 @@ export function followIssuers({ config, accounts, tasks, clock, logger }: Follow
     accounts.issuers.replace(issuers);
     accounts.authenticator.forgetOidc();
     logger.info('OIDC rules reloaded');
-    for (const warning of accessWarnings({ issuers, registrationRole: undefined })) logger.warn(warning);
+    for (const warning of accessWarnings(issuers)) logger.warn(warning);
   };
   const intervalMilliseconds = issuersPollMilliseconds;
   return tasks

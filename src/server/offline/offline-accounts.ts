@@ -12,14 +12,15 @@ import { systemClock } from '../../base/clock.js';
 import { CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { systemRandom } from '../../base/random.js';
-import type {
-  AccountAdmin,
-  AccountInfo,
-  GrantInfo,
-  NewAccount,
-  NewToken,
-  RoleName,
-  TokenInfo,
+import {
+  type AccountAdmin,
+  type AccountInfo,
+  type GrantInfo,
+  type NewAccount,
+  type NewToken,
+  type RoleName,
+  type TokenInfo,
+  tokenRequestOf,
 } from '../../client/services/account-client.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
@@ -120,8 +121,9 @@ class OfflineAccounts implements AccountAdmin {
     await this.deps.accountStore.setPassword(required(name), await this.#hash(password));
   }
 
-  async createToken({ account, label = '', operations = [], grants, seconds = 0 }: NewToken) {
-    const request = { name: required(account), label, operations, grants: grants && checkedGrants(grants), seconds };
+  async createToken(wanted: NewToken) {
+    const { grants, ...limits } = tokenRequestOf(wanted);
+    const request = { ...limits, name: required(wanted.account), grants: grants && checkedGrants(grants) };
     const { text, token } = await mintToken(this.deps, systemClock, unrestrictedPrincipal, request);
     return { ...infoOf(token), token: text };
   }

@@ -36,7 +36,6 @@ describe('accounts', () => {
     { name: 'a:b', roles: ['reader'], code: 'invalid_argument' },
     { name: '.hidden', roles: ['reader'], code: 'invalid_argument' },
     { name: 'x'.repeat(65), roles: ['reader'], code: 'invalid_argument' },
-    { name: 'none', roles: [], code: 'invalid_argument' },
   ])('refuses to add $name as $roles', async ({ name, roles, code }) => {
     await test.add('root', 'admin');
     await expect(test.add(name, ...roles)).rejects.toMatchObject({ code });
@@ -73,7 +72,7 @@ describe('accounts', () => {
     await test.add('ann', 'writer');
     expect(await accountStore.setRoles('ann', ['reader', 'reader'])).toMatchObject({ name: 'ann', roles: ['reader'] });
     await expect(accountStore.setRoles('root', ['writer'])).rejects.toEqual(coded('failed_precondition'));
-    await expect(accountStore.setRoles('ann', [])).rejects.toEqual(coded('invalid_argument'));
+    expect(await accountStore.setRoles('ann', [])).toMatchObject({ roles: [] });
     await expect(accountStore.setRoles('unknown', ['reader'])).rejects.toEqual(coded('not_found'));
     expect(await accountStore.get('root')).toMatchObject({ roles: ['admin'] });
     await accountStore.setRoles('ann', ['admin', 'node']);

@@ -166,6 +166,22 @@ describe('cairn user', () => {
     expect(await runCairn(args)).toMatchObject({ code: 2, stdout: '' });
   });
 
+  it.each([
+    [[], []],
+    [['reader'], ['ROLE_READER']],
+  ])('gives a registered account only the role that --allow-registration names: %j', async (role, roles) => {
+    const own = join(data, `registered-${role}`);
+    await runCairn(['user', 'add', 'root', '--role', 'admin', '--no-password', '--data', own]);
+    server = await startCairnServer(['--data', own, '--allow-registration', ...role]);
+    const response = await fetch(`${server.url}/cairn.v1.AccountService/Register`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ username: 'eve', password }),
+    });
+    const { user } = (await response.json()) as { user: { roles?: string[] } };
+    expect(user.roles ?? []).toEqual(roles);
+  });
+
   it('allows non-loopback addresses with accounts, also over TLS', async () => {
     const ownData = join(data, 'reached-by-others');
     const admin = ['user', 'add', 'root', '--role', 'admin', '--data', ownData];

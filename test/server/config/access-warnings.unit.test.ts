@@ -8,9 +8,5 @@ it.each([
   [{ project_path: 'acme/*' }, 0],
 ])('a rule %j of an unknown issuer gets %i warnings', (claims, count) => {
   const issuer = { url: 'https://issuer.invalid', audience: 'a', tokenSeconds: 1, rules: [{ claims, grants: [] }] };
-  expect(accessWarnings({ issuers: [issuer], registrationRole: undefined })).toHaveLength(count);
-});
-
-it('warns about open registration', () => {
-  expect(accessWarnings({ issuers: [], registrationRole: 'reader' })).toHaveLength(1);
+  expect(accessWarnings([issuer])).toHaveLength(count);
 });

@@ -391,7 +391,7 @@ export type CreateUserRequest = Message<"cairn.v1.CreateUserRequest"> & {
   email: string;
 
   /**
-   * An account needs a role or a grant.
+   * An account without a role or a grant has no rights.
    *
    * @generated from field: repeated cairn.v1.Grant grants = 5;
    */
