@@ -17,6 +17,7 @@ import { type Composition, compose } from './compose/main-thread.js';
 import { openTracing, type Tracing, tracedListeners } from './compose/observers.js';
 import type { ListenAddress, Protocol, ServerConfig } from './config/config.js';
 import { readContainerLimits } from './config/container-limits.js';
+import { exposureOf } from './config/exposure.js';
 import { createLogger, listenerLogFields } from './config/logger.js';
 import { isUnreachableByPeers, nodeUrl } from './config/node-url.js';
 import { type OpenedTls, openTls } from './config/tls.js';
@@ -194,16 +195,18 @@ function checkS3Listener({ listen, upstream, s3Writes }: ServerConfig): void {
   throw new CairnError('invalid_argument', message);
 }
 
-/** Without accounts, any client can read and delete, so a non-loopback listener requires `insecure`. */
-function refuseExposure({ listen, insecure, data, meta }: ServerConfig, accounts: Pick<Accounts, 'exist'>): void {
-  const exposed = listen.find(({ host }) => !isLoopback(host));
-  if (exposed === undefined || insecure || accounts.exist()) return;
+/** Without accounts, any client can read and delete. */
+function refuseExposure(config: ServerConfig, accounts: Pick<Accounts, 'exist'>): void {
+  const exposure = exposureOf(config);
+  if (exposure === undefined || accounts.exist()) return;
+  const { data, meta } = config;
   const place =
     meta === 'etcd' || meta === 'postgres' ? "--config FILE, where FILE has this server's settings" : `--data ${data}`;
   throw new CairnError(
     'failed_precondition',
-    `${exposed.host} can be reached from other machines, and there are no accounts: create one with ` +
-      `${commandName()} user add NAME --role admin ${place}, or listen on 127.0.0.1, or pass --insecure to serve any client`,
+    `${exposure} lets other machines reach a server without accounts: create one with ` +
+      `${commandName()} user add NAME --role admin ${place}, or pass --insecure to serve any client. ` +
+      'If this store had accounts, check --data',
   );
 }
 

@@ -7,6 +7,7 @@ import type { DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Router } from '../../src/api/http/router.js';
+import { hashHex } from '../../src/base/digest.js';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
@@ -16,7 +17,6 @@ import {
   aFile,
   aTree,
   content,
-  contentPath,
   messages,
   type NamedOperation,
   namedOperations,
@@ -226,7 +226,10 @@ describe.each([0, 3])('with %i workers', (workers) => {
         if (passed) outcomes.push(`${caller}: ${name}`);
         const lacksRead =
           caller.includes('writing token') &&
-          /\/(folders\/snapshot|objects\/batch)$/.test(rule) &&
+          // These two read blobs by digest, which any grant to read allows.
+          (/\/(folders\/open|Assemble)$/.test(rule)
+            ? caller.startsWith('short')
+            : /\/(folders\/snapshot|objects\/batch)$/.test(rule)) &&
           promisedOutcome('write only', rule) !== 'succeeds';
         if (((has('*') || has(owner)) && !lacksRead) || isOpen) expected.push(`${caller}: ${name}`);
         // A read or a refusal leaves the name as the next caller needs it.
@@ -266,10 +269,12 @@ describe.each([0, 3])('with %i workers', (workers) => {
     expect(admitted).toEqual([]);
   });
 
-  it('lets every caller with a grant read blobs by digest, and only writers store them', async () => {
+  it('lets every caller with a right to read get blobs by digest, and only writers store them', async () => {
+    const privatePath = `/blobs/${hashHex((await teams.root.client.put(Buffer.from('in no public name'))).digest.hash)}`;
     for (const [name, caller] of Object.entries(callers)) {
       const mayWrite = Object.values(rights[name]!).some((operations) => operations.includes('write'));
-      expect(await caller.get(contentPath), name).toBe(content);
+      const mayRead = Object.values(rights[name]!).some((operations) => operations.includes('read'));
+      expect((await caller.get(privatePath)) === 'in no public name', name).toBe(mayRead);
       expect((await caller.status('POST /blobs', name)) === 201, name).toBe(mayWrite);
       const refusals: unknown[] = [Code.PermissionDenied, Code.Unauthenticated];
       const outcome = await caller

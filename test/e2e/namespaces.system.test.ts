@@ -48,7 +48,7 @@ describe('grants', () => {
     const ann = await add('ann', [], [{ namespace: 'web', operations: ['read', 'write'] }]);
     const own = await ann.client.accounts();
     const create = (namespace: string, ...operations: string[]) =>
-      own.createToken({ grants: [{ namespace, operations }] });
+      own.createToken({ grants: [{ namespace, ...(operations.length > 0 && { operations }) }] });
     for (const refused of [['webs'], ['web', 'delete'], ['mobile', 'read']] as const) {
       await expect(create(refused[0], ...refused.slice(1))).rejects.toMatchObject({ code: 'permission_denied' });
     }
@@ -71,7 +71,6 @@ describe('grants', () => {
   it('narrow the old tokens of an account that loses its role', async () => {
     const { add, accounts } = await start();
     const ci = await add('ci', ['writer']);
-    await expect(accounts.setRoles('ci', [])).rejects.toMatchObject({ code: 'invalid_argument' });
     await accounts.setGrant('ci', { namespace: 'web', operations: ['read', 'write'] });
     await accounts.setRoles('ci', []);
     expect([await ci.status('PUT /cache/web/k', 'x'), await ci.status('PUT /cache/mobile/k', 'x')]).toEqual([200, 403]);
@@ -237,6 +236,7 @@ describe('a write-once namespace', () => {
 it('a namespace stops being public with the next request', async () => {
   const { root, as, access } = await start({ workers: 1 }, { namespace: 'open', isPublic: true });
   await root.http('PUT /cache/open/k', 'x');
+  await root.http('PUT /files/open/y', 'y');
   const blob = `/blobs/${/\w{64}/.exec((await root.http('POST /blobs', 'y')).text)}`;
   const reads = () => Promise.all(['/cache/open/k', blob].map((path) => as(undefined).get(path)));
   expect(await reads()).toEqual(['x', 'y']);

@@ -34,7 +34,8 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     root = connect(server.url, { token });
     await (await root.access()).setNamespace({ namespace: 'open', isPublic: true });
     const headers = { authorization: `Bearer ${token}` };
-    expect((await fetch(`${server.url}/cache/open/key`, { method: 'PUT', headers, body: value })).status).toBe(200);
+    for (const path of ['/cache/open/key', '/files/open/file'])
+      expect((await fetch(server.url + path, { method: 'PUT', headers, body: value })).ok).toBe(true);
   });
   afterAll(async () => {
     root.close();

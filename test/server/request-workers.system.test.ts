@@ -440,6 +440,7 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
           links: { open: noNames },
           authorizer: openAuthorizer,
           admit: () => unrestrictedPrincipal,
+          arePublic: async () => false,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
           tokensWithClaims: async () => [],
           gateways: { uploads: new UploadRouter({} as UploadPeers, systemClock) } as SharedGateways,

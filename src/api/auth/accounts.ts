@@ -43,6 +43,7 @@ export interface AccountsDeps {
   readonly issuers?: readonly IssuerSettings[] | undefined;
   /** See `AuthenticatorDeps`. */
   readonly namespaces?: (() => readonly NamespaceSettings[]) | undefined;
+  readonly publicBlobs?: boolean | undefined;
   readonly outageGraceMilliseconds?: number | undefined;
   readonly audit?: RecordAudit | undefined;
   /** Called once, when this server first learns that an account exists. */
@@ -107,6 +108,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     checkPassword,
     issuers,
     namespaces,
+    publicBlobs: deps.publicBlobs,
     audit,
     clock,
     random,

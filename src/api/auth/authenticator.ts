@@ -17,7 +17,7 @@ import type { RecordAudit } from '../audit/audit-entry.js';
 import type { Credential } from './account-records.js';
 import type { Account, AccountStore, LongLivedToken } from './account-store.js';
 import { type Caller, parseAuthorization } from './credentials.js';
-import { allows, commonGrants, type Grant, ownRights } from './grants.js';
+import { allows, allowsAnywhere, commonGrants, type Grant, ownRights } from './grants.js';
 import type { LoginStore } from './login-store.js';
 import type { Issuers } from './oidc/issuers.js';
 import { loginDetails } from './oidc/token-claims.js';
@@ -45,6 +45,8 @@ export interface AuthenticatorDeps {
   readonly issuers: Pick<Issuers, 'authenticate' | 'confirm'>;
   /** The settings of all namespaces. Call `forgetAll` when they change. */
   namespaces(): readonly NamespaceSettings[];
+  /** Whether a public namespace also lets anyone read every blob by its digest. */
+  readonly publicBlobs?: boolean | undefined;
   readonly audit?: RecordAudit | undefined;
   /** The grace period. Undefined unless the accounts are in an external database. */
   readonly outageGraceMilliseconds?: number | undefined;
@@ -116,8 +118,7 @@ export class Authenticator {
   }
 
   #isInGrace({ expiresAt = Number.POSITIVE_INFINITY }: Principal, permission: Permission | undefined): boolean {
-    const needsNoMetadata =
-      permission === 'read:blob' || permission === 'transfer:blob' || permission === 'read:metrics';
+    const needsNoMetadata = ['read:blob', 'fetch:blob', 'transfer:blob', 'read:metrics'].includes(permission ?? '');
     return needsNoMetadata && !this.isCutOff && this.deps.clock.now() < expiresAt;
   }
 
@@ -130,7 +131,7 @@ export class Authenticator {
 
   #publicReader(): Principal {
     const cachedUntil = this.deps.clock.now() + credentialCacheMilliseconds;
-    const reader = withNamespaces({ ...anonymousPrincipal, cachedUntil }, this.deps.namespaces());
+    const reader = withNamespaces({ ...anonymousPrincipal, cachedUntil }, this.deps);
     if (reader.grants === undefined) throw noCredentials();
     return reader;
   }
@@ -200,7 +201,7 @@ export class Authenticator {
   async #find(key: string, caller: Caller): Promise<Principal> {
     const changesBefore = this.#changes;
     const found = await this.#lookUp(caller);
-    const known = { ...found, principal: withNamespaces(found.principal, this.deps.namespaces()) };
+    const known = { ...found, principal: withNamespaces(found.principal, this.deps) };
     if (this.#changes !== changesBefore) return { ...known.principal, mayBeOutdated: true };
     if (!this.#isFollowing) return known.principal;
     const principal = { ...known.principal, cachedUntil: known.until };
@@ -302,7 +303,7 @@ export class Authenticator {
             return this.#lookUpExpired(principal);
           throw error;
         });
-    return withNamespaces(current, this.deps.namespaces());
+    return withNamespaces(current, this.deps);
   }
 
   #hasExpired({ expiresAt = Number.POSITIVE_INFINITY }: { readonly expiresAt?: number | undefined }): boolean {
@@ -379,7 +380,8 @@ function principalOf(account: Account, session: Session | undefined, token?: Lon
 }
 
 /** Adds the right to read the public namespaces, and the settings that concern the principal. */
-function withNamespaces(principal: Principal, all: readonly NamespaceSettings[]): Principal {
+function withNamespaces(principal: Principal, { namespaces, publicBlobs }: AuthenticatorDeps): Principal {
+  const all = namespaces();
   const own = ownRights(principal);
   const opened = all.filter(({ namespace, isPublic }) => isPublic && !allows(own, 'read', namespace));
   const grants = [
@@ -392,6 +394,12 @@ function withNamespaces(principal: Principal, all: readonly NamespaceSettings[])
   // Responses to callers with credentials never have a lifetime.
   const isCached = (each: NamespaceSettings) => each.isPublic && each.maxAgeSeconds && isAnonymous(principal);
   const settings = all.filter((each) => (affectsKeys(each) || isCached(each)) && isConcerned(each));
-  const { grants: _grants, settings: _settings, ...rest } = principal;
-  return { ...rest, ...(grants.length > 0 && { grants }), ...(settings.length > 0 && { settings }) };
+  const isPublicOnly = opened.length > 0 && !publicBlobs && !allowsAnywhere(own, 'read');
+  const { grants: _grants, isPublicOnly: _isPublicOnly, settings: _settings, ...rest } = principal;
+  return {
+    ...rest,
+    ...(grants.length > 0 && { grants }),
+    ...(isPublicOnly && { isPublicOnly }),
+    ...(settings.length > 0 && { settings }),
+  };
 }

@@ -1,5 +1,6 @@
 // Applies a caller's rights to blobs that it addresses by SHA-256. Unless the caller may read the whole store, a recorded
-// git-lfs object exists for it only if it may read one of the object's repositories, or has uploaded the bytes.
+// git-lfs object exists for it only if it may read one of the object's repositories, or has uploaded the bytes. For a
+// caller that reads only because a namespace is public, no other blob exists.
 
 import { hash } from 'node:crypto';
 import type { BlobHash } from '../../base/digest.js';
@@ -27,7 +28,8 @@ export function forCaller<Deps extends { readonly sha256: NamedBlobs; readonly l
 }
 
 export function mayReadObject(principal: Principal, readers: LfsReaders | undefined): boolean {
-  if (readers === undefined || !needsName(principal, 'read')) return true;
+  if (readers === undefined) return !principal.isPublicOnly;
+  if (!needsName(principal, 'read')) return true;
   const { repositories, uploaders } = readers;
   return repositories.some((name) => allows(principal, 'read', name)) || uploaders.includes(uploaderId(principal));
 }
@@ -35,7 +37,9 @@ export function mayReadObject(principal: Principal, readers: LfsReaders | undefi
 /** Lets the caller read these objects, whose bytes it has proven to have. */
 export async function recordUploads(access: LfsAccess, principal: Principal, oids: readonly BlobHash[]): Promise<void> {
   if (!needsName(principal, 'read')) return;
-  for (const oid of await findHidden(access, principal, oids)) await access.addUploader(oid, uploaderId(principal));
+  // Only a recorded object has uploaders.
+  const hidden = await findHidden(access, { ...principal, isPublicOnly: undefined }, oids);
+  for (const oid of hidden) await access.addUploader(oid, uploaderId(principal));
 }
 
 export function isUploaderId(text: string): boolean {
@@ -49,7 +53,7 @@ function uploaderId(principal: Principal): string {
 
 /** Returns elements of `oids`, not copies. */
 async function findHidden(access: LfsAccess, principal: Principal, oids: readonly BlobHash[]): Promise<BlobHash[]> {
-  const candidates = oids.filter((oid) => access.mayBeRecorded(oid));
+  const candidates = oids.filter((oid) => principal.isPublicOnly || access.mayBeRecorded(oid));
   if (candidates.length === 0) return candidates;
   const readers = await access.readersOf(candidates);
   return candidates.filter((_, index) => !mayReadObject(principal, readers[index]));
@@ -95,7 +99,9 @@ class VisibleObjects implements NamedBlobs {
   }
 
   readNow(oid: BlobHash, target: Uint8Array) {
-    return this.access.mayBeRecorded(oid) ? undefined : this.store.readNow?.(oid, target);
+    return this.principal.isPublicOnly || this.access.mayBeRecorded(oid)
+      ? undefined
+      : this.store.readNow?.(oid, target);
   }
 
   async write(source: BlobSource, options: WriteOptions = {}) {

@@ -40,13 +40,14 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
  *   unfinished uploads.
  * - `:metrics` is like `:report`, but needs no metadata.
  *
- * `resume:name` is like `read:report`, but also admits writers, which need the offsets of their uploads. `transfer:blob` is
- * like `read:blob`, and admits writers too.
+ * `resume:name` is like `read:report`, but also admits writers, which need the offsets of their uploads. A public namespace
+ * gives no `read:blob`. It gives `fetch:blob`, whose handler must call `authorizeBlobs` for each digest. `transfer:blob` reaches
+ * no blob, and admits readers and writers.
  */
 export type Permission =
   | Operation
   | `${DataOperation | 'resume'}:name`
-  | `${'read' | 'write' | 'transfer'}:blob`
+  | `${'read' | 'fetch' | 'write' | 'transfer'}:blob`
   | `read:${'report' | 'metrics'}`
   | 'account'
   | 'public';
@@ -74,6 +75,8 @@ export interface Principal extends AuditedCaller {
   readonly operations: ReadonlySet<Operation>;
   /** What the caller may do in namespaces, in addition. */
   readonly grants?: readonly Grant[] | undefined;
+  /** The caller reads only because a namespace is public, so a digest is no capability for it. */
+  readonly isPublicOnly?: true | undefined;
   /** The settings of namespaces that concern the caller, by name. They reach workers and tiers this way. */
   readonly settings?: readonly NamespaceSettings[] | undefined;
   /** Identifies the issuer of an OIDC caller, and its settings. */
@@ -120,6 +123,7 @@ export function operationsOf(held: readonly Role[]): Operation[] {
 
 const operationsOfPermissions = {
   'read:blob': 'read',
+  'fetch:blob': 'read',
   'transfer:blob': 'read',
   'read:name': 'read',
   'resume:name': 'read',
@@ -147,12 +151,14 @@ export function isLink(caller: Pick<Principal, 'credential'> | undefined): boole
   return caller?.credential?.startsWith('link:') === true;
 }
 
+const anonymousPermissions: readonly Permission[] = ['read:name', 'read:blob', 'fetch:blob', 'transfer:blob'];
+
 /** Throws `permission_denied` unless the principal has the permission, or `unauthenticated` if it is anonymous. */
 export function authorize(principal: Principal, permission: Permission): void {
   const operation = operationOf(permission);
   if (operation === 'public' || (operation !== 'account' && principal.operations.has(operation))) return;
-  if (isAnonymous(principal) && !['read:name', 'read:blob', 'transfer:blob'].includes(permission))
-    throw noCredentials();
+  if (principal.isPublicOnly && permission === 'read:blob') throw privateBlobRefusal(principal);
+  if (isAnonymous(principal) && !anonymousPermissions.includes(permission)) throw noCredentials();
   if (operation === 'account') return;
   const isGranted = allowsAnywhere(principal, operation === 'write' ? 'cache' : (operation as DataOperation));
   if (isGranted && isForNamespaces(permission)) return;
@@ -181,8 +187,8 @@ export function applyCurrentRights(request: Principal, permission: Permission, c
     if (name === '') authorize(current, widened(operation));
     else if (!allows(current, operation, name)) throw nameRefusal(current, operation, name);
   }
-  const { operations: granted, grants, settings } = current;
-  Object.assign(request, { operations: granted, grants, settings });
+  const { operations: granted, grants, isPublicOnly, settings } = current;
+  Object.assign(request, { operations: granted, grants, isPublicOnly, settings });
 }
 
 /** Like `authorize`, for an operation on one name. `logged` is what the audit log calls the target of a write. */
@@ -227,6 +233,14 @@ export function needsName({ operations: granted, settings, writes }: Principal, 
 
 export function noCredentials(): CairnError {
   return new CairnError('unauthenticated', 'this server requires credentials');
+}
+
+export function privateBlobRefusal(principal: Principal): CairnError {
+  const rule = 'a public namespace opens only its files, trees and keys, unless the server has --public-blobs';
+  if (isAnonymous(principal))
+    return new CairnError('unauthenticated', `this read by digest requires credentials: ${rule}`);
+  const message = `${JSON.stringify(principal.name)} lacks the "read" permission for this read by digest: ${rule}`;
+  return new CairnError('permission_denied', message, { subject: subjectOf(principal) });
 }
 
 function refusal(principal: Principal, operation: Operation, target: string): CairnError {

@@ -27,6 +27,11 @@ export function parseProxyRange(text: string): string {
   return range;
 }
 
+/** Whether a request says that a proxy has forwarded it. `header` returns a request header. */
+export function isForwarded(header: (name: string) => unknown): boolean {
+  return Boolean(header('x-forwarded-for') ?? header('forwarded'));
+}
+
 export class TrustedProxies {
   readonly #ranges: readonly ReturnType<typeof ipaddr.parseCIDR>[];
   /** Saves parsing the same addresses for each request. */

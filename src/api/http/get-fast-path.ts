@@ -64,7 +64,7 @@ export function serveFastPathGet(
     (principal) => {
       if (principal === undefined) return false;
       request.admitted(deps.authorizer, principal, route.need);
-      if (route.name === blobRoute && isWholeGet(request)) {
+      if (route.name === blobRoute && isWholeGet(request) && !principal.isPublicOnly) {
         if ((headers['if-match'] ?? headers['if-none-match']) === undefined && serveNow(deps, request)) return true;
         // A declined request ends the connection's fast path, which one cold blob should not. A first request is often the only
         // one, and for a large blob, which the general handler would open again.

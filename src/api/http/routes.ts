@@ -1,13 +1,16 @@
 // The routes for blobs, trees, health and metrics. The file API is in `v1/api-v1.ts`.
 
+import type { Eventual } from '../../base/async/eventual.js';
 import { parseHash } from '../../base/digest.js';
 import { errorCode, errorCodeHeader } from '../../base/errors.js';
 import { namespacesOf } from '../auth/grants.js';
+import { authorizeBlobs } from '../auth/public-blobs.js';
 import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
 import { metricsWithin } from '../metrics/namespace-metrics.js';
 import { isScrape, outageMetrics, outageMetricsType } from '../metrics/outage-metrics.js';
 import type { Exchange } from './exchange.js';
+import type { ContentRequest } from './open-content.js';
 import { openBlobRange, plainView, readBlob } from './read-blob.js';
 import { type ReadSliceDeps, readSlice, sliceType } from './read-slice.js';
 import { type HttpResponse, jsonResponse } from './response.js';
@@ -28,21 +31,28 @@ export interface RoutesDeps extends ReadSliceDeps, ServeTreeDeps, WriteBlobDeps 
 
 export function routes(deps: RoutesDeps): Route[] {
   const { store, metrics, serving } = deps;
+  /** Only the readers of public namespaces wait for a check. */
+  const ifReadable =
+    <Request extends ContentRequest, Result>(read: (request: Request, hash: string) => Eventual<Result>) =>
+    (request: Request, hash: string) =>
+      request.principal.isPublicOnly
+        ? authorizeBlobs(deps, request.principal, [parseHash(hash)]).then(() => read(request, hash))
+        : read(request, hash);
   return [
     {
       path: '/blobs/{hash}',
       inWorkers: true,
       accept: sliceType,
-      methods: { GET: { need: 'read:blob', handle: (exchange, hash) => readSlice(deps, exchange, hash) } },
+      methods: { GET: { need: 'fetch:blob', handle: ifReadable((exchange, hash) => readSlice(deps, exchange, hash)) } },
     },
     {
       path: '/blobs/{hash}',
       inWorkers: true,
       methods: {
         GET: {
-          need: 'read:blob',
-          handle: (exchange, hash) => readBlob(deps, exchange, hash),
-          openRange: (request, hash) => openBlobRange(store, request, parseHash(hash), plainView),
+          need: 'fetch:blob',
+          handle: ifReadable((exchange, hash) => readBlob(deps, exchange, hash)),
+          openRange: ifReadable((request, hash) => openBlobRange(store, request, parseHash(hash), plainView)),
         },
         PUT: { need: 'write:blob', isConditional: true, handle: (exchange, hash) => putBlob(deps, exchange, hash) },
         DELETE: {

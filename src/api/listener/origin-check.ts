@@ -6,6 +6,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/network/loopback.js';
+import { isForwarded } from '../auth/trusted-proxies.js';
 import { cachedHostCheck } from '../common/authority.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
@@ -40,6 +41,15 @@ export function loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorizat
       );
     }
     return refuseForeign(request, first);
+  };
+}
+
+/** Refuses what a proxy has forwarded while `isOpen`, since a server without accounts trusts only its own machine. */
+export function proxyCheck(isOpen: () => boolean): OriginCheck {
+  return ({ headers }) => {
+    if (!isForwarded((name) => headers[name]) || !isOpen()) return undefined;
+    const advice = 'create an account, or start the server with --insecure. If its store had accounts, check --data';
+    return new CairnError('permission_denied', `a server without accounts refuses requests from a proxy: ${advice}`);
   };
 }
 

@@ -21,7 +21,7 @@ import { encodeAlias } from '../../names/cache-key/target.js';
 import { protectionIn } from '../auth/blob-protection.js';
 import { allows } from '../auth/grants.js';
 import { forCaller, mayReadObject } from '../auth/object-access.js';
-import type { Principal } from '../auth/principal.js';
+import { authorize, type Principal } from '../auth/principal.js';
 import { visibleRecord } from '../auth/writers.js';
 import { SlicePieces, type SlicePiecesDeps } from '../flow/slice-pieces.js';
 import { firstHit, openForwarded } from '../gateway/first-hit.js';
@@ -138,6 +138,7 @@ async function findBlob(
   { sha256, blake3 }: ReadValueRequest,
   call: Call,
 ): Promise<Found | undefined> {
+  authorize(call.principal, 'read:blob');
   const oids = sha256.length > 0 ? [toHash(sha256)] : [];
   const [aliased] = await findAliased(deps.keyRecords, oids, { provesAbsence: true });
   const [lfsReaders] = await findLfsObjects(deps, call.principal, oids, [aliased && encodeAlias(aliased)]);

@@ -100,6 +100,7 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
           operations: [...found.operations],
           expiresAtMs: BigInt(expiresAt),
           grants: toWireGrants(grants),
+          isPublicOnly: found.isPublicOnly === true,
           settings: settings.map(toSettingsMessage),
           ...(session && { sessionKind: session.kind, sessionId: session.id }),
         };
@@ -192,7 +193,7 @@ async function writeKeys(deps: TierServiceDeps, request: WriteKeysRequest, { val
 function isServed(record: Uint8Array, principal: Principal): boolean {
   if (deletedAt(record) !== undefined) return false;
   const cacheKey = needsName(principal, 'read') ? decodeCacheKey(record) : undefined;
-  return cacheKey === undefined || allows(principal, 'read', nameOfKey(cacheKey));
+  return cacheKey === undefined ? !principal.isPublicOnly : allows(principal, 'read', nameOfKey(cacheKey));
 }
 
 async function writeKey(

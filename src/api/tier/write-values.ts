@@ -109,7 +109,8 @@ async function store(
   }
   const [hash, visible] = [toHash(new Uint8Array(name.hash)), forCaller(deps, principal)];
   if (!(await hasHashed(visible, hash))) await storeHashed(visible, principal, hash, source, { size, signal });
-  const record = allowsAnywhere(principal, 'read') && (await deps.keyRecords.read([hash]))[0];
+  const record =
+    allowsAnywhere(principal, 'read') && !principal.isPublicOnly && (await deps.keyRecords.read([hash]))[0];
   if (!record || !isAlias(record)) return {};
   const [lfsReaders] = await findLfsObjects(deps, principal, [hash], [record]);
   return { record, ...(lfsReaders && { lfsReaders }) };

@@ -217,15 +217,22 @@ export function addServerFlags(command: Command): void {
     '--tls-client-account <name>',
     'make the certificates of --tls-client-ca optional, and authenticate every valid one as this account',
   );
-  command.option('--insecure', 'allow unauthenticated access on non-loopback addresses while there are no accounts');
+  command.option('--insecure', 'while there are no accounts, admit every caller on other machines or behind a proxy');
+  command.option(
+    '--public-blobs',
+    'once a namespace is public, let anyone read any blob by its digest, also a private one; for the Bazel cache of forks',
+  );
   command.option(
     '--require-accounts',
     'while there are no accounts, serve only the creation of the first; also starts a store that has lost its accounts',
   );
   command.addOption(
-    new Option('--allow-registration [role]', 'allow users to create their own accounts, with this role')
-      .choices(['reader', 'writer'])
-      .preset('reader'),
+    new Option(
+      '--allow-registration [role]',
+      'let anyone create an account, without rights or with this role on the whole store',
+    )
+      .choices(['none', 'reader', 'writer'])
+      .preset('none'),
   );
   option(
     '--outage-grace <time>',

@@ -17,6 +17,7 @@ interface OtherFlags extends Partial<Pick<ServerConfig, 'meta' | 'workers'>> {
   readonly whenFull?: unknown;
   readonly maxBlobSize?: unknown;
   readonly allowRegistration?: unknown;
+  readonly publicBlobs?: unknown;
   readonly oidc?: unknown;
   readonly requireAccounts?: unknown;
   readonly tlsClientAccount?: unknown;
@@ -51,6 +52,7 @@ export function upstreamSettings(flags: UpstreamFlags & OtherFlags, env: NodeJS.
     [flags.whenFull !== undefined, '--when-full', 'a tier can always evict its copies'],
     [flags.maxBlobSize !== undefined, '--max-blob-size', 'the upstream decides what is stored'],
     [flags.allowRegistration !== undefined, '--allow-registration', 'the upstream has the accounts'],
+    [flags.publicBlobs === true, '--public-blobs', 'the upstream decides what is public'],
     [flags.oidc !== undefined, '--oidc', 'the upstream checks the tokens'],
     [flags.tlsClientAccount !== undefined, '--tls-client-account', 'the upstream has the accounts'],
     [flags.requireAccounts === true, '--require-accounts', 'the upstream has the accounts'],

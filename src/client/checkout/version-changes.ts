@@ -92,7 +92,8 @@ async function changesOnServer(
     }
     return changes;
   } catch (error) {
-    if (['not_found', 'corrupt', 'permission_denied'].includes(errorCode(error))) return undefined;
+    // The blobs of a removed version are not public any more.
+    if (['not_found', 'corrupt', 'permission_denied', 'unauthenticated'].includes(errorCode(error))) return undefined;
     throw error;
   }
 }

@@ -48,6 +48,8 @@ export interface UpstreamCaller {
   readonly roles: readonly string[];
   readonly operations: readonly string[];
   readonly grants?: readonly GrantInfo[];
+  /** See `Principal`. */
+  readonly isPublicOnly?: true;
   readonly settings?: readonly NamespaceSettings[];
   /** Undefined for a password. */
   readonly session: { readonly kind: 'login' | 'token'; readonly id: string } | undefined;
@@ -109,6 +111,7 @@ export class TierClient {
       session,
       expiresAt: Number(found.expiresAtMs) || undefined,
       ...withGrants(found.grants),
+      ...(found.isPublicOnly && { isPublicOnly: true }),
       ...(found.settings.length > 0 && { settings: found.settings.map(fromSettingsMessage) }),
     };
   }

@@ -29,6 +29,7 @@ export async function composeAccounts(deps: AccountsDeps, mark: AccountsMark): P
     issuers: config.issuers,
     outageGraceMilliseconds: engineOf(config).isExternal ? 1000 * config.outageGraceSeconds : undefined,
     namespaces: () => namespaces.catalog.all,
+    publicBlobs: config.publicBlobs,
     onExist() {
       closeWorkers();
       void marking.join();

@@ -23,6 +23,7 @@ import type { DiskReclaimer } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
+import { PublicContent } from '../../names/namespace/public-content.js';
 import type { VersionPruner } from '../../names/namespace/version-pruner.js';
 import { ChunkedScrubber } from '../../savings/scrub-chunked.js';
 import type { Scrubbing } from '../backend/backend.js';
@@ -65,7 +66,8 @@ export interface HandlersDeps extends Foundation {
   readonly reclaimer?: DiskReclaimer | undefined;
 }
 
-export interface Handlers extends Pick<Sharing, 'admit' | 'verifyNode' | 'tokensWithClaims' | 'allPaths'> {
+export interface Handlers
+  extends Pick<Sharing, 'admit' | 'arePublic' | 'verifyNode' | 'tokensWithClaims' | 'allPaths'> {
   /** Resolves when the HTTP requests now in flight have ended. */
   settled(): Promise<void>;
   /** Aborts the calls that are still in flight when the drain ends. */
@@ -98,6 +100,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     budget: new ByteBudget(lmofHeldBytesMax),
   });
   const { catalog, rules: nameQuotas } = deps.namespaces;
+  const publicContent = new PublicContent({ kv: deps.kv, store, catalog, clock });
+  const arePublic = (hashes: readonly BlobHash[]) => publicContent.hasAll(hashes);
   const keyUsage = async () => deps.keyQuotas.usage();
   const isAudited = deps.audit !== undefined;
   const access = {
@@ -119,6 +123,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     ...rpcDepsOf(deps),
     ...blobs,
     ...calls,
+    arePublic,
     access,
     namedFiles,
     copies: copies?.ofClients,
@@ -160,6 +165,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     tokensWithClaims,
     shutdown,
     admit: rpcDeps.admit,
+    arePublic,
     verifyNode,
     listenersFor: (address) =>
       addressListeners(rpcDeps, address, {
@@ -184,6 +190,7 @@ function rpcDepsOf(deps: HandlersDeps) {
   const admit = admission({
     authorizer: accounts.authorizer,
     awaitsFirstAccount: accounts.awaitsFirst,
+    insecure: config.insecure,
     tokens,
     tokenHolders,
     transportTokens,

@@ -143,6 +143,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     serving,
     keptUntil: keptUntil(clock, numbers.leases),
     admit,
+    arePublic: auth.arePublic,
     watchRevocation: authorizer.watch,
     shutdown: shutdown.signal,
   };

@@ -192,12 +192,14 @@ export interface ServerConfig {
   /** The certificates for serving TLS on all listeners. If undefined, the listeners use plaintext. */
   readonly tls: TlsFiles | undefined;
   /** The role of self-registered accounts. If undefined, registration is disabled. */
-  readonly registrationRole: Role | undefined;
+  readonly registrationRole: Role | 'none' | undefined;
   /** The OIDC issuers whose tokens the server accepts. */
   readonly issuers: readonly IssuerSettings[];
   /** The file of the audit log. If undefined, there is none. */
   readonly auditLog: string | undefined;
-  /** Allows serving non-loopback addresses without accounts, and peers without TLS. */
+  /** Lets the readers of public namespaces read every blob by its digest. */
+  readonly publicBlobs: boolean;
+  /** Allows serving other machines without accounts, directly or through a proxy, and peers without TLS. */
   readonly insecure: boolean;
   /** Allows only the latter. */
   readonly peerInsecure: boolean;
@@ -275,6 +277,7 @@ export function serverConfig(settings: Partial<ServerConfig> = {}): ServerConfig
     registrationRole: undefined,
     issuers: [],
     auditLog: undefined,
+    publicBlobs: false,
     insecure: false,
     peerInsecure: false,
     requireAccounts: false,

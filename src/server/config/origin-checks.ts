@@ -4,13 +4,14 @@ import {
   exposedOriginCheck,
   loopbackOriginCheck,
   type OriginCheck,
+  proxyCheck,
   webSocketOriginCheck,
 } from '../../api/listener/origin-check.js';
 import { isLoopback } from '../../base/network/loopback.js';
 import type { ServerConfig } from './config.js';
 
 export function originChecksFor(
-  config: Pick<ServerConfig, 'allowedHosts' | 'corsOrigins' | 'tls'>,
+  config: Pick<ServerConfig, 'allowedHosts' | 'corsOrigins' | 'insecure' | 'tls'>,
   hasAccounts = () => false,
 ): (host: string) => OriginCheck {
   const { allowedHosts, corsOrigins, tls } = config;
@@ -19,8 +20,9 @@ export function originChecksFor(
   const onLoopback = loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorization });
   const exposed = exposedOriginCheck({ corsOrigins, requestsClientCertificates });
   const ofWebSockets = webSocketOriginCheck({ corsOrigins, requestsClientCertificates });
+  const ofProxies = proxyCheck(() => !config.insecure && !hasAccounts());
   return (host) => {
     const ofAddress = isLoopback(host) ? onLoopback : exposed;
-    return (request) => ofAddress(request) ?? ofWebSockets(request);
+    return (request) => ofProxies(request) ?? ofAddress(request) ?? ofWebSockets(request);
   };
 }

@@ -64,7 +64,8 @@ export class StartupListeners {
     const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     // Port 0 is skipped: no client can know a port that the system has yet to choose.
     for (const { host, port } of config.listen.filter(({ port }) => port !== 0)) {
-      const originCheck = originChecksFor(config)(host);
+      // Whether there are accounts is not known yet, and a proxy must reach the probes.
+      const originCheck = originChecksFor({ ...config, insecure: true })(host);
       const handler: RequestListener = (request, response) => {
         if (isScrape(request.method, request.url, request.headers.accept)) {
           response.writeHead(200, { 'content-type': outageMetricsType, 'cache-control': 'no-store' });

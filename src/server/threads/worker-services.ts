@@ -16,6 +16,7 @@ import type { ReadHoldCalls } from '../../api/trees/read-holds.js';
 import type { UploadFinder, UploadHolder } from '../../api/uploads/open-uploads.js';
 import type { UploadRouter } from '../../api/uploads/upload-router.js';
 import { Listeners } from '../../base/async/listeners.js';
+import type { BlobHash } from '../../base/digest.js';
 import type { BlobStore, WriteResult } from '../../base/store/blob-store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -98,7 +99,9 @@ export interface WorkerServices {
   };
 }
 
-interface AuthService extends Pick<Authorizer, 'admit' | 'readmit'>, Pick<Sharing, 'verifyNode' | 'tokensWithClaims'> {
+interface AuthService
+  extends Pick<Authorizer, 'admit' | 'readmit'>,
+    Pick<Sharing, 'arePublic' | 'verifyNode' | 'tokensWithClaims'> {
   /** `headers` are those that can hold tokens. `session` is the worker's number for the call's HTTP/2 session. */
   admitCall(method: string, headers: Record<string, string>, caller: Caller, session?: number): ReturnType<Admission>;
   sessionEnded(session: number): void;
@@ -129,6 +132,8 @@ export interface Sharing {
   readonly links: Pick<Links, 'open'>;
   readonly authorizer: Authorizer;
   readonly admit: Admission;
+  /** See `PublicContent.hasAll`. */
+  arePublic(blobs: readonly BlobHash[]): Promise<boolean>;
   readonly audit?: RecordAudit | undefined;
   /** See `NodeAuthorizerDeps.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
@@ -220,11 +225,12 @@ export function shareWithWorker(sharing: Sharing): SharedWithWorker {
   return { deps, shares, serve, release };
 }
 
-function authService({ authorizer, admit, verifyNode, tokensWithClaims }: Sharing): AuthService {
+function authService({ authorizer, admit, arePublic, verifyNode, tokensWithClaims }: Sharing): AuthService {
   /** Stand-ins for the worker's HTTP/2 sessions, to which transport tokens are bound. */
   const sessions = new Map<number, object>();
   const sessionOf = (id: number) => sessions.getOrInsert(id, {});
   return {
+    arePublic,
     verifyNode,
     tokensWithClaims,
     admit: (...args) => authorizer.admit(...args),

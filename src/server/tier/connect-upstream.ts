@@ -11,6 +11,7 @@ import { addressOf } from '../../client/transport/address.js';
 import { hasUnknownAuthority } from '../../client/transport/connection-failure.js';
 import { Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
 import type { ServerConfig, UpstreamConfig } from '../config/config.js';
+import { exposureOf } from '../config/exposure.js';
 import type { TierState } from './tier-file.js';
 
 export interface ConnectUpstreamDeps {
@@ -107,12 +108,12 @@ function refuseLostAccounts({ data }: ServerConfig, last: UpstreamInfo | undefin
   );
 }
 
-function refuseExposure({ listen, insecure }: ServerConfig, { hasAccounts }: UpstreamInfo): void {
-  const exposed = listen.find(({ host }) => !isLoopback(host));
-  if (exposed === undefined || insecure || hasAccounts) return;
+function refuseExposure(config: ServerConfig, { hasAccounts }: UpstreamInfo): void {
+  const exposure = exposureOf(config);
+  if (exposure === undefined || hasAccounts) return;
   throw new UpstreamUnusable(
-    `${exposed.host} can be reached from other machines, and the upstream has no accounts: create one there, ` +
-      'or listen on 127.0.0.1, or pass --insecure to serve any client',
+    `${exposure} lets other machines reach this tier, and the upstream has no accounts: create one there, ` +
+      'or pass --insecure to serve any client',
     'the upstream has no accounts, although other machines can reach this tier',
   );
 }

@@ -203,6 +203,7 @@ export class UpstreamCallers {
           (each) => allowed.includes(each) && !exceedsTier(this.deps.upstream, widened(each)),
         ),
       })),
+      ...(granted.isPublicOnly && { isPublicOnly: true }),
       ...(settings.length > 0 && { settings }),
     };
     this.#keys.set(principal, entry.key);

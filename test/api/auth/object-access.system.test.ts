@@ -108,7 +108,7 @@ describe.each([{ fastPath: false, workers: 0 }, { workers: 1 }])('with %j', (set
 
   beforeAll(async () => {
     data = await mkdtemp(join(tmpdir(), 'cairn-objects-'));
-    teams = await startTeams(data, settings);
+    teams = await startTeams(data, { ...settings, publicBlobs: true });
     await (await teams.root.client.access()).setNamespace({ namespace: 'oss', isPublic: true });
     web = await teams.scoped({ web: everything });
     mobile = await teams.scoped({ mobile: everything });

@@ -87,6 +87,7 @@ beforeAll(async () => {
     plain: await serve(new WatchedStore()),
     configured: await serve(new WatchedStore(), {
       allowedHosts: ['store.example'],
+      insecure: true,
       corsOrigins: ['https://app.example'],
     }),
     open: await serve(new WatchedStore(), { corsOrigins: ['*'] }),

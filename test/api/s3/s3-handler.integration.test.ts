@@ -464,7 +464,7 @@ it('adds to the default listener, and leaves the name of a stateless server as i
 });
 
 it.each([
-  { flags: ['--listen', 's3=0.0.0.0:0'], cause: 'there are no accounts' },
+  { flags: ['--listen', 's3=0.0.0.0:0'], cause: 'a server without accounts' },
   { flags: ['--listen', 's3=127.0.0.1:0', '--cache', '1GiB', '--upstream', 'http://127.0.0.1:1'], cause: 'a tier' },
 ])('does not start with $flags', async ({ flags, cause }) => {
   const args = ['serve', '--data', join(directory, 'refused'), '--workers', '0', '--listen', '127.0.0.1:0', ...flags];

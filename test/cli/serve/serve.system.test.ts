@@ -86,7 +86,7 @@ describe('serve', () => {
   it('prints a line for each listener, in order', async () => {
     const server = await startCairnServer([
       ...['--listen', 'grpc=127.0.0.1:0', '--listen', 'http=127.0.0.1:0', '--data', join(directory, 'data')],
-      ...['--durability', 'memory', '--advertise', '127.0.0.1:9', '--allow-host', 'cairn.test'],
+      ...['--durability', 'memory', '--advertise', '127.0.0.1:9', '--allow-host', 'cairn.test', '--insecure'],
       ...['--cors-origin', 'https://a.example', '--cors-origin', 'https://b.example'],
       ...['--transport-tokens', 'required', '--log-level', 'silent', '--drain-seconds', '1'],
     ]);

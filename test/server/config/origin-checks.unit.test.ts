@@ -15,7 +15,7 @@ describe.each(['127.0.0.1', '0.0.0.0'])('a WebSocket handshake at %s', (address)
     { origin: page, allowed: ['*'], tls: certificates, passes: false },
     { origin: page, allowed: [page], tls: certificates, passes: true },
   ])('%j', ({ origin, allowed, authorization, tls, passes }) => {
-    const check = originChecksFor({ allowedHosts: [], corsOrigins: allowed, tls })(address);
+    const check = originChecksFor({ allowedHosts: [], corsOrigins: allowed, insecure: false, tls })(address);
     const headers = { host: 'localhost:9000', 'sec-websocket-key': 'a', origin, authorization };
     expect(check({ headers })?.reason).toBe(passes ? undefined : 'origin_refused');
   });

@@ -10,7 +10,13 @@ import { freePorts } from '../../support/network/free-ports.js';
 import { silentUrl } from '../../support/network/silent-address.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
 import { startScriptedServer } from '../../support/servers/scripted-server.js';
-import { directoryWithAccounts, startTestServer, startTier, testDirectory } from '../../support/servers/tiers.js';
+import {
+  directoryWithAccounts,
+  startTestServer,
+  startTier,
+  startTiers,
+  testDirectory,
+} from '../../support/servers/tiers.js';
 
 /** Expects `cairn serve` to fail, and to leave a new data directory empty. Returns its error output. */
 async function refusalOf(flags: readonly string[]): Promise<string> {
@@ -30,6 +36,7 @@ it.each([
   ['--workers', '2'],
   ['--gateway', 'lfs'],
   ['--allow-registration', 'reader'],
+  ['--public-blobs', '--insecure'],
 ])('refuses %s %s', async (flag, value) => {
   expect(await refusalOf(['--upstream', silentUrl, flag, value])).toContain(
     `--upstream cannot be combined with ${flag}`,
@@ -54,6 +61,16 @@ it('refuses an upstream that is the tier itself, is not running, or is not Cairn
   const other = await startScriptedServer(() => ({ status: 404 }));
   onTestFinished(() => other.close());
   expect(await refusalOf(['--upstream', other.url])).toContain('not the RPC port of a Cairn server');
+});
+
+it('runs behind a proxy only if its upstream has accounts', async () => {
+  const { url } = await startTestServer({});
+  expect(await refusalOf(['--upstream', url, '--allow-host', 'tier.test'])).toContain('the upstream has no accounts');
+  const { data, office, reader } = await directoryWithAccounts();
+  const { tier } = await startTiers({ central: { data }, tier: { allowedHosts: ['tier.test'] }, token: office });
+  const visit = (token?: string) =>
+    tier.status('/cache/web/key', { token, headers: { 'x-forwarded-for': '192.0.2.7' } });
+  expect([await visit(), await visit(reader)]).toEqual([401, 404]);
 });
 
 it('refuses an upstream without TierService', async () => {

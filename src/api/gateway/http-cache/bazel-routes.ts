@@ -32,7 +32,7 @@ export function bazelRoutes(deps: GatewayRouteDeps): Route[] {
   const readBlob = atHash((exchange, hash) => readHashed(visible(exchange), exchange, hash));
   const writeBlob = atHash((exchange, hash) => stored(writeHashed(visible(exchange), exchange, hash)));
   return [
-    { path: '/status', methods: { GET: { need: 'read:blob', handle: (exchange) => status(deps, exchange) } } },
+    { path: '/status', methods: { GET: { need: 'fetch:blob', handle: (exchange) => status(deps, exchange) } } },
     ...['', '/{instance...}'].flatMap((prefix): Route[] => [
       {
         path: `${prefix}/ac/{hash}`,

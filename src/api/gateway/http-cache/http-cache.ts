@@ -11,6 +11,7 @@ import { CairnError } from '../../../base/errors.js';
 import { nameOfKey } from '../../../names/cache-key/cache-key.js';
 import { authorizeKey } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
+import { authorize } from '../../auth/principal.js';
 import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import type { GatewayRouteDeps } from '../gateway-deps.js';
@@ -50,6 +51,7 @@ export function httpCacheRoutes(deps: GatewayRouteDeps): Route[] {
               });
             }
             authorizeKey(exchange.principal, 'read', name);
+            authorize(exchange.principal, 'read:blob');
             return readHashed(visible, exchange, hash, name);
           },
         },

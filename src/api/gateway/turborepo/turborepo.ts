@@ -40,13 +40,13 @@ export function turborepoRoutes(deps: GatewayRouteDeps): Route[] {
   const routes: Route[] = [
     {
       path: '/v8/artifacts/status',
-      methods: { GET: { need: 'read:blob', handle: () => jsonResponse(200, { status: 'enabled' }) } },
+      methods: { GET: { need: 'fetch:blob', handle: () => jsonResponse(200, { status: 'enabled' }) } },
     },
     {
       path: '/v8/artifacts/events',
       methods: {
         POST: {
-          need: 'read:blob',
+          need: 'fetch:blob',
           async handle(exchange) {
             for await (const _piece of readBody(exchange));
             return jsonResponse(200, {});

@@ -28,6 +28,7 @@ import { hashBytes } from '../../../lib/blake3/hasher.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { parseTreeReference } from '../../../names/tree/tree-reference.js';
 import { authorizeName } from '../../auth/principal.js';
+import { authorizeBlobs, type PublicBlobDeps } from '../../auth/public-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { selectedPaths } from '../archive-selection.js';
 import { lastModified } from '../conditions.js';
@@ -60,7 +61,11 @@ import { parseTreePath, type TreePath } from './tree-path.js';
 /** Paths per thread whose files are remembered for range requests. */
 const resolvedPathsCountMax = 4096;
 
-export interface ServeTreeDeps extends ReadBlobDeps, HeldResponseDeps, Pick<WriteBlobDeps, 'keptUntil'> {
+export interface ServeTreeDeps
+  extends ReadBlobDeps,
+    HeldResponseDeps,
+    PublicBlobDeps,
+    Pick<WriteBlobDeps, 'keptUntil'> {
   /** Undefined on a server without a metadata store. */
   readonly treeNames?: Pick<TreeNames, 'find'> | undefined;
 }
@@ -88,7 +93,7 @@ const privateByName = { ...passivePage, 'cache-control': 'private, no-cache' };
 
 /** `segment` is a digest, or `@` and a name, still percent-encoded, also its slashes. */
 async function findTree(
-  { treeNames }: ServeTreeDeps,
+  { treeNames, arePublic }: ServeTreeDeps,
   { principal, account, clock }: ContentRequest,
   segment: string,
   link: TreeLink | undefined,
@@ -101,6 +106,7 @@ async function findTree(
       );
     }
     const root = parseHash(segment);
+    if (link === undefined) await authorizeBlobs({ arePublic }, principal, [root]);
     const name = link?.name;
     const hex = segment.slice(-2 * hashLength).toLowerCase();
     const { omissions, headers = passivePage } = link ?? {};

@@ -12,6 +12,7 @@ import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { BlobStore } from '../../../base/store/blob-store.js';
 import type { BatchReadRequest, ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
+import { authorizeBlobs, type PublicBlobDeps } from '../../auth/public-blobs.js';
 import { base64Length } from '../call/base64.js';
 import { readInto } from '../call/read-into.js';
 import type { BatchCall } from './batch-call.js';
@@ -20,7 +21,7 @@ import { blobNotFound } from './download.js';
 import { itemFailure, itemSuccess } from './item-status.js';
 import { type LookupDeps, refuseTooMany } from './missing-digests.js';
 
-export interface BatchReadDeps extends Pick<LookupDeps, 'isTier'> {
+export interface BatchReadDeps extends Pick<LookupDeps, 'isTier'>, PublicBlobDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open'>;
   /** Limits the lookups of all calls in one event loop iteration. */
   readonly lookups: TurnBudget;
@@ -74,8 +75,14 @@ export function batchReadResponse(
 export async function planBatch(
   deps: Omit<BatchReadDeps, 'lookups'>,
   requested: readonly Planned[],
-  { json, held }: BatchCall,
+  { principal, json, held }: BatchCall,
 ): Promise<Planned[]> {
+  if (principal.isPublicOnly)
+    await authorizeBlobs(
+      deps,
+      principal,
+      requested.flatMap((item) => (item instanceof CairnError ? [] : [item.hash])),
+    );
   const plan = fitIntoResponse(await findBlobs(deps, requested), json);
   await held?.reserve(
     'processing',

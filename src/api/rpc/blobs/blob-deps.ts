@@ -6,7 +6,7 @@ import type { ResumableWriteDeps } from '../../uploads/resumable-write.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import type { KeptUntil } from './missing-digests.js';
 
-export interface BlobDeps extends ResumableWriteDeps, Pick<RpcDeps, 'logger' | 'clock' | 'budget'> {
+export interface BlobDeps extends ResumableWriteDeps, Pick<RpcDeps, 'logger' | 'clock' | 'budget' | 'arePublic'> {
   /** Whether each call of the store costs a round trip to an upstream. */
   readonly isTier?: boolean;
   /** In a tier: reports that content moves on the link to the upstream, until the returned function is called. */

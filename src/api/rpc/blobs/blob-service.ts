@@ -21,6 +21,7 @@ import type { Scrubber } from '../../../store/cas/scrub/scrubber.js';
 import { forReading, protectionIn } from '../../auth/blob-protection.js';
 import { allowsAnywhere } from '../../auth/grants.js';
 import { isBoundByWriteOnce, type Principal } from '../../auth/principal.js';
+import { authorizeBlobs } from '../../auth/public-blobs.js';
 import { resumeOffset } from '../../uploads/resumable-write.js';
 import { principalKey, principalOf, protectionOf } from '../call/call-state.js';
 import { pageCount } from '../call/page-count.js';
@@ -122,6 +123,7 @@ export async function statBlobs(
 
 async function statWithPaths(deps: BlobServiceDeps, request: StatRequest, context: HandlerContext) {
   const { store, keepPath = (hash) => localPathOf(store, hash) } = deps;
+  await authorizeBlobs(deps, principalOf(context), hashesOf(request));
   const hasPaths = request.withLocalPath && isLocalPeer(context);
   const found = await statBlobs(deps, request, context.values.get(principalKey), protectionOf(context));
   if (!hasPaths) return found;

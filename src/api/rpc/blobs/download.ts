@@ -9,16 +9,20 @@ import { type ByteRange, fullRange, resolveRange } from '../../../base/range.js'
 import type { BlobHandle, NamedBlobs } from '../../../base/store/blob-store.js';
 import type { BlobRange } from '../../../gen/zako/v1/range/range_pb.js';
 import type { DownloadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
+import { authorizeBlobs } from '../../auth/public-blobs.js';
+import { principalOf } from '../call/call-state.js';
 import { blobBlocks } from './blob-blocks.js';
 import type { BlobDeps } from './blob-deps.js';
 import { fromDigestMessage } from './digest-message.js';
 
 export async function* download(
-  deps: Pick<BlobDeps, 'store' | 'budget' | 'clock'>,
+  deps: Pick<BlobDeps, 'store' | 'budget' | 'clock' | 'arePublic'>,
   request: DownloadRequest,
-  { signal }: Pick<HandlerContext, 'signal'>,
+  { signal, values }: Pick<HandlerContext, 'signal' | 'values'>,
 ): AsyncGenerator<{ data: Uint8Array }, void, undefined> {
-  const { handle, range } = await openRange(deps.store, requestedRangeOf(request));
+  const requested = requestedRangeOf(request);
+  await authorizeBlobs(deps, principalOf({ values }), [requested.digest.hash]);
+  const { handle, range } = await openRange(deps.store, requested);
   for await (const block of blobBlocks(handle, range, signal, deps)) {
     for (let start = 0; start < block.length; start += callLimits.downloadMessageBytesMax) {
       yield { data: block.subarray(start, start + callLimits.downloadMessageBytesMax) };

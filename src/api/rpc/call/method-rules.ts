@@ -85,16 +85,16 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     getTransportDetails: { need: 'transfer:blob', tier: 'serves' },
   }),
   ...service(Transport, {
-    download: { need: 'read:blob', tier: 'serves' },
+    download: { need: 'fetch:blob', tier: 'serves' },
     upload: { need: 'write:blob', message: dataMessage, tier: 'serves' },
   }),
   ...service(BlobService, {
     findMissing: { need: 'read:blob', message: listMessage, tier: 'leases' },
-    batchRead: { need: 'read:blob', message: listMessage, tier: 'serves' },
+    batchRead: { need: 'fetch:blob', message: listMessage, tier: 'serves' },
     batchWrite: { need: 'write:blob', message: dataMessage, tier: 'serves' },
     uploadPart: { need: 'write:blob', message: partMessage, tier: 'serves' },
     getUploadOffset: { need: 'write:blob', tier: 'serves' },
-    stat: { need: 'read:blob', message: listMessage, tier: 'serves' },
+    stat: { need: 'fetch:blob', message: listMessage, tier: 'serves' },
     list: { need: 'read', tier: 'serves' },
     delete: {
       need: 'delete',
@@ -104,12 +104,12 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
       tier: 'serves',
     },
     checkDelete: { need: 'delete', message: listMessage, tier: 'serves' },
-    readSlice: { need: 'read:blob', tier: 'serves' },
+    readSlice: { need: 'fetch:blob', tier: 'serves' },
   }),
   // The methods that write also require `read`, which they check themselves.
   ...service(DeltaService, {
-    listChunks: { need: 'read:blob' },
-    readRanges: { need: 'read:blob' },
+    listChunks: { need: 'fetch:blob' },
+    readRanges: { need: 'fetch:blob' },
     assemble: { need: 'write:name', message: dataMessage },
     promote: { need: 'write:blob', message: listMessage, tier: 'serves' },
   }),
@@ -134,9 +134,9 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     abortFileUpload: { need: 'write:name', change: 'any', audit: ['delete', ['upload_id']] },
   }),
   ...service(TreeService, {
-    listTree: { need: 'read:blob', tier: 'serves' },
-    statTree: { need: 'read:blob', tier: 'serves' },
-    diffTrees: { need: 'read:blob', tier: 'serves' },
+    listTree: { need: 'fetch:blob', tier: 'serves' },
+    statTree: { need: 'fetch:blob', tier: 'serves' },
+    diffTrees: { need: 'fetch:blob', tier: 'serves' },
     checkTree: { need: 'read:blob', tier: 'leases' },
     setNamedTree: { need: 'write:name', change: 'overwrite' },
     editNamedTree: { need: 'write:name', change: 'overwrite' },
@@ -154,7 +154,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   ...service(RetentionService, {
     holdParts: { need: 'write:blob', isEndless: true },
-    holdContent: { need: 'read:blob' },
+    holdContent: { need: 'fetch:blob' },
     extendLease: { need: 'read:blob', message: listMessage, tier: 'leases' },
     collectParts: {
       need: 'admin',
@@ -222,7 +222,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   // WriteKeys also requires `delete` for a deletion, which it checks itself.
   ...service(TierService, {
     listTiers: { need: 'public', tier: 'serves' },
-    getUpstreamInfo: { need: 'read:blob', tier: 'serves' },
+    getUpstreamInfo: { need: 'fetch:blob', tier: 'serves' },
     getCaller: { need: 'read:report', tier: 'serves' },
     readKeys: { need: 'read:name', tier: 'serves' },
     writeKeys: { need: 'write:name', message: dataMessage, tier: 'serves' },

@@ -8,6 +8,7 @@ import type { Authorizer } from '../../auth/authorizer.js';
 import type { ProxyDeps } from '../../auth/connection.js';
 import type { Caller } from '../../auth/credentials.js';
 import type { Principal } from '../../auth/principal.js';
+import type { PublicBlobDeps } from '../../auth/public-blobs.js';
 import type { CallRecord } from '../../common/call-log.js';
 import type { MessageSpool } from '../../flow/message-spool.js';
 import type { Uploads } from '../../uploads/open-uploads.js';
@@ -20,7 +21,7 @@ export type Admission = (
   session: object | undefined,
 ) => Principal | Promise<Principal>;
 
-export interface RpcDeps extends ProxyDeps {
+export interface RpcDeps extends ProxyDeps, PublicBlobDeps {
   readonly logger: Logger;
   readonly clock: Clock;
   readonly admit: Admission;

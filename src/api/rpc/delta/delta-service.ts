@@ -9,6 +9,7 @@ import { blobAverageBytes } from '../../../format/chunk/chunking.js';
 import { fastCdcSizes } from '../../../format/chunk/fastcdc.js';
 import { DeltaService, type ReadRangesRequest } from '../../../gen/cairn/v1/delta_service_pb.js';
 import { authorize } from '../../auth/principal.js';
+import { authorizeBlobs, type PublicBlobDeps } from '../../auth/public-blobs.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { callStateKey, principalKey } from '../call/call-state.js';
@@ -21,11 +22,13 @@ import { type PromoteDeps, promote } from './promote.js';
 import { encodeChunking, storedPage } from './stored-chunks.js';
 import { appendRange, findContent } from './stored-content.js';
 
-export function deltaService(deps: AssembleDeps & PromoteDeps): RpcService {
+export function deltaService(deps: AssembleDeps & PromoteDeps & PublicBlobDeps): RpcService {
   const { clock } = deps;
   const lists = new ChunkLists(clock);
+  const authorizeContent = (message: ReadRangesRequest['content'], values: HandlerContext['values']) =>
+    authorizeBlobs(deps, values.get(principalKey), message?.kind.case === undefined ? [] : [message.kind.value]);
   return rpcService(DeltaService, {
-    async listChunks({ content: message, averageBytes, start: first, strideBytes, ranges }, { signal }) {
+    async listChunks({ content: message, averageBytes, start: first, strideBytes, ranges }, { signal, values }) {
       const isStored = averageBytes === 0 && strideBytes === 0n && ranges.length === 0;
       if (!isStored) checkAverage(averageBytes);
       if (ranges.length > 0 && (first !== 0n || strideBytes !== 0n)) {
@@ -33,6 +36,7 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): RpcService {
       }
       if (isStored && message === undefined)
         return { chunking: encodeChunking(deps.files.chunking, true), appendsToSessions: true };
+      await authorizeContent(message, values);
       const content = await findContent(deps, message, signal);
       const { start } = resolveRange(content.size, first, undefined);
       const [request, sizeBytes] = [{ content, averageBytes, start, signal }, BigInt(content.size)];
@@ -50,7 +54,8 @@ export function deltaService(deps: AssembleDeps & PromoteDeps): RpcService {
       return { chunks: rows, sizeBytes, nextStart: BigInt(nextStart) };
     },
 
-    async *readRanges(request, { signal }) {
+    async *readRanges(request, { signal, values }) {
+      await authorizeContent(request.content, values);
       // An open blob keeps its chunks if it is deleted, so a download does not read by the manifest.
       const content = await findContent({ ...deps, edits: undefined }, request.content, signal);
       for await (const piece of content.read(rangesOf(request.ranges, content.size))) {

@@ -147,7 +147,13 @@ export class FastPathCall implements CallSignal {
   }
 
   get batch(): BatchCall {
-    return { signal: this.signal, errors: this.errors, json: this.json !== undefined, held: this.held };
+    return {
+      signal: this.signal,
+      principal: this.principal,
+      errors: this.errors,
+      json: this.json !== undefined,
+      held: this.held,
+    };
   }
 
   /** Created lazily, since most calls do not need it. */

@@ -13,6 +13,7 @@ import type { BlobHandle, BlobStore } from '../../../base/store/blob-store.js';
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { rawFrame } from '../../../lib/zstd/zstd.js';
+import { authorizeBlobs } from '../../auth/public-blobs.js';
 import { ReadAhead } from '../../flow/read-ahead.js';
 import { blobBlocks } from '../blobs/blob-blocks.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
@@ -34,13 +35,15 @@ const metadataTag = 0x0a;
 const readRequest = messageReader(DownloadRequestSchema);
 
 export async function serveDownload(
-  { store }: Pick<BlobDeps, 'store'>,
+  deps: Pick<BlobDeps, 'store' | 'arePublic'>,
   call: FastPathCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('server-streaming', parseRequest);
-  if (!('hash' in request)) return sendRange(call, await openRange(store, requestedRangeOf(request)));
-  return respondSynchronously(store, call, request) ?? sendRange(call, await openRange(store, { digest: request }));
+  const requested = 'hash' in request ? { digest: request } : requestedRangeOf(request);
+  if (call.principal.isPublicOnly) await authorizeBlobs(deps, call.principal, [requested.digest.hash]);
+  const whole = 'hash' in request ? respondSynchronously(deps.store, call, request) : undefined;
+  return whole ?? sendRange(call, await openRange(deps.store, requested));
 }
 
 /** Returns the whole response if the store can read the blob synchronously. */
@@ -195,7 +198,7 @@ export async function serveReadSlice(
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('server-streaming', readSliceRequest);
-  const pieces = await openSlice({ ...deps, buffers: call.buffers }, request, call.signal);
+  const pieces = await openSlice({ ...deps, buffers: call.buffers }, request, call);
   try {
     for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
       call.throwIfAborted();

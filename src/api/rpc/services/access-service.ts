@@ -153,7 +153,8 @@ async function findTarget(
   { case: kind, value }: CreateLinkRequest['target'],
   signal: AbortSignal,
 ): Promise<{ readonly target: LinkTarget; readonly name?: string; readonly suffix: string }> {
-  authorize(maker, permissionOfLink({ kind: kind === 'upload' || kind === 'uploadFile' ? kind : 'blob' }));
+  if (kind === 'upload' || kind === 'uploadFile') authorize(maker, permissionOfLink({ kind }));
+  else authorize(maker, kind === 'blob' || kind === 'tree' ? 'read:blob' : 'read:name');
   switch (kind) {
     case 'blob': {
       const hash = toHash(value);

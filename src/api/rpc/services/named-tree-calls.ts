@@ -22,6 +22,7 @@ import type { NamedTree } from '../../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
+import type { PublicBlobDeps } from '../../auth/public-blobs.js';
 import { editorOf, visibleEdit, visibleVersion } from '../../auth/tree-access.js';
 import { visibleWriter, writerOf } from '../../auth/writers.js';
 import { type EditTreeDeps, editTree } from '../../trees/edit-tree.js';
@@ -32,7 +33,7 @@ import { expiringField } from '../call/expiring-field.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 
-export interface TreeServiceDeps extends TreeCheckDeps {
+export interface TreeServiceDeps extends TreeCheckDeps, PublicBlobDeps {
   /** Undefined on a server without metadata. */
   readonly treeNames?: TreeNames | undefined;
   readonly holdNewBlobs?: EditTreeDeps['beginHold'] | undefined;

@@ -20,6 +20,7 @@ import type { Collected } from '../../../store/gc/collector.js';
 import type { NameUsage, ReferrersOptions, UsageMeter } from '../../../store/gc/usage.js';
 import { allows, allowsAnywhere, namespacesOf } from '../../auth/grants.js';
 import { authorize } from '../../auth/principal.js';
+import { authorizeBlobs, type PublicBlobDeps } from '../../auth/public-blobs.js';
 import { forSessions } from '../../auth/upload-access.js';
 import type { ReadHoldCalls } from '../../trees/read-holds.js';
 import type { TreeCheckDeps } from '../../trees/refuse-incomplete.js';
@@ -53,7 +54,12 @@ export interface RetentionDeps extends Pick<HoldBlobsDeps, 'beginHold'>, Pick<Na
   referrersOf(blob: BlobHash): Promise<RootLabel | undefined>;
 }
 
-export interface RetentionServiceDeps extends RetentionDeps, HoldBlobsDeps, TreeCheckDeps, MissingDigestsDeps {
+export interface RetentionServiceDeps
+  extends RetentionDeps,
+    HoldBlobsDeps,
+    TreeCheckDeps,
+    MissingDigestsDeps,
+    PublicBlobDeps {
   readonly clock: NamespaceCallsDeps['clock'];
   /** See `BlobDeps`. */
   readonly keptUntil?: KeptUntil | undefined;
@@ -76,6 +82,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       else {
         // The copy does not keep the request in memory.
         const hash = toHash(new Uint8Array(content.value));
+        await authorizeBlobs(deps, principal, [hash]);
         await deps.readHolds.take(id, { kind: content.case, hash }, !allowsAnywhere(principal, 'cache'));
       }
       return {};

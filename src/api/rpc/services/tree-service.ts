@@ -16,11 +16,12 @@ import {
   TreeService,
 } from '../../../gen/cairn/v1/tree_service_pb.js';
 import type { VirtualFsItemSchema } from '../../../gen/zako/v1/fs/fs_pb.js';
+import { authorizeBlobs } from '../../auth/public-blobs.js';
 import { missingTreeBlobs } from '../../trees/missing-tree-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { respondsInJson } from '../blobs/batch-call.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
-import { protectionOf } from '../call/call-state.js';
+import { principalOf, protectionOf } from '../call/call-state.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { namedTreeCalls, type TreeServiceDeps } from './named-tree-calls.js';
@@ -29,10 +30,13 @@ import { namedTreeCalls, type TreeServiceDeps } from './named-tree-calls.js';
 export const treeMissingCountMax = 1000;
 
 export function treeService(deps: TreeServiceDeps): ServiceImpl<typeof TreeService> {
+  const mayRead = (context: HandlerContext, ...trees: Uint8Array[]) =>
+    authorizeBlobs(deps, principalOf(context), trees);
   return {
-    statTree: (request, { signal }) => statTree(deps, request, signal),
-    listTree: (request, context) => listTree(deps, request, context),
-    diffTrees: (request, context) => listChanges(deps, request, context),
+    statTree: (request, context) => mayRead(context, request.tree).then(() => statTree(deps, request, context.signal)),
+    listTree: (request, context) => mayRead(context, request.tree).then(() => listTree(deps, request, context)),
+    diffTrees: (request, context) =>
+      mayRead(context, request.oldTree, request.newTree).then(() => listChanges(deps, request, context)),
     checkTree: (request, context) => checkTree(deps, request, context),
     ...namedTreeCalls(deps),
   };

@@ -1,6 +1,7 @@
 import { create } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
+import { unrestrictedPrincipal } from '../../../../src/api/auth/principal.js';
 import { batchRead } from '../../../../src/api/rpc/blobs/batch-read.js';
 import { callLimits } from '../../../../src/base/limits/call.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
@@ -27,6 +28,7 @@ it('yields to other calls between the reads of a synchronous store', async () =>
     {
       signal: new AbortController().signal,
       errors: { logger: { error: () => {}, warn: () => {} }, method: '', callId: '', outOfRange: Code.OutOfRange },
+      principal: unrestrictedPrincipal,
       json: false,
       held: undefined,
     },
