@@ -1,6 +1,7 @@
 """Lost content, failed writes and odd arguments give the right data or an error."""
 
 from base64 import b64encode
+from contextlib import suppress
 from io import BytesIO
 from pathlib import Path
 
@@ -83,6 +84,60 @@ def test_failed_csv_is_not_published(fs, mode, compression):
         write(["new"], "unknown")
     with fs.open(path, compression=compression) as file:
         assert list(pd.read_csv(file)["word"]) == ["old"]
+
+
+@pytest.mark.parametrize("suffix", ["csv", "csv.gz", "zip"])
+def test_failed_csv_at_a_url_is_not_published(options, suffix):
+    url = f"cairn://files/csv/url.{suffix}"
+
+    def write(words):
+        pd.DataFrame({"word": words}).to_csv(url, encoding="ascii", chunksize=1, storage_options=options)
+
+    write(["old"])
+    with pytest.raises(UnicodeEncodeError):
+        write(["new", "é"])
+    assert list(pd.read_csv(url, storage_options=options)["word"]) == ["old"]
+
+
+@pytest.mark.parametrize("compression", [None, "gzip"])
+def test_interrupted_block_is_not_published(fs, options, compression):
+    path = f"files/interrupted/{compression}"
+    with pytest.raises(KeyboardInterrupt), fsspec.open(f"cairn://{path}", "w", compression, **options) as file:
+        file.write("half")
+        raise KeyboardInterrupt
+    assert not fs.exists(path)
+
+
+def test_file_opened_by_an_exception_handler_is_published(fs, options):
+    def write(name, error=None):
+        with fsspec.open(f"cairn://files/handler/{name}", "w", **options) as file:
+            file.write("report")
+            if error is not None:
+                raise error
+
+    with pytest.raises(KeyError):
+        try:
+            raise KeyError
+        except KeyError:
+            write("except")
+            with pytest.raises(ValueError):
+                write("failed", ValueError())
+            try:
+                raise ValueError
+            except ValueError:
+                nested = fs.open("files/handler/nested", "wb")
+            nested.close()
+            raise
+        finally:
+            write("finally")
+    assert fs.find("files/handler") == [f"files/handler/{name}" for name in ("except", "finally", "nested")]
+
+
+def test_exception_caught_inside_the_block_publishes_the_part(fs, options):
+    with fsspec.open("cairn://files/caught", "w", encoding="ascii", **options) as file, suppress(UnicodeEncodeError):
+        file.write("part")
+        file.write("é")
+    assert fs.cat("files/caught") == b"part"
 
 
 def test_failed_spool_is_not_published(fs, options, monkeypatch, tmp_path):

@@ -2,6 +2,7 @@
 
 import io
 import os
+import sys
 import tempfile
 import threading
 from collections import deque
@@ -87,11 +88,17 @@ class FileReader(AbstractBufferedFile):
 
 
 class FileWriter(AbstractBufferedFile):
-    """Spools the content, and stores it when it is closed. An exception in its `with` block stores nothing."""
+    """
+    Spools the content, and stores it when it is closed.
+
+    It stores nothing after an exception in its `with` block, or if it is closed during an exception that was raised
+    after it was opened. The wrappers of `fsspec.open` and pandas only close it, without passing on the exception.
+    """
 
     def __init__(self, fs: Any, path: str, store: Callable[[BinaryIO], None], autocommit: bool) -> None:
         self._store = store
         self._failure: BaseException | None = None
+        self._earlier_exceptions = _active_exceptions()
         self._spool = tempfile.SpooledTemporaryFile(PART_BYTES)  # noqa: SIM115
         super().__init__(fs, path, "wb", autocommit=autocommit)
 
@@ -129,10 +136,27 @@ class FileWriter(AbstractBufferedFile):
         with suppress(OSError):
             self._spool.close()
 
+    def close(self) -> None:
+        error = sys.exception()
+        if not self.closed and error is not None and id(error) not in self._earlier_exceptions:
+            self.discard()
+        self._earlier_exceptions.clear()
+        super().close()
+
     def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
         if kind is not None:
             self.discard()
         self.close()
+
+
+def _active_exceptions() -> dict[int, BaseException]:
+    """Returns the exceptions that the enclosing `except` and `finally` blocks handle, by identity."""
+    found: dict[int, BaseException] = {}
+    error = sys.exception()
+    while error is not None and id(error) not in found:
+        found[id(error)] = error
+        error = error.__context__
+    return found
 
 
 class CompressedWriter(io.BufferedIOBase):
