@@ -49,6 +49,8 @@ export interface FileSystem {
    * directory around a store has nothing to do with it.
    */
   makeDirectory(path: string, options?: { readonly isStore: boolean }): Promise<void>;
+  /** Leaves the directory only to its owner and its group, if this process may change its mode. Absent without modes. */
+  closeToOthers?(directory: string): Promise<void>;
   /** Names in a directory, in no order; empty when there is no such directory. */
   list(directory: string): Promise<string[]>;
   /** Makes creations, renames and removals in a directory durable. */

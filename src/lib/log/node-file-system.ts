@@ -238,6 +238,12 @@ const fileSystemWith = (
 
   makeDirectory: (path, options) => makeDirectory(path, modes.directory, keepsOwner || options?.isStore === true),
 
+  async closeToOthers(directory) {
+    const { mode } = await call<fs.Stats>('reading', directory, (done) => fs.stat(directory, done));
+    // A volume may belong to another user, and some file systems have no modes.
+    await new Promise((done) => fs.chmod(directory, mode & 0o7770, done));
+  },
+
   async list(directory) {
     const names = await unlessAbsent(call<string[]>('listing', directory, (done) => fs.readdir(directory, done)));
     return names ?? [];

@@ -53,14 +53,17 @@ export function recordsFor(collectable: Collectable): NewerRecords {
 }
 
 /**
- * Locks the directory for this process, and makes it a store if it is empty. Throws
+ * Locks the directory for this process. If it is empty, makes it a store that only its owner and group can enter. Throws
  * `failed_precondition` if another process uses it, a newer version wrote it, or it holds
  * files that are not Cairn's, which stay untouched. Throws `corrupt` if `CAIRN` is damaged.
  */
 export async function openStoreFile(deps: StoreFileDeps): Promise<StoreFile> {
   const { fs, directory } = deps;
   await fs.makeDirectory(directory, { isStore: true });
-  if ((await readStoreId(deps)) === undefined) await refuseForeign(deps);
+  if ((await readStoreId(deps)) === undefined) {
+    await refuseForeign(deps);
+    await fs.closeToOthers?.(directory);
+  }
   const lock = await lockStore(deps);
   try {
     const id = (await readStoreId(deps)) ?? (await createStoreId(deps));

@@ -1,6 +1,6 @@
 // Checkout into empty and non-empty directories. Hostile input and interruptions are tested in separate files.
 
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { chmod, chown, link, lstat, mkdir, mkdtemp, rm, stat, symlink, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,12 +12,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { makeItem, type TestEntry, type TestTree, uploadNode, uploadTree } from '../../support/content/upload-tree.js';
 import { snapshot, touches } from '../../support/disk/file-tree.js';
 import { silentUrl } from '../../support/network/silent-address.js';
-import {
-  bundledCairn,
-  type CairnServerProcess,
-  runCairn,
-  startCairnServer,
-} from '../../support/processes/cairn-process.js';
+import { type CairnServerProcess, runCairn, runsAs, startCairnServer } from '../../support/processes/cairn-process.js';
 import { suiteDirectory } from '../../support/runner/suite-directory.js';
 import { seededRandom } from '../../support/simulation/random.js';
 
@@ -326,11 +321,6 @@ describe('checkout', () => {
 
 /** Root ignores permissions, so these tests run as an unprivileged user. */
 const unprivileged = process.getuid?.() === 0 && runsAs(65534) ? 65534 : undefined;
-
-/** False if only root can access the project or Node. */
-function runsAs(uid: number): boolean {
-  return spawnSync(process.execPath, [bundledCairn, '--version'], { uid, gid: uid }).status === 0;
-}
 
 describe('checkout over local changes', () => {
   const first: TestTree = { 'd/edited': 'one', 'd/same': 'one', 'was/a/directory': 'one', link: { link: 'd' } };

@@ -1,6 +1,6 @@
 // Runs the command in real processes. dist/ must be built first, as `npm test` does.
 
-import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { vi } from 'vitest';
@@ -92,6 +92,11 @@ export async function runCairn(args: readonly string[], options: RunOptions = {}
   child.stdin.on('error', () => {});
   child.stdin.end(input);
   return finished(child);
+}
+
+/** False if only root can access the project or Node. */
+export function runsAs(uid: number): boolean {
+  return spawnSync(process.execPath, [bundledCairn, '--version'], { uid, gid: uid }).status === 0;
 }
 
 export interface CairnServerProcess {
