@@ -42,7 +42,7 @@ function ours(directory: string, url: string): Tool {
   return {
     name: 'cairn',
     empty: () => rm(place, { recursive: true, force: true }),
-    backUp: () => command('backup', place, '--server', url),
+    backUp: () => command('backup', place, '--init', '--server', url),
     restore: (to) => command('restore', place, '--data', to),
   };
 }

@@ -30,7 +30,7 @@ async function expectRestored(addresses: readonly string[], directory: string): 
   const rest = keepBusy({ addresses });
   const taken = await runCairn(['backup', place], { server: addresses.join() });
   await rest();
-  expect(taken).toMatchObject({ code: exitCodes.ok, stderr: '' });
+  expect(taken).toMatchObject({ code: exitCodes.ok, stderr: `created a repository in ${place}\n` });
   expect(await runCairn(['restore', place, '--data', data])).toMatchObject({ code: exitCodes.ok, stderr: '' });
   const { server, url } = await serve(undefined, { data });
   const restored = new FileClient({ addresses: [url] });

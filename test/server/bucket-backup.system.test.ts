@@ -18,6 +18,19 @@ const machine = { clock: systemClock, random: systemRandom, logger: createLogger
 const openIn = async (bucket: Map<string, Uint8Array>, isWritable: boolean) =>
   openRepositoryIn(await openBucketBackup({ ...machine, objects: new MemoryObjectStore(bucket), isWritable }));
 
+it('asks before it creates a repository, and writes nothing if that is refused', async () => {
+  const bucket = new Map<string, Uint8Array>();
+  const beforeCreating = () => {
+    throw new Error('refused');
+  };
+  const open = () =>
+    openBucketBackup({ ...machine, objects: new MemoryObjectStore(bucket), isWritable: true, beforeCreating });
+  await expect(open()).rejects.toThrow('refused');
+  expect(bucket.size).toBe(0);
+  await (await openIn(bucket, true)).close();
+  await (await open()).close();
+});
+
 it('opens from another machine, and prunes unreferenced data', async () => {
   const bucket = new Map<string, Uint8Array>();
   const original = await openOriginal();

@@ -26,6 +26,7 @@ interface BackupFlags extends KeepFlags {
   readonly check?: boolean;
   readonly whole?: boolean;
   readonly at?: string;
+  readonly init?: boolean;
   readonly acceptRollback?: boolean;
   readonly takeBack?: boolean;
   readonly trustMetadata?: boolean;
@@ -53,6 +54,7 @@ export function addBackupCommand(program: Command): void {
     .option('--check', 'read all backups instead and report damage; the next backup repairs what it can')
     .option('--whole', `with --check: ${wholeHelp}`)
     .option('--trust-metadata', 'let a repository with doubtful metadata prune again instead, if it lacks no snapshot')
+    .option('--init', 'create a repository although the server has been backed up to this place before')
     .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups')
     .option('--take-back', 'take the repository back from a restored server that has taken it over; prunes nothing');
   addKeepRule(backup, 'backup').action(
@@ -77,7 +79,7 @@ export function addBackupCommand(program: Command): void {
       } else {
         const isTrusted = rule === undefined || (await mayPrune(context));
         const server = await context.client.metadata();
-        const prunes = await withRepository(context, repository, true, async (opened) => {
+        const prunes = await withRepositoryOf(context, server, repository, flags, async (opened) => {
           const wasOwner = await claim(context, server, opened, flags.takeBack === true);
           const isCurrent =
             isTrusted && (await isServerCurrent(context, server, opened, flags.acceptRollback === true));
@@ -112,6 +114,35 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
 }
 
 type ServerMetadata = Pick<KvStore, 'get' | 'txn'>;
+
+/** Creates a missing repository only in a place that is new to the server, or with `init`. */
+async function withRepositoryOf<T>(
+  { log }: CommandContext,
+  server: ServerMetadata,
+  repository: string,
+  { init }: BackupFlags,
+  work: (opened: BackupRepository) => Promise<T>,
+): Promise<T> {
+  const { isKnownPlace, rememberPlace } = await import('../../backup/known-places.js');
+  const isKnown = await isKnownPlace(server, repository);
+  let isNew = false;
+  const beforeCreating = () => {
+    if (isKnown && !init) refuseNewRepository(repository);
+    isNew = true;
+  };
+  return withRepository({ log, beforeCreating }, repository, true, async (opened) => {
+    if (isNew) log(`created a repository in ${formatPath(repository)}`);
+    const result = await work(opened);
+    if (!isKnown) await rememberPlace(server, repository);
+    return result;
+  });
+}
+
+function refuseNewRepository(repository: string): never {
+  const remedy = repository.startsWith('s3://') ? 'check the endpoint and the bucket' : 'mount its disk';
+  const message = `${formatPath(repository)} had a repository, and has none now: ${remedy}, or pass --init`;
+  throw new CairnError('failed_precondition', message);
+}
 
 /** False if this backup takes the repository over. It must not displace the other server's, since this may be a drill. */
 async function claim(
@@ -242,15 +273,23 @@ async function showContents(
   }
 }
 
-/** `isWritten`: see `openRepository`. Damage that the repository has survived is logged, unless `onFlaw` takes it. */
+interface RepositoryHooks extends Pick<CommandContext, 'log'> {
+  /** Takes the damage that the repository has survived, which is otherwise logged. */
+  readonly onFlaw?: (message: string) => void;
+  /** Without it, a missing repository is never created. */
+  readonly beforeCreating?: () => void;
+}
+
+/** `isWritten`: see `openRepository`. */
 export async function withRepository<T>(
-  { log, onFlaw = log }: Pick<CommandContext, 'log'> & { readonly onFlaw?: (message: string) => void },
+  hooks: RepositoryHooks,
   repository: string,
   isWritten: boolean,
   work: (opened: BackupRepository) => Promise<T>,
 ): Promise<T> {
+  const { log, onFlaw = log, beforeCreating = () => refuseNewRepository(repository) } = hooks;
   const { openRepository } = await loadServer(() => import('../../server/offline/backup/open-repository.js'));
-  const opened = await openRepository(repository, isWritten, { onWarning: log, onFlaw });
+  const opened = await openRepository(repository, isWritten, { onWarning: log, onFlaw, beforeCreating });
   try {
     return await work(opened);
   } finally {

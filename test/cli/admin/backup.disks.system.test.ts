@@ -39,7 +39,7 @@ describeWith('a full repository', 'root and unshare', smallDisks, () => {
         said += stderr;
         await printed('rm', digest!);
       }
-      expect(said).toMatch(/^the repository is full: .*\n$/);
+      expect(said).toMatch(/^created a repository in .*\nthe repository is full: .*\n$/);
       expect((await printed('backup', small, '--list')).match(/^\d+/gm)).toEqual(['3', '2']);
     } finally {
       await disk.remove();

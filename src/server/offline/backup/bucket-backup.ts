@@ -40,6 +40,8 @@ export interface BucketBackupDeps extends Runtime {
   readonly isWritable: boolean;
   /** Called for each damaged object of the repository itself, with a sentence that also says what has become of it. */
   readonly onFlaw?: (message: string) => void;
+  /** Called if there is no repository, before anything is written. It throws to refuse a new one. */
+  readonly beforeCreating?: (() => void) | undefined;
 }
 
 export async function openBucketBackup(deps: BucketBackupDeps): Promise<RepositoryStore> {
@@ -68,6 +70,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<Reposito
           "this prefix holds a server's store, or a repository that has lost its folder saved/: choose another prefix",
         );
       }
+      deps.beforeCreating?.();
       // Save the store id before the bucket records it. Otherwise an interruption in between would lock out every later
       // backup.
       await kv.txn({ success: [{ kind: 'put', key: storeIdKey, value: textKey(uniqueName(random)) }] });

@@ -38,6 +38,8 @@ export interface DirectoryBackupDeps {
   onWarning(message: string): void;
   /** Called for each damaged file of the repository itself, with a sentence that also says what has become of it. */
   onFlaw(message: string): void;
+  /** Called if there is no repository, before anything is written. It throws to refuse a new one. */
+  readonly beforeCreating?: (() => void) | undefined;
 }
 
 /** Marks metadata that was damaged while there was no list. It is empty, so that it fits on a full disk. */
@@ -59,10 +61,12 @@ export async function openDirectoryBackup({
   isWritable,
   onWarning,
   onFlaw,
+  beforeCreating,
 }: DirectoryBackupDeps): Promise<RepositoryStore> {
   const names = await nodeFileSystem.list(data);
   const exists = names.includes('CAIRN') || (names.includes(snapshotListFile) && names.includes('log'));
   if (!exists && !isWritable) throw new CairnError('not_found', `there is no backup in ${data}`);
+  if (!exists) beforeCreating?.();
   // The blobs of a backup include password hashes.
   if (names.length === 0) await makePrivateDirectory(data);
   // An empty directory of another user, such as a mounted disk, does not make a new repository that user's.

@@ -11,7 +11,7 @@ import { type DirectoryBackupDeps, openDirectoryBackup } from './directory-backu
 
 const machine = { clock: systemClock, random: systemRandom };
 
-type Reports = Pick<DirectoryBackupDeps, 'onWarning' | 'onFlaw'>;
+type Reports = Pick<DirectoryBackupDeps, 'onWarning' | 'onFlaw' | 'beforeCreating'>;
 
 /**
  * `location` is a directory, or `s3://BUCKET/FOLDER`. A missing repository is created if `isWritable`, and is
@@ -28,8 +28,12 @@ export async function openRepository(
   return BackupRepository.open({ ...machine, ...opened, kinds: dataKinds });
 }
 
-async function openBucket(url: string, isWritable: boolean, { onFlaw }: Reports): Promise<RepositoryStore> {
+async function openBucket(
+  url: string,
+  isWritable: boolean,
+  { onFlaw, beforeCreating }: Reports,
+): Promise<RepositoryStore> {
   const objects = await openObjects(url, machine, isWritable);
   // The commands report damage in their own words.
-  return openBucketBackup({ ...machine, objects, isWritable, onFlaw, logger: createLogger('silent') });
+  return openBucketBackup({ ...machine, objects, isWritable, onFlaw, beforeCreating, logger: createLogger('silent') });
 }
