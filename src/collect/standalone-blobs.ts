@@ -1,9 +1,7 @@
 // Finds the standalone blobs that no key or name references, which GC leaves and an erasure must account for. Nothing records
 // whether a client has also stored a removed key's blob by its digest, so they are deleted only if the caller asks.
 
-import { yieldTurn } from '../base/async/interruptible.js';
 import type { BlobHash, Digest } from '../base/digest.js';
-import { gcLimits } from '../base/limits/gc.js';
 import type { BlobStore } from '../base/store/blob-store.js';
 import { type CacheKeyName, decodeCacheKey, lacksRemovalRecords } from '../names/cache-key/cache-key.js';
 import type { ForEachPage } from '../names/cache-key/key-scan.js';
@@ -13,6 +11,7 @@ import type { UnclassifiedBlobs } from '../names/cache-key/unclassified-blobs.js
 import { HashSet } from '../store/gc/hash-set.js';
 import { CallbackMarks } from '../store/gc/marks.js';
 import type { RetainingStore } from '../store/gc/retaining-store.js';
+import { standalonePages } from '../store/gc/standalone-pages.js';
 import type { FindChunks } from '../store/gc/usage.js';
 
 /** Which of them to delete: those of removed keys and git-lfs objects, all, or none. */
@@ -107,18 +106,11 @@ async function* unreferenced(
   needed: HashSet,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<readonly Digest[]> {
-  const limit = gcLimits.gcBatchCountMax;
-  for (let after: BlobHash | undefined; ; await yieldTurn(signal)) {
-    const page = await store.list({ after, limit });
-    // A lookup would tell them apart too, but in a cluster it counts as relying on the blob.
-    const collectable = setOf((await store.list({ after, limit, collectableOnly: true })).map(({ hash }) => hash));
-    const keyless = page.filter(({ hash }) => !collectable.has(hash) && !needed.has(hash));
-    if (keyless.length > 0) {
-      const unnamed = setOf(await retaining.findGarbage(keyless.map(({ hash }) => hash)));
-      yield keyless.filter(({ hash }) => unnamed.has(hash));
-    }
-    if (page.length < limit) return;
-    after = page.at(-1)!.hash;
+  for await (const page of standalonePages(store, signal)) {
+    const keyless = page.filter(({ hash }) => !needed.has(hash));
+    if (keyless.length === 0) continue;
+    const unnamed = setOf(await retaining.findGarbage(keyless.map(({ hash }) => hash)));
+    yield keyless.filter(({ hash }) => unnamed.has(hash));
   }
 }
 

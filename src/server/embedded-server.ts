@@ -24,6 +24,8 @@ export interface ServerOptions {
   readonly s3Writes?: boolean | undefined;
   /** Runs a build cache of this size, like `cairn serve --cache`. */
   readonly cacheBytes?: number | undefined;
+  /** Lets that cache evict the blobs that `data` has stored for good, like `cairn serve --evict-existing`. */
+  readonly evictExisting?: boolean | undefined;
   /** The origins whose pages may call the server; `*` allows all. */
   readonly corsOrigins?: readonly string[] | undefined;
   /** The server logs to standard error. Default: `warn`. */
@@ -46,6 +48,7 @@ const optionsSchema = Type.Partial(
     s3Port: Type.Integer({ minimum: 0, maximum: 65_535 }),
     s3Writes: Type.Boolean(),
     cacheBytes: Type.Integer({ minimum: gcLimits.plausibleCacheBytesMin }),
+    evictExisting: Type.Boolean(),
     corsOrigins: Type.Array(Type.String()),
     logLevel: Type.String({ pattern: '^(silent|error|warn|info|debug)$' }),
   }),
@@ -105,7 +108,12 @@ function configOf(options: ServerOptions): ServerConfig {
     // Test runners allow a hook only a few seconds, and a failed test may leave a request open.
     drainMilliseconds: 1000,
     ...(cacheBytes !== undefined && {
-      cache: { bytesMax: cacheBytes, keepSeconds: defaultKeepSeconds, whenFull: 'evict' },
+      cache: {
+        bytesMax: cacheBytes,
+        keepSeconds: defaultKeepSeconds,
+        whenFull: 'evict',
+        evictsExisting: options.evictExisting,
+      },
       gateways: parseGateways('all'),
     }),
   });

@@ -40,4 +40,20 @@ describeWith('a directory of this version', 'the whole git history', findRelease
       }
     }
   });
+
+  it('goes back to the last release with its permanent mark and the place of its backups', async () => {
+    const [directory, program] = [await testDirectory(), await compileRelease(release)];
+    const data = join(directory, 'data');
+    for (const options of [{}, { program, ownProcess: true }]) {
+      const { url: server, stop } = await startCairnServer(['--data', data], options);
+      try {
+        for (const args of [['put', '-'], ['backup', join(directory, 'backup')], ['status']])
+          expect(await runCairn(args, { ...options, server, input: 'kept' })).toMatchObject({ code: 0 });
+      } finally {
+        await stop('SIGTERM');
+      }
+      expect(await runCairn(['fsck', '--data', data], options)).toMatchObject({ code: 0 });
+    }
+    await expect(startCairnServer(['--data', data, '--cache', '1GiB'])).rejects.toThrow('--evict-existing');
+  });
 });

@@ -423,7 +423,7 @@ it('chunks stay and go with their blob, also through a backup and a move', async
   await withServer('chunked source', flags, (source) =>
     withServer('chunked target', flags, (target) => source.ok('move', target.url).then(() => expectCopy(target))),
   );
-  await withServer('chunked', [...flags, '--max-size', '960KiB', '--keep', '1s'], async (server) => {
+  await withServer('chunked', [...flags, '--max-size', '1MiB', '--keep', '1s', '--evict-existing'], async (server) => {
     const left = async () => (await blobsAt(server)).filter((blob) => blob === names[0] || chunks.includes(blob));
     await expect.poll(left, { interval: 500 }).toEqual([]);
     expect(await server.ok('file', 'get', 'shared')).toBe(shared);

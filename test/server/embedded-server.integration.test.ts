@@ -60,6 +60,15 @@ it('serves build tools and other origins on request', async () => {
   expect([await response.text(), response.headers.get('access-control-allow-origin')]).toEqual(['hello', origin]);
 });
 
+it('turns a store with permanent blobs into a cache only with evictExisting', async () => {
+  const data = join(temporary, 'data');
+  const first = await start({ data });
+  expect((await fetch(`${first.url}/blobs`, { method: 'POST', body: 'hello' })).ok).toBe(true);
+  await first.close();
+  await expect(start({ data, cacheBytes: 2 ** 30 })).rejects.toMatchObject({ code: 'failed_precondition' });
+  await (await start({ data, cacheBytes: 2 ** 30, evictExisting: true })).close();
+});
+
 it.each<object>([{ dir: 'data' }, { data: '' }, { port: '9000' }, { cacheBytes: 50 }, { logLevel: 'loud' }])(
   'refuses %j by name',
   async (options) => {

@@ -5,6 +5,7 @@ import { isatty } from 'node:tty';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseProxyRange } from '../../api/auth/trusted-proxies.js';
 import { CairnError } from '../../base/errors.js';
+import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
 import {
   defaultKeepSeconds,
@@ -66,6 +67,7 @@ interface ServeFlags
   scrubInterval?: number;
   maxSize?: number;
   maxBlobSize?: number;
+  evictExisting?: boolean;
   keep?: number;
   whenFull?: 'refuse' | 'evict';
   coldAfter?: number;
@@ -139,6 +141,7 @@ export function addServerFlags(command: Command): void {
     'run as a cache: evict least recently used blobs above this size (default: no limit)',
     parseBytes,
   );
+  command.option('--evict-existing', 'turn a store into a cache although it has blobs that were stored for good');
   option(
     '--max-blob-size <size>',
     'in a cache, refuse larger blobs, so that one output cannot evict the rest (default: 94 % of the cache)',
@@ -415,6 +418,12 @@ function readFlags(flags: ServeFlags): ServerConfig {
   if (flags.keepDeleted !== undefined && store === undefined) {
     throw new CairnError('invalid_argument', '--keep-deleted needs --store');
   }
+  if (maxSize !== undefined && maxSize < gcLimits.plausibleCacheBytesMin) {
+    throw new CairnError('invalid_argument', '--cache or --max-size must be at least 1MiB: add a unit, as in 50GiB');
+  }
+  if (flags.evictExisting && maxSize === undefined) {
+    throw new CairnError('invalid_argument', '--evict-existing needs --cache or --max-size');
+  }
   if (keep !== undefined && maxSize === undefined) {
     throw new CairnError('invalid_argument', '--keep needs --max-size: without it, blobs stay until they are deleted');
   }
@@ -462,7 +471,13 @@ function readFlags(flags: ServeFlags): ServerConfig {
     ...(allowHost && { allowedHosts: allowHost }),
     ...(flags.trustedProxy && { trustedProxies: flags.trustedProxy }),
     ...(maxSize !== undefined && {
-      cache: { bytesMax: maxSize, keepSeconds: keep ?? defaultKeepSeconds, whenFull, blobBytesMax: maxBlobSize },
+      cache: {
+        bytesMax: maxSize,
+        keepSeconds: keep ?? defaultKeepSeconds,
+        whenFull,
+        blobBytesMax: maxBlobSize,
+        evictsExisting: flags.evictExisting,
+      },
     }),
     ...(store !== undefined && {
       bucket: {

@@ -49,9 +49,6 @@ export function openCache({ config, logger, clock, random, tasks }: CacheDeps): 
   const { isShared } = engineOf(config);
   if (cache === undefined) return undefined;
   const { keepSeconds, bytesMax, whenFull } = cache;
-  if (bytesMax < gcLimits.plausibleCacheBytesMin) {
-    logger.warn(`--cache or --max-size is only ${bytesMax} bytes: add a unit, as in 200GiB`);
-  }
   // Readers can hold twice their budget: what they may lease immediately, and what they earn within one period.
   const budgetBytes = bytesMax / readerLeasesDivisor / 2 / (isShared ? usualReplicasCount : 1);
   // The leases that a tier reports are its upstream's.

@@ -22,6 +22,7 @@ import { shareEvictedKeys } from '../../names/cache-key/evicted-keys.js';
 import { storedSizes } from '../../savings/stored-sizes.js';
 import { openCache } from '../backend/open-cache.js';
 import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
+import { guardPermanentBlobs } from '../backend/permanent-blobs.js';
 import { takesChunked } from '../backend/replicated-savings.js';
 import { openThisNode } from '../backend/this-node.js';
 import { accessWarnings } from '../config/access-warnings.js';
@@ -191,6 +192,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { replication } = backend;
   closers.add(() => replication?.close());
   closers.add(() => backend.close?.());
+  await guardPermanentBlobs({ config, logger, kv, store: backend.disk ?? backend.nodeStore });
   const evictedKeys = await openEvictedKeys({ ...common, backend, numbers }, afterStore);
   closers.add(followMaintenance(numbers, nodes, config.nodeId));
   const refuseWrites = maintenanceGuard(numbers);

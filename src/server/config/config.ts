@@ -101,6 +101,8 @@ interface CacheConfig {
   readonly whenFull?: 'refuse' | 'evict' | undefined;
   /** The largest standalone blob that clients may store. Default: whatever fits. */
   readonly blobBytesMax?: number | undefined;
+  /** Starts even on a store whose blobs were stored for good, and may evict them. */
+  readonly evictsExisting?: boolean | undefined;
 }
 
 export interface ServerConfig {

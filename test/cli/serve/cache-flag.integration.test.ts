@@ -13,7 +13,7 @@ function parse(flags: string, fromFile: Record<string, number> = {}): Command {
 }
 
 const expanded = '--gateway all --max-size 1GiB --when-full evict';
-const bucket = '--store s3://b/p --cache-size 2GiB';
+const bucket = '--store s3://b/p';
 
 it.each([
   { flags: '--cache 1GiB', want: expanded },
@@ -28,14 +28,20 @@ it.each([
   expect(configOf(parse(flags, file))).toEqual(configOf(parse(want)));
 });
 
-it.each(['--max-size 2GiB', '--store s3://b/p'])('refuses --cache with only %s', (flags) => {
-  expect(() => expandCacheFlag(parse(`--cache 1GiB ${flags}`))).toThrow(
+it('refuses --cache with --max-size', () => {
+  expect(() => expandCacheFlag(parse('--cache 1GiB --max-size 2GiB'))).toThrow(
     expect.objectContaining({ code: 'invalid_argument' }),
   );
 });
 
-it('refuses a size whose unit was forgotten', () => {
-  expect(() => expandCacheFlag(parse('--cache 50'))).toThrow('add a unit');
+it.each(['--cache', '--max-size'])('refuses a %s whose unit was forgotten', async (flag) => {
+  const { code, stderr } = await runCairn(['serve', flag, '50']);
+  expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining('add a unit')]);
+});
+
+it('takes --evict-existing only in a cache', async () => {
+  expect(configOf(parse('--cache 1GiB --evict-existing')).cache?.evictsExisting).toBe(true);
+  expect((await runCairn(['serve', '--evict-existing'])).code).toBe(exitCodes.usage);
 });
 
 it('takes --max-blob-size only in a cache, and with a plausible size', async () => {

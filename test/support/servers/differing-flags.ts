@@ -70,6 +70,7 @@ export const withoutRow = {
   "only decide which calls this server's own S3 listener accepts": '--s3-writes',
   'only decide which signals end this process': '--survive-sighup',
   'make a tier, which shares no metadata': '--upstream --upstream-token-file --upstream-ca',
+  'only decide whether this server starts': '--evict-existing',
   'are another name of a flag': '--no-lane',
 };
 
