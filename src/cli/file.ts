@@ -17,6 +17,7 @@ import type { FileDetails, FileEntry } from '../client/files/file-shapes.js';
 import { isFileId } from '../client/files/http-call.js';
 import { canBeBase, rememberBase, rememberedBase } from '../client/local/remembered-bases.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { deleteAll, refuseSeveralVersions, unlessGone } from './command/delete-all.js';
 import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { parseRange, rangeHelp } from './command/range-argument.js';
@@ -259,31 +260,50 @@ export function addFileCommand(program: Command): void {
     .action((ids: string[], { recursive, ...flags }: KeepFlags & Pick<FileFlags, 'recursive'>, command: Command) =>
       run(command, async (client, context) => {
         const rule = keepRuleOf(flags);
-        for await (const id of recursive ? idsBelow(client, ids) : ids) {
-          for await (const each of client.prune(await idOf(client, id), rule, flags)) {
+        const prune = async (id: string) => {
+          for await (const each of client.prune(id, rule, flags)) {
             const NAME = formatPath(each.file_name);
             show(context, each, { NAME, VERSION: each.version, SIZE: each.file_size, TIME: each.modified_at });
             await context.output.ready();
           }
-        }
+        };
+        await deleteAll(context, ids, {
+          field: 'name',
+          check: (text) => (recursive ? idsBelow(client, text).next() : requireFile(client, text)),
+          async remove(text) {
+            if (!recursive) return prune(await idOf(client, text));
+            // Another client may have deleted a file since the listing.
+            for await (const id of idsBelow(client, text)) await prune(id).catch(unlessGone);
+          },
+        });
       }),
     );
   add('rm', {
     summary: 'permanently delete files with all their versions',
     details: [
+      'Deletes nothing if an argument does not exist.',
       'With -r, deletes all files below each folder, and prints "id<tab>name" for each. Without --yes, it only counts them. It refuses the top folder.',
     ],
     examples: ['cairn file rm report.pdf', 'cairn file rm -r trips/2026 --yes'],
   })
     .argument('<file...>', 'file names or IDs; with -r, folders')
     .option('-r, --recursive', 'delete folders with all their files')
-    .option('--yes', 'with -r, confirm the deletion')
+    .option('--yes', 'confirm the deletion of folders, or of files that have several versions')
     .option('--dry-run', 'with -r, print the files without deleting them')
     .action((ids: string[], flags: FileFlags, command: Command) =>
       run(command, async (client, context) => {
         if (flags.recursive) return removeFolders(client, context, ids, flags);
         if (flags.dryRun) throw new CairnError('invalid_argument', '--dry-run requires -r');
-        for (const id of ids) await client.delete(await idOf(client, id), { name: isFileId(id) ? undefined : id });
+        await deleteAll(context, ids, {
+          field: 'name',
+          check: (file) => requireFile(client, file),
+          async confirm(file) {
+            if (flags.yes) return;
+            const { total } = await client.versions(await idOf(client, file), { pageSize: 1 });
+            refuseSeveralVersions(file, total, '"file prune"');
+          },
+          remove: async (file) => client.delete(await idOf(client, file), { name: isFileId(file) ? undefined : file }),
+        });
       }),
     );
   addUploadCommands(file);
@@ -451,17 +471,19 @@ async function infoOf(client: FileClient, file: string, flags: FileFlags): Promi
   return isFileId(file) ? client.info(file, { version }) : client.infoByName(file, { version });
 }
 
-async function* idsBelow(client: FileClient, folders: readonly string[]): AsyncGenerator<string> {
+async function* idsBelow(client: FileClient, folder: string): AsyncGenerator<string> {
   // An unset shell variable must not stand for the top folder.
-  if (folders.includes('')) throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
-  for (const folder of folders) {
-    let isEmpty = true;
-    for await (const files of client.listPages({ prefix: folderPrefix(folder) })) {
-      isEmpty &&= files.length === 0;
-      yield* files.map(({ file_id }) => file_id);
-    }
-    if (isEmpty && folder !== '/') throw new CairnError('not_found', `there is no folder ${JSON.stringify(folder)}`);
+  if (folder === '') throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
+  let isEmpty = true;
+  for await (const files of client.listPages({ prefix: folderPrefix(folder) })) {
+    isEmpty &&= files.length === 0;
+    yield* files.map(({ file_id }) => file_id);
   }
+  if (isEmpty && folder !== '/') throw new CairnError('not_found', `there is no folder ${JSON.stringify(folder)}`);
+}
+
+function requireFile(client: FileClient, file: string): Promise<unknown> {
+  return isFileId(file) ? client.info(file) : idOf(client, file);
 }
 
 async function idOf(client: FileClient, file: string): Promise<string> {

@@ -2,10 +2,12 @@
 
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
-import { type BlobHash, formatHash } from '../base/digest.js';
+import { formatHash } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
 import type { Pin } from '../client/services/retention-client.js';
 import { addClientCommand, type CommandContext } from './command/command-context.js';
 import { defaultListing } from './command/default-listing.js';
+import { deleteAll } from './command/delete-all.js';
 import { addCommand } from './command/help.js';
 import { treeOf } from './command/tree-argument.js';
 import { withService } from './command/with-service.js';
@@ -29,9 +31,11 @@ export function addPinCommand(program: Command): void {
     .argument('<digest...>', 'tree name, or digest of a blob, a tree or a file manifest (see "cairn file info")')
     .action(
       withRetention(async (retention, context, name: string, texts: string[]) => {
-        await eachOf(context, texts, async (hash) => {
-          show(context, await retention.pin(name, hash, { signal: context.signal }));
-        });
+        for (const text of texts) {
+          await treeOf(context, text)
+            .then(async (hash) => show(context, await retention.pin(name, hash, { signal: context.signal })))
+            .catch((error) => context.fail(error, { digest: text }));
+        }
       }),
     );
   addClientCommand(
@@ -65,23 +69,20 @@ export function addPinCommand(program: Command): void {
     .action(
       withRetention(async (retention, context, name: string, texts: string[]) => {
         const { signal } = context;
-        if (texts.length === 0) await retention.unpin(name, undefined, { signal });
-        else await eachOf(context, texts, (hash) => retention.unpin(name, hash, { signal }));
+        if (texts.length === 0) return retention.unpin(name, undefined, { signal });
+        let pinned: Promise<string[]> | undefined;
+        await deleteAll(context, texts, {
+          field: 'digest',
+          async check(text) {
+            const digest = formatHash(await treeOf(context, text));
+            pinned ??= Array.fromAsync(retention.pins(name, { signal }), ({ hash }) => formatHash(hash));
+            if (!(await pinned).includes(digest))
+              throw new CairnError('not_found', `${digest} is not pinned as ${JSON.stringify(name)}`);
+          },
+          remove: async (text) => retention.unpin(name, await treeOf(context, text), { signal }),
+        });
       }),
     );
-}
-
-/** Reports a failure and continues with the next argument. */
-async function eachOf(
-  context: CommandContext,
-  texts: readonly string[],
-  work: (hash: BlobHash) => Promise<void>,
-): Promise<void> {
-  for (const text of texts) {
-    await treeOf(context, text)
-      .then(work)
-      .catch((error) => context.fail(error, { digest: text }));
-  }
 }
 
 function show({ output, json }: CommandContext, { name, hash, kind, addedAt }: Pin): void {

@@ -1,12 +1,13 @@
 // cairn rm: deletes blobs. Referenced blobs require --force.
 
 import type { Command } from 'commander';
-import { type BlobHash, formatHash } from '../base/digest.js';
+import { type BlobHash, formatHash, hashKey } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { absent } from './command/absent.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
+import { nothingDeleted } from './command/delete-all.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 
 interface RmFlags {
@@ -20,30 +21,44 @@ type Deletion = (hashes: readonly BlobHash[]) => Promise<boolean[]>;
 export function addRmCommand(program: Command): void {
   addClientCommand(program, 'rm', {
     summary: 'delete blobs',
-    details: ['Prints the digest of each deleted blob. Refuses to delete a referenced blob unless --force is given.'],
+    details: [
+      'Prints the digest of each deleted blob. Without --force, it deletes nothing if a blob is referenced or missing.',
+    ],
     examples: ['cairn rm ea8f163d'],
   })
     .argument('<digest...>', digestHelp)
     .option('-f, --force', 'also delete blobs that files, named trees or other data reference; ignore missing blobs')
-    .option('--dry-run', 'report what would be deleted or refused, without deleting')
+    .option('--dry-run', 'print the blobs that can be deleted, and report the others, without deleting')
     .action(withContext(rm));
 }
 
 async function rm(context: CommandContext, texts: readonly string[], flags: RmFlags): Promise<void> {
-  const { json, output, fail } = context;
-  const { force = false } = flags;
-  const deletion = deletionBy(context, flags);
-  const named = await blobsOf(context, texts, force ? () => {} : fail);
-  for (const hashes of inRunsOf(named, protocolLimits.batchItemsCountMax)) {
-    const outcomes = await deleteEach(deletion, hashes);
-    for (const [i, hash] of hashes.entries()) {
-      const digest = formatHash(hash);
-      const outcome = outcomes[i];
-      if (outcome instanceof CairnError) fail(outcome, { digest });
-      else if (outcome) output.line(json ? JSON.stringify({ digest }) : digest);
-      else if (!force) fail(...absent(hash));
+  const { json, output, log } = context;
+  const { force = false, dryRun = false } = flags;
+  let hasFailed = false;
+  const fail: CommandContext['fail'] = (...failure) => {
+    hasFailed = true;
+    context.fail(...failure);
+  };
+  const found = await blobsOf(context, texts, force ? () => {} : fail);
+  const named = [...new Map(found.map((hash) => [hashKey(hash), hash])).values()];
+  const apply = async (deletion: Deletion, onDeleted?: (digest: string) => void) => {
+    for (const hashes of inRunsOf(named, protocolLimits.batchItemsCountMax)) {
+      const outcomes = await deleteEach(deletion, hashes);
+      for (const [i, hash] of hashes.entries()) {
+        const digest = formatHash(hash);
+        const outcome = outcomes[i];
+        if (outcome instanceof CairnError) fail(outcome, { digest });
+        else if (outcome) onDeleted?.(digest);
+        else if (!force) fail(...absent(hash));
+      }
     }
+  };
+  if (!force && !dryRun && texts.length > 1) {
+    await apply(deletionBy(context, { dryRun: true }));
+    if (hasFailed) return log(nothingDeleted);
   }
+  await apply(deletionBy(context, flags), (digest) => output.line(json ? JSON.stringify({ digest }) : digest));
 }
 
 function deletionBy({ client, signal }: CommandContext, { force = false, dryRun = false }: RmFlags): Deletion {
@@ -60,7 +75,7 @@ async function deleteEach(deletion: Deletion, hashes: readonly BlobHash[]): Prom
     if (!(error instanceof CairnError) || error.code !== 'failed_precondition') throw error;
     if (hashes.length === 1) return [error];
   }
-  // A call is all-or-nothing, so retry individually: one referenced blob must not block the others.
+  // A call is all-or-nothing, so retry individually to find each referenced blob.
   const outcomes: (boolean | CairnError)[] = [];
   for (const hash of hashes) outcomes.push(...(await deleteEach(deletion, [hash])));
   return outcomes;

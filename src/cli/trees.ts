@@ -12,8 +12,10 @@ import { folderArgument } from '../client/arguments.js';
 import { treeSource } from '../client/blobs/tree-source.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
 import { changingVersions } from '../format/tree/path-history.js';
+import { checkTreeName, parseRemovedReference } from '../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { defaultListing } from './command/default-listing.js';
+import { deleteAll, refuseSeveralVersions } from './command/delete-all.js';
 import { addCommand } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { readTree } from './command/read-tree.js';
@@ -102,15 +104,14 @@ export function addTreesCommand(program: Command): void {
     .action(withContext(open));
   addClientCommand(trees, 'rm', {
     summary: 'delete names, or single versions',
-    details: ['Data that nothing else references is then garbage-collected.'],
-    examples: ['cairn trees rm site@2', 'cairn trees rm site'],
+    details: [
+      'Deletes nothing if an argument does not exist. Data that nothing else references is then garbage-collected.',
+    ],
+    examples: ['cairn trees rm site@2', 'cairn trees rm site --yes'],
   })
     .argument('<name...>', 'a name for all its versions (docs), or one version (docs@3)')
-    .action(
-      withNames(async (names, { signal, fail }, texts: string[]) => {
-        for (const text of texts) await names.delete(text, { signal }).catch((error) => fail(error, { name: text }));
-      }),
-    );
+    .option('--yes', 'confirm the deletion of names that have several versions')
+    .action(withNames(remove));
   addKeepOptions(
     addClientCommand(trees, 'prune', {
       summary: 'delete old versions of named trees',
@@ -122,8 +123,14 @@ export function addTreesCommand(program: Command): void {
     .action(
       withNames(async (names, context, texts: string[], flags: KeepFlags) => {
         const rule = keepRuleOf(flags);
-        for (const text of texts)
-          await prune(names, context, text, rule, flags).catch((error) => context.fail(error, { name: text }));
+        await deleteAll(context, texts, {
+          field: 'name',
+          async check(name) {
+            checkTreeName(name);
+            await names.find(name, { signal: context.signal });
+          },
+          remove: (name) => prune(names, context, name, rule, flags),
+        });
       }),
     );
 }
@@ -205,6 +212,33 @@ async function open(
   const { unchanged, skipped, skipped_paths: paths } = opened;
   for (const path of paths) log(`skipped ${formatPath(path)}: a symbolic link or an empty directory`);
   output.line(`wrote ${count(opened.count - unchanged, 'file', 'files')}, ${unchanged} unchanged, ${skipped} skipped`);
+}
+
+function remove(
+  names: NamedTreeClient,
+  context: CommandContext,
+  texts: string[],
+  { yes }: { readonly yes?: boolean },
+): Promise<void> {
+  const { signal } = context;
+  return deleteAll(context, texts, {
+    field: 'name',
+    async check(text) {
+      parseRemovedReference(text);
+      await names.find(text, { signal });
+    },
+    async confirm(text) {
+      const { name, version } = parseRemovedReference(text);
+      if (yes || version !== undefined) return;
+      const numbers = await Array.fromAsync(names.versions(name, { signal }), (each) => each.version);
+      refuseSeveralVersions(
+        name,
+        numbers.length,
+        `"trees rm ${formatPath(`${name}@${numbers[0]}`)}" or "trees rm-path"`,
+      );
+    },
+    remove: (text) => names.delete(text, { signal }),
+  });
 }
 
 async function prune(

@@ -40,7 +40,7 @@ it('puts, lists, gets, describes and removes files', async () => {
   expect((await cairn('versions', 'a.txt')).stdout).toMatch(/^2\t6\t\S+\n1\t3\t\S+\n$/);
   expect((await cairn('restore', 'a.txt', '1')).stdout).toBe('3\n');
   expect((await cairn('info', 'a.txt')).stdout).toMatch(/^version\t3$/m);
-  expect((await cairn('rm', 'a.txt')).code).toBe(0);
+  expect((await cairn('rm', 'a.txt', '--yes')).code).toBe(0);
   expect((await cairn('info', 'a.txt')).code).not.toBe(0);
   expect((await cairn('put', directory)).code).not.toBe(0);
 });

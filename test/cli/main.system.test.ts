@@ -137,8 +137,12 @@ describe('stat, ls, rm, path', () => {
     const objects = (await run(['ls', '--json'])).stdout.split('\n').filter(Boolean);
     expect(objects.map((line) => JSON.parse(line))).toContainEqual({ digest: nameB, size: 200_000 });
 
-    expect(await run(['rm', nameA, absent])).toMatchObject({ code: exitCodes.notFound, stdout: `${nameA}\n` });
-    expect(await run(['rm', '-f', absent])).toMatchObject({ code: exitCodes.ok, stdout: '', stderr: '' });
+    expect(await run(['rm', nameA, absent])).toMatchObject({ code: exitCodes.notFound, stdout: '' });
+    expect(await run(['rm', '-f', nameA, absent])).toMatchObject({
+      code: exitCodes.ok,
+      stdout: `${nameA}\n`,
+      stderr: '',
+    });
     expect((await run(['stat', nameA])).code).toBe(exitCodes.notFound);
     expect(await run(['rm', '--json', nameB])).toMatchObject({ code: 0, stdout: `{"digest":"${nameB}"}\n` });
   });

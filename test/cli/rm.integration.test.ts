@@ -33,6 +33,11 @@ it('prints the blobs with --dry-run, without deleting them', async () => {
   expect((await run(['ls'])).stdout).toBe(before);
 
   const { code, stdout, stderr } = await run(['rm', ...digests]);
-  expect({ code, stdout, stderr }).toEqual({ code: preview.code, stdout: preview.stdout, stderr: preview.stderr });
+  expect({ code, stdout, stderr }).toEqual({
+    code: preview.code,
+    stdout: '',
+    stderr: `${preview.stderr}nothing was deleted\n`,
+  });
+  expect(await run(['rm', preview.stdout.trim()])).toMatchObject({ code: exitCodes.ok, stdout: preview.stdout });
   expect((await run(['stat', loose])).code).toBe(exitCodes.notFound);
 });

@@ -68,14 +68,16 @@ it('accepts a name wherever a tree is expected', async () => {
   expect((await run('ls', './name')).code).toBe(exitCodes.usage);
 });
 
-it('refuses to rm blobs of a named tree, and deletes the others', async () => {
+it('refuses to rm blobs of a named tree, and names the reference', async () => {
   const loose = join(directory, 'loose');
   writeFileSync(loose, 'loose');
   const [digest] = (await printed('put', loose)).split(' ');
   const [, , needed] = (await printed('ls', 'docs@1')).split(' ');
   const { code, stdout, stderr } = await run('rm', needed!, digest!);
-  expect({ code, stdout }).toEqual({ code: exitCodes.failed, stdout: `${digest}\n` });
-  expect(stderr).toBe(`cairn: ${needed} is referenced by "file" of the tree "docs@1": use force to delete it\n`);
+  expect({ code, stdout }).toEqual({ code: exitCodes.failed, stdout: '' });
+  expect(stderr).toBe(
+    `cairn: ${needed} is referenced by "file" of the tree "docs@1": use force to delete it\nnothing was deleted\n`,
+  );
 });
 
 it('rejects an invalid name before reading anything', async () => {
@@ -103,7 +105,7 @@ it('sets and removes names, and includes them in a metadata export', async () =>
   const listed = await printed('trees');
   const exported = join(directory, 'export');
   writeFileSync(exported, `${await printed('meta', 'export')}\n`);
-  expect((await run('trees', 'rm', 'none', 'docs@2', 'kept')).code).toBe(exitCodes.notFound);
+  await printed('trees', 'rm', 'docs@2', 'kept');
   expect((await printed('trees')).split('\t')[0]).toBe('docs@1');
   await printed('meta', 'import', exported);
   expect(await printed('trees')).toBe(listed);

@@ -144,7 +144,7 @@ const contentCases: Readonly<Record<string, Plant>> = {
   },
   async file(admin, content) {
     await upload(admin, 'payroll.csv', content.length + 100, [content, randomBytes(100)]);
-    return () => admin.follow('cairn file rm NAME', { NAME: 'payroll.csv' });
+    return () => admin.follow('cairn file rm NAME --yes', { NAME: 'payroll.csv' });
   },
   async upload(admin, content) {
     const ID = await upload(admin, 'unfinished', 2 * content.length, [content]);

@@ -318,7 +318,7 @@ describeWith('next to release 0.2.0', 'the history of releases', findRelease('0.
     expect(await ok(old, 'file', 'ls')).toMatch(/^\w+\t600000\tb\/x\n$/);
     expect(await ok(old, 'file', 'restore', 'b/x', '1')).toBe('2\n');
     expect(await ok(old, 'file', 'get', 'b/x', '--file-version', '1')).toBe(`${input}`);
-    await ok(old, 'file', 'rm', 'b/x');
+    await ok(old, 'file', 'rm', 'b/x', '--yes');
   }
 
   it('converts nothing in a cluster until all its servers are upgraded', () =>

@@ -128,7 +128,7 @@ export const interfaces: readonly PublicInterface[] = [
       return `t${name}`;
     },
     read: (server, name) => get(server, `/trees/@${name}/content`),
-    remove: (server, name) => removeBy(server, ['trees', 'rm', name]),
+    remove: (server, name) => removeBy(server, ['trees', 'rm', name, '--yes']),
   },
   {
     name: 'pin',

@@ -290,8 +290,10 @@ it('why, rm and du know what each kind references', () =>
       if (blobs.length === 0) continue;
       for (const why of (await server.ok('why', ...blobs)).trimEnd().split('\n'))
         expect(why).toMatch(neededBy ?? 'is a standalone blob');
-      const deleted = (await server.run('rm', ...blobs)).stdout.match(/blake3:\w+/g) ?? [];
-      expect(deleted, kind).toEqual(neededBy === undefined ? blobs : []);
+      for (const flags of [['--dry-run'], []]) {
+        const deleted = (await server.run('rm', ...flags, ...blobs)).stdout.match(/blake3:\w+/g) ?? [];
+        expect(deleted, kind).toEqual(neededBy === undefined ? blobs : []);
+      }
     }
   }));
 
@@ -411,7 +413,7 @@ it('chunks stay and go with their blob, also through a backup and a move', async
     expect(chunks.length).toBeGreaterThan(5);
     for (const why of (await server.ok('why', ...chunks)).trimEnd().split('\n'))
       expect(why).toContain(`the chunked blob ${names[0]}`);
-    expect((await server.run('rm', ...chunks)).stdout).not.toContain('blake3:');
+    expect((await server.run('rm', '--dry-run', ...chunks)).stdout).not.toContain('blake3:');
     names.push(/blake3:\w+/.exec(await server.http('POST', '/blobs', shared))![0]);
     await server.ok('gc');
     await server.ok('file', 'put', file);

@@ -8,6 +8,7 @@ import { isEntry, parseEntryKey } from '../../base/names/cache-entry.js';
 import { defaultInstanceName, resultNamespaceOf } from '../../base/names/namespace.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withBackgroundContext } from '../command/command-context.js';
+import { deleteAll } from '../command/delete-all.js';
 import { addCommand } from '../command/help.js';
 import { type WriterFlags, writerColumn, writerOption } from '../command/writer-option.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -128,12 +129,22 @@ export function addCacheCommand(program: Command): void {
     .argument('<namespace>', namespaceHelp, parseNamespace)
     .argument('[key...]', keyHelp)
     .action(
-      withRetention(async (retention, { signal, fail }, first: string, keys: string[]) => {
-        const names = keys.length === 0 ? [parseEntryKey(first)] : keys.map((key) => ({ namespace: first, key }));
-        for (const { namespace, key } of names) {
-          if (await retention.deleteCacheKey(namespace, key, { signal, anySpelling: true })) continue;
-          fail(new CairnError('not_found', `${JSON.stringify(namespace)} has no key ${JSON.stringify(key)}`), { key });
-        }
+      withRetention(async (retention, context, first: string, keys: string[]) => {
+        const { signal } = context;
+        const entry = keys.length === 0 ? parseEntryKey(first) : undefined;
+        const namespace = entry?.namespace ?? first;
+        const noKey = (key: string) =>
+          new CairnError('not_found', `${JSON.stringify(namespace)} has no key ${JSON.stringify(key)}`);
+        await deleteAll(context, entry === undefined ? keys : [entry.key], {
+          field: 'key',
+          async check(key) {
+            const [state] = await retention.explainCacheKey(namespace, key, { signal });
+            if (state?.writtenAt === undefined) throw noKey(key);
+          },
+          async remove(key) {
+            if (!(await retention.deleteCacheKey(namespace, key, { signal, anySpelling: true }))) throw noKey(key);
+          },
+        });
       }),
     );
 }

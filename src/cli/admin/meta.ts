@@ -10,7 +10,7 @@ import type { KeyRange, KvStatus, KvStore, WatchBatch } from '../../meta/kv.js';
 import { addClientCommand, type CommandContext } from '../command/command-context.js';
 import { addCommand, type CommandHelp } from '../command/help.js';
 import { withService } from '../command/with-service.js';
-import { parseCount } from '../terminal/format.js';
+import { count, parseCount } from '../terminal/format.js';
 import { openText, readText } from '../terminal/read-lines.js';
 import { eventJson, itemJson, parseBytes, parseTxn, resultJson, showBytes } from './meta-text.js';
 import { exportLines, importFile } from './meta-transfer.js';
@@ -67,10 +67,15 @@ export function addMetaCommand(program: Command): void {
     examples: ['cairn meta del demo/owner'],
   })
     .argument('<key>', keyHelp)
-    .option('--prefix', 'delete all keys with this prefix')
+    .option('--prefix', 'delete all keys with this prefix; without --yes, only count them')
+    .option('--yes', 'with --prefix, confirm the deletion')
     .action(
-      withKv(async (kv, { output }, key: string, { prefix = false }: { prefix?: boolean }) => {
+      withKv(async (kv, { output }, key: string, { prefix, yes }: { prefix?: boolean; yes?: boolean }) => {
         const range = prefix ? prefixRange(parseBytes(key)) : { start: parseBytes(key) };
+        if (prefix && !yes) {
+          const message = `this would delete ${count(await kv.count(range), 'key', 'keys')}: confirm with --yes`;
+          throw new CairnError('failed_precondition', message);
+        }
         const { results } = await kv.txn({ success: [{ kind: 'delete', range }] });
         output.line(`${results[0]?.kind === 'delete' ? results[0].deleted : 0}`);
       }),
@@ -168,10 +173,10 @@ async function range(
   kv: KvStore,
   { output, json }: CommandContext,
   keys: KeyRange,
-  { limit, keysOnly = false, count = false, ...flags }: RangeFlags,
+  { limit, keysOnly = false, count: countsOnly = false, ...flags }: RangeFlags,
 ): Promise<void> {
   const options = readOptions(flags);
-  if (count) {
+  if (countsOnly) {
     output.line(`${await kv.count(keys, options)}`);
     return;
   }

@@ -43,7 +43,7 @@ import {
   type TreeNameRow,
   treeNameKeys,
 } from './tree-name-rows.js';
-import { checkHost, checkTreeName, parseTreeReference } from './tree-reference.js';
+import { checkHost, checkTreeName, parseRemovedReference, parseTreeReference } from './tree-reference.js';
 import { treesReferrer } from './tree-roots.js';
 
 export interface TreeNamesDeps {
@@ -262,10 +262,7 @@ export class TreeNames {
 
   /** Removes a name with all its versions, or one version given by number. Throws `not_found`. */
   async remove(text: string): Promise<void> {
-    const { name, version, before } = parseTreeReference(text);
-    if (before !== undefined) {
-      throw new CairnError('invalid_argument', `specify the version to remove by number, as in "${name}@3"`);
-    }
+    const { name, version } = parseRemovedReference(text);
     await untilCommitted(this.deps, async () => {
       const { item, row } = await this.#read(name);
       const { success, removed } = version === undefined ? await this.#allOf(row) : await this.#oneOf(row, version);

@@ -37,6 +37,13 @@ export function parseTreeReference(text: string): TreeReference {
   );
 }
 
+/** Like `parseTreeReference`, but refuses a date, whose version can change. */
+export function parseRemovedReference(text: string): Pick<TreeReference, 'name' | 'version'> {
+  const reference = parseTreeReference(text);
+  if (reference.before === undefined) return reference;
+  throw new CairnError('invalid_argument', `specify the version to remove by number, as in "${reference.name}@3"`);
+}
+
 export function checkTreeName(name: string): void {
   checkName('tree', name);
 }

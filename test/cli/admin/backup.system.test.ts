@@ -112,7 +112,7 @@ it('restores everything into an empty data directory', async () => {
 it('restores single names into a running server', async () => {
   const tree = await printed('trees', 'docs');
   const pin = await printed('pin');
-  await printed('file', 'rm', 'film');
+  await printed('file', 'rm', 'film', '--yes');
   await printed('trees', 'rm', 'docs');
   await printed('pin', 'rm', 'release');
   await printed('gc');

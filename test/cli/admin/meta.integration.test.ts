@@ -51,7 +51,8 @@ describe('cairn meta', () => {
     expect((await meta(['range', 'r/', '--limit', '2', '--keys-only'])).stdout).toBe('r/a\nr/b\n');
     expect((await meta(['range', 'r/', '--count'])).stdout).toBe('3\n');
     expect(Number((await meta(['range', '--count'])).stdout)).toBeGreaterThanOrEqual(3);
-    expect((await meta(['del', 'r/', '--prefix'])).stdout).toBe('3\n');
+    expect((await meta(['del', 'r/', '--prefix'])).stderr).toContain('3 keys: confirm with --yes');
+    expect((await meta(['del', 'r/', '--prefix', '--yes'])).stdout).toBe('3\n');
   });
 
   it('runs transactions', async () => {
