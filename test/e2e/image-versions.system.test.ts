@@ -134,7 +134,7 @@ describeWith('versions of an image', 'the I/O counters of Linux', ioCounters, ()
       const lines = (await run('du', '--json')).trim().split('\n');
       const { aloneBytes } = lines.map((line) => JSON.parse(line)).find((line) => line.name === name);
       const before = await storedBytesOf(server.url);
-      await run('trees', 'rm', name);
+      await run('trees', 'rm', name, '--yes');
       const error = async () => {
         await run('gc');
         return Math.abs(before - (await storedBytesOf(server.url)) - aloneBytes);
