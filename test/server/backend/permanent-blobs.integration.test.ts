@@ -2,8 +2,9 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import type { ServerConfig } from '../../../src/server/config/config.js';
+import { type ServerConfig, serverConfig } from '../../../src/server/config/config.js';
 import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
+import { freePorts } from '../../support/network/free-ports.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
 import { startTestServer, type TestServer, testDirectory } from '../../support/servers/tiers.js';
 
@@ -22,13 +23,21 @@ const refusal = { code: 'failed_precondition', message: expect.stringMatching(/ 
 
 const putBlob = (server: TestServer) => server.client().put(content);
 
-describe.each(['disk', 'bucket'])('on a %s', (backend) => {
+describe.each(['disk', 'bucket', 'Raft node'])('on a %s', (backend) => {
   /** Returns a function that starts a server on one store, calls `use`, and stops the server. */
   async function newStore() {
     const [data, objects] = [await testDirectory(), new Map<string, Uint8Array>()];
+    const listen = { host: '127.0.0.1', port: (await freePorts(1))[0]! };
+    const node: Settings = { meta: 'raft', raft: { ...serverConfig().raft, listen } };
     return async (settings: Settings | undefined, use?: (server: TestServer) => Promise<unknown>) => {
       const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore(objects) };
-      const server = await startTestServer({ data, workers: 0, ...(backend === 'bucket' && { bucket }), ...settings });
+      const server = await startTestServer({
+        data,
+        workers: 0,
+        ...(backend === 'bucket' && { bucket }),
+        ...(backend === 'Raft node' && node),
+        ...settings,
+      });
       await use?.(server);
       await server.server.close();
     };
