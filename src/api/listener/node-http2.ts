@@ -4,6 +4,7 @@
 
 import { constants, createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
+import { nextTurn } from '../../base/clock.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import type { HeaderBlock } from '../../lib/http2/header-block.js';
 import { type ErrorCode, errorCodes } from '../../lib/http2/protocol.js';
@@ -13,6 +14,7 @@ import type { Http2Server, Http2ServerDeps } from './http2-server.js';
 
 /** The limit of stream resets per second. It is high, because Node also counts resets that arrive too late to emit an event. */
 const nodeStreamResetsCountMax = 100_000;
+const grpcType = /^application\/grpc(?!-)/;
 
 export function nodeHttp2(deps: Http2ServerDeps): Http2Server {
   const { clock, settingsMilliseconds, openStreams, onStream, onException } = deps;
@@ -144,6 +146,19 @@ class NodeStream implements ServerStream {
     }
     this.isResponseSent = isEnd;
     this.#stream.respond(mutable(fields), { endStream: isEnd, waitForTrailers: !isEnd });
+    if (isEnd) this.#endCall();
+  }
+
+  /**
+   * Resets a gRPC call whose response is complete, as gRPC's own servers do. grpc-go may never end its request, and Node
+   * destroys the session when a stream arrives above the limit, before another could be reset to make room.
+   */
+  #endCall(): void {
+    if (!grpcType.test(this.headers['content-type'] ?? '')) return;
+    // Node submits trailers in the next turn.
+    nextTurn(() => {
+      if (!this.isClosed && this.#stream.state.remoteClose !== 1) this.reset(errorCodes.noError);
+    });
   }
 
   write(bytes: Uint8Array, sent?: () => void): void {
@@ -159,6 +174,7 @@ class NodeStream implements ServerStream {
     this.#stream.once('wantTrailers', () => {
       this.isResponseSent = true;
       this.#contained(() => this.#stream.sendTrailers(mutable(trailers?.fields ?? {})));
+      this.#endCall();
       step();
     });
     this.#stream.once('finish', step).end();

@@ -1,13 +1,13 @@
 // A token bucket against frame floods. Each unproductive frame (cheap for the peer to send, but work for the server)
-// costs a token. Time and outgoing DATA frames refill the bucket, so a well-behaved peer never empties it.
+// costs a token. Time, outgoing DATA frames and complete responses refill the bucket, so a well-behaved peer never empties it.
 
 import type { Clock } from '../../base/clock.js';
 import { ConnectionError, errorCodes } from './protocol.js';
 
-/** The token bucket's capacity, its refill per second, and its refill per DATA frame sent. */
+/** The token bucket's capacity, its refill per second, and its refill per DATA frame or complete response. */
 export const floodTokensCountMax = 10_000;
 export const floodTokensPerSecond = 1000;
-const floodTokensPerDataFrame = 4;
+const floodTokensPerRefill = 4;
 
 export class FloodBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
@@ -26,9 +26,12 @@ export class FloodBudget {
     if (this.#tokens < 0) throw new ConnectionError(errorCodes.enhanceYourCalm, 'too many unproductive frames');
   }
 
-  /** Call for each DATA frame sent. Some peers respond with a WINDOW_UPDATE and a PING, to estimate bandwidth. */
+  /**
+   * Call for each DATA frame sent, and for each complete response. Some peers respond to DATA with a WINDOW_UPDATE and a PING,
+   * to estimate bandwidth. grpcio sends a small WINDOW_UPDATE with each call, and a RST_STREAM after an early response.
+   */
   refill(): void {
-    if (this.#tokens < floodTokensCountMax) this.#tokens += floodTokensPerDataFrame;
+    if (this.#tokens < floodTokensCountMax) this.#tokens += floodTokensPerRefill;
   }
 
   #recover(): void {

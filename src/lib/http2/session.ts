@@ -72,6 +72,8 @@ export class Session {
   readonly #sender: Sender;
   readonly #owner: StreamOwner;
   readonly #streams = new TransientMap<Stream>();
+  /** Those of the streams whose responses are complete, oldest first. */
+  readonly #lingering = new Set<Stream>();
   readonly #window = new ReceiveWindow(connectionLimits.sessionWindowBytes);
   readonly #headerFrames = new HeaderFrames();
   readonly #headerDecoder = new HeaderDecoder();
@@ -128,6 +130,7 @@ export class Session {
         this.#forget(stream);
         if (peerMistakes.has(code)) this.#countReset(stream);
       },
+      responded: (stream) => this.#responded(stream),
       forget: (stream) => this.#forget(stream),
       onException: deps.onException,
     };
@@ -217,7 +220,18 @@ export class Session {
     for (const stream of streams) this.#close(stream);
   }
 
+  #responded(stream: Stream): void {
+    this.#floodBudget.refill();
+    if (stream.hasEnded) {
+      this.#forget(stream);
+      return;
+    }
+    this.#lingering.add(stream);
+    this.deps.openStreams.lingering.add(stream);
+  }
+
   #close(stream: Stream): void {
+    if (this.#lingering.delete(stream)) this.deps.openStreams.lingering.delete(stream);
     this.deps.openStreams.close();
     stream.close();
   }
@@ -457,7 +471,7 @@ export class Session {
     }
     this.#lastStreamId = streamId;
     const request = headers === undefined ? {} : requestHeaders(headers);
-    if (request === undefined || this.#isClosing || !this.deps.openStreams.open(this.#streams.size)) {
+    if (request === undefined || this.#isClosing || !this.deps.openStreams.open(this.#streams.size, this.#lingering)) {
       this.#floodBudget.spend();
       this.#writeReset(streamId, request === undefined ? errorCodes.protocolError : errorCodes.refusedStream);
       return;

@@ -31,6 +31,8 @@ export interface StreamOwner {
   roundTripMilliseconds: number | undefined;
   /** Sends RST_STREAM and removes the stream. */
   reset(stream: Stream, code: ErrorCode): void;
+  /** Call when the whole response has been handed to the connection. */
+  responded(stream: Stream): void;
   /** Removes a stream that both sides have ended. */
   forget(stream: Stream): void;
   onException(error: unknown): void;
@@ -66,7 +68,7 @@ export class Stream implements ServerStream {
     this.#owner = owner;
     this.#body = new OutgoingBody(id, owner.sender.initialWindow, () => {
       this.isResponseSent = true;
-      if (this.hasEnded) owner.forget(this);
+      owner.responded(this);
     });
     const length = headers['content-length'];
     if (length !== undefined) this.#announcedBytes = /^\d{1,16}$/.test(length) ? Number(length) : Number.NaN;

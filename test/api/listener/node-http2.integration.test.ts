@@ -1,13 +1,16 @@
-// A client that resets more streams than Node allows per session, while other streams are in flight.
+// Clients that would exceed Node's limits for a session, at which Node destroys it with all its streams.
 
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
+import { errorCodes, frameFlags, frameTypes } from '../../../src/lib/http2/protocol.js';
+import { RawHttp2, request } from '../../support/protocols/raw-http2.js';
 import { listenerDeps } from '../../support/servers/stream-memory.js';
 
 let port: ProtocolListener;
 let session: ClientHttp2Session;
+let portNumber: number;
 
 beforeEach(async () => {
   port = createProtocolListener({
@@ -16,11 +19,12 @@ beforeEach(async () => {
     handler: (request, response) => {
       response.writeHead(200);
       if (request.url === '/end') response.end('done');
+      else if (request.url === '/empty') response.end();
       else response.write('beginning');
     },
   });
-  const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
-  session = connect(`http://127.0.0.1:${number}`);
+  portNumber = (await port.listen({ host: '127.0.0.1', port: 0 })).port;
+  session = connect(`http://127.0.0.1:${portNumber}`);
 });
 
 afterEach(async () => {
@@ -37,7 +41,7 @@ function begin(): Promise<ReturnType<ClientHttp2Session['request']>> {
   });
 }
 
-it('gets a GOAWAY, and loses no other stream', async () => {
+it('a client that resets many streams gets a GOAWAY, and loses no other stream', async () => {
   const ended = new Promise<number>((resolve) => session.once('goaway', resolve));
   const failed = new Promise<never>((_, reject) => session.once('error', reject));
   const upload = await begin();
@@ -55,4 +59,16 @@ it('gets a GOAWAY, and loses no other stream', async () => {
   expect(upload.closed).toBe(false);
   const rest = new Promise((resolve) => upload.once('data', resolve));
   expect(String(await rest)).toBe('beginning');
+});
+
+it.each(['/end', '/empty'])('frees the slot of a gRPC call after its whole response: %s', async (path) => {
+  const client = RawHttp2.open(portNumber);
+  client.send(request(1, { ':path': path }, 0), request(3, { ':path': path, 'content-type': 'application/grpc' }, 0));
+  try {
+    await expect.poll(() => client.resets).toEqual({ 3: errorCodes.noError });
+    const [last, reset] = client.frames.filter(({ streamId }) => streamId === 3).slice(-2);
+    expect([last!.flags & frameFlags.endStream, reset!.type]).toEqual([frameFlags.endStream, frameTypes.resetStream]);
+  } finally {
+    client.socket.destroy();
+  }
 });

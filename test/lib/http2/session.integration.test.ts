@@ -70,6 +70,11 @@ beforeEach(async () => {
       end() {
         taken.state = 'complete';
         if (taken.headers[':path'] === '/') respond(taken, 'done');
+        if (taken.headers[':path'] === '/miss') taken.respond(head, true);
+        if (taken.headers[':path'] === '/trailers') {
+          taken.respond(head);
+          taken.end(new HeaderBlock({ 'grpc-status': 5 }));
+        }
         if (taken.headers[':path'] === '/large') taken.respond(largeHead, true);
       },
       closed() {
@@ -202,6 +207,18 @@ it('allows a WINDOW_UPDATE and a PING after every response, at any rate', async 
   client.send(request(9));
   await awaitResponse(9);
   expect(client.farewells).toEqual([]);
+});
+
+it.each(['/miss', '/trailers'])('counts a response without DATA as progress, but only once: %s', async (path) => {
+  const measures = frame(ping, 0, 0, new Uint8Array(8));
+  client.send(times(floodTokensCountMax - 2, measures));
+  for (const id of [1, 3, 5, 7]) {
+    client.send(request(id, { ':path': path }, 0), frame(windowUpdate, 0, id, numbers(5)), data(id, 'x', endStream));
+    await expect.poll(() => client.of(headers, id).some(({ flags }) => (flags & endStream) !== 0)).toBe(true);
+  }
+  expect(client.farewells).toEqual([]);
+  client.send(times(20, measures));
+  await expect.poll(() => client.farewells).toEqual([errorCodes.enhanceYourCalm]);
 });
 
 it('stops reading while the peer does not read its responses', async () => {
@@ -555,6 +572,39 @@ it('does not count resets of uploads that got an early response', async () => {
   }
   await settled();
   expect(client.farewells).toEqual([]);
+});
+
+describe('a stream with a complete response, whose request the peer never ends', () => {
+  const unended = (count: number, firstId = 1) =>
+    Array.from({ length: count }, (_, at) => request(firstId + 2 * at, { ':path': '/held' }, 0));
+
+  it('gives its slot to a new stream, unlike one whose response is still being sent', async () => {
+    const countMax = connectionLimits.streamsPerSessionCountMax;
+    client.send(setting(settingNames.initialWindowSize, 2), ...unended(countMax));
+    await expect.poll(() => streams.length).toBe(countMax);
+    respond(streams[0]!, 'unread');
+    streams[1]!.respond(head, true);
+    respond(streams[2]!, 'ok');
+    await awaitResponse(5);
+    expect(client.resets).toEqual({});
+    const next = 2 * countMax + 1;
+    client.send(...unended(3, next));
+    await settled();
+    const { noError, refusedStream } = errorCodes;
+    expect(client.resets).toEqual({ 3: noError, 5: noError, [next + 4]: refusedStream });
+    expect(streams.filter(({ isClosed }) => !isClosed)).toHaveLength(countMax);
+  });
+
+  it('gives its slot to a stream of another session', async () => {
+    const others = [RawHttp2.open(portOf()), RawHttp2.open(portOf())];
+    for (const other of others) other.send(...unended(streamsCountMax / 2));
+    await expect.poll(() => streams.length).toBe(streamsCountMax);
+    streams[0]!.respond(head, true);
+    client.send(...unended(streamsPerSessionCountMin + 2));
+    await settled();
+    expect([streams[0]!.isClosed, client.resets]).toEqual([true, { 7: errorCodes.refusedStream }]);
+    for (const other of others) other.socket.destroy();
+  });
 });
 
 describe('draining', () => {
