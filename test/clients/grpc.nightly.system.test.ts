@@ -85,6 +85,15 @@ for (const { name, needs, prepare } of libraries) {
       expect(missing.map(({ blake3 }) => Buffer.from(blake3))).toEqual([Buffer.from(blob.message.blake3)]);
     });
 
+    if (name === 'grpcio') {
+      it('gets a response over a channel that lists several addresses', async () => {
+        const address = `127.0.0.1:${served.port}`;
+        const args = [`ipv4:${address},${address}`, '/cairn.v1.BlobService/FindMissing', ''];
+        const { stdout } = await run(await pythonProgram(), [join(clientsDirectory, 'python/call.py'), ...args]);
+        expect(stdout.trim()).toBe('0');
+      });
+    }
+
     it('gets the error for an unknown method', async () => {
       const { code, message } = await call('/cairn.v1.BlobService/Guess', request);
       expect(code).toBe(12);

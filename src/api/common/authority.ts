@@ -1,12 +1,16 @@
 // Normalizes the host of a request before anything else reads it. Node's HTTP/2 client, and therefore ours, sends IPv6
 // addresses without brackets (`::1:9000`), which is not valid in a URL. A client that takes the server for a proxy
-// sends an absolute URL. Bazel sends the `user:password@` of a gRPC URL as part of the host.
+// sends an absolute URL. Bazel sends the `user:password@` of a gRPC URL as part of the host. gRPC's C core sends
+// all addresses of an `ipv4:` or `ipv6:` target.
 
 import { unescape as percentDecode } from 'node:querystring';
 import { boundedMap } from '../../base/memory/bounded-map.js';
 import type { NodeRequest } from './request-listener.js';
 
 const bareIpv6 = /^([0-9a-f]*:[0-9a-f:.]*):(\d+)$/i;
+/** Only IP addresses count: a host name may have a comma, and must reach the host check whole. */
+const address = String.raw`(?:\d+\.\d+\.\d+\.\d+|\[[0-9a-f:.]+\])(?::\d+)?`;
+const addressList = new RegExp(`^(${address})(?:,${address})+$`, 'i');
 /** Cached host names that have passed the host check. */
 const hostsRememberedCountMax = 64;
 
@@ -15,7 +19,7 @@ export const http10DefaultHost = 'localhost';
 
 /**
  * Adds missing IPv6 brackets to `:authority` and Host, and a default Host to HTTP/1.0 requests. Removes credentials from
- * them, which become the Authorization header unless the request has one.
+ * them, which become the Authorization header unless the request has one. Reduces a list of addresses to its first.
  */
 export function normalizeAuthority({
   headers,
@@ -26,8 +30,8 @@ export function normalizeAuthority({
     const value = headers[name];
     if (typeof value !== 'string') continue;
     const hostStart = value.lastIndexOf('@') + 1;
-    if (hostStart === 0 && !bareIpv6.test(value)) continue;
-    headers[name] = value.slice(hostStart).replace(bareIpv6, '[$1]:$2');
+    if (hostStart === 0 && !bareIpv6.test(value) && !addressList.test(value)) continue;
+    headers[name] = value.slice(hostStart).replace(bareIpv6, '[$1]:$2').replace(addressList, '$1');
     if (hostStart === 0) continue;
     headers.authorization ??= `Basic ${Buffer.from(percentDecode(value.slice(0, hostStart - 1))).toString('base64')}`;
   }

@@ -20,6 +20,7 @@ import { anonymousPrincipal, forRequest, type Principal } from '../auth/principa
 import { type CallWatch, revokedCallMillisecondsMax } from '../auth/revocation-watch.js';
 import type { CallRecord } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
+import { lingerOver, refusedStatus } from '../common/linger.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import { auditMarkOf } from './call/audit-mark.js';
@@ -102,8 +103,12 @@ async function serve(
   const record = callRecorder(deps, call, { peer: connection.peer, protocol: protocolOf(request) });
   const values = createContextValues().set(nodeRequestKey, request).set(callStateKey, call);
   if (request.headers.host === undefined || rejectInvalidNodeRequest(asHttp1(request))) {
-    response.writeHead(400, { connection: 'close' });
-    response.end();
+    const host = JSON.stringify(request.headers.host ?? '');
+    const invalid = new CairnError('invalid_argument', `the request's authority ${host} is not one host and port`);
+    call.code = invalid.code;
+    response.setHeader('connection', 'close');
+    response.once('finish', () => lingerOver(request, refusedStatus, deps.clock));
+    if (!sendRefusal(handler, request, response, invalid)) response.writeHead(400).end();
     record(true, 0, 0);
     return;
   }
@@ -216,20 +221,30 @@ async function serve(
     }
     // Connect cannot encode its own error about a JSON message if that error quotes an unpaired surrogate.
     const invalid = new CairnError('invalid_argument', 'the message is not valid JSON for this method');
-    const refusal =
-      error instanceof URIError && callRefusal(handler.requestPath, request.headers['content-type'], invalid);
-    if (refusal) {
+    if (error instanceof URIError && sendRefusal(handler, request, response, invalid)) {
       call.code = invalid.code;
-      response.addTrailers({ ...refusal.trailers });
-      response.writeHead(refusal.status, { 'content-type': refusal.contentType });
-      // Even an empty write would send the headers ahead of the trailers.
-      response.end(refusal.body.length > 0 ? refusal.body : undefined);
       return;
     }
     deps.logger.error({ err: error, method: call.method, call: call.id }, 'call failed outside its handler');
     response.writeHead(500);
     response.end();
   }
+}
+
+/** Responds with an error that Connect's handler cannot send. Returns false if the request has no RPC protocol. */
+function sendRefusal(
+  handler: UniversalHandler,
+  request: NodeRequest,
+  response: NodeResponse,
+  error: CairnError,
+): boolean {
+  const refusal = callRefusal(handler.requestPath, request.headers['content-type'], error);
+  if (refusal === undefined) return false;
+  response.addTrailers({ ...refusal.trailers });
+  response.writeHead(refusal.status, { 'content-type': refusal.contentType });
+  // Even an empty write would send the headers ahead of the trailers.
+  response.end(refusal.body.length > 0 ? refusal.body : undefined);
+  return true;
 }
 
 /** Fails calls that were not admitted, translates errors for the wire, and records the outcome in the call's state. */

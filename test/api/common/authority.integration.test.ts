@@ -1,8 +1,10 @@
+import { once } from 'node:events';
 import { request } from 'node:http';
+import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { normalizeTarget } from '../../../src/api/common/authority.js';
+import { normalizeAuthority, normalizeTarget } from '../../../src/api/common/authority.js';
 import { startCairnServer } from '../../support/processes/cairn-process.js';
 import { type Served, serve, WatchedStore } from '../../support/servers/served.js';
 import { testDirectory } from '../../support/servers/tiers.js';
@@ -23,6 +25,45 @@ describe('the target of a request', () => {
     const asked = { url, headers: { host: 'beside' } };
     normalizeTarget(asked);
     expect({ url: asked.url, host: asked.headers.host }).toEqual(want);
+  });
+});
+
+it.each([
+  { sent: '10.0.0.1:9000,10.0.0.2:9000', want: '10.0.0.1:9000' },
+  { sent: '10.0.0.1,10.0.0.2,10.0.0.3', want: '10.0.0.1' },
+  { sent: '[::1]:9000,[fe80::2]:9000', want: '[::1]:9000' },
+  // A page can have these host names, so they must reach the host check whole.
+  { sent: 'localhost,evil.example', want: 'localhost,evil.example' },
+  { sent: '127.0.0.1,127.0.0.1.evil.example', want: '127.0.0.1,127.0.0.1.evil.example' },
+])('takes $want from the authority $sent', ({ sent, want }) => {
+  const headers = { ':authority': sent, host: sent };
+  normalizeAuthority({ headers });
+  expect(headers).toEqual({ ':authority': want, host: want });
+});
+
+describe.each(['FindMissing', 'List'])('a gRPC call of %s', (method) => {
+  it.for([
+    { host: '127.0.0.1', authority: '127.0.0.1:1,127.0.0.1:2', want: { 'grpc-status': '0' } },
+    { host: '127.0.0.1', authority: '10.0.0.1:1,127.0.0.1:2', want: { 'grpc-status': '7' } },
+    { host: '0.0.0.0', authority: '10.0.0.1:1,10.0.0.2:2', want: { 'grpc-status': '0' } },
+    {
+      host: '0.0.0.0',
+      authority: 'a:1,b:2',
+      want: { 'grpc-status': '3', 'grpc-message': expect.stringMatching(/a.+b/) },
+    },
+  ])('to $authority gets a status from a server on $host', async ({ host, authority, want }, { onTestFinished }) => {
+    const listen = [{ protocol: 'all' as const, host, port: 0 }];
+    const { server, port } = await serve(new WatchedStore(), { listen, insecure: true });
+    onTestFinished(() => server.close());
+    const session = connectHttp2(`http://127.0.0.1:${port}`);
+    onTestFinished(() => session.destroy());
+    const path = `/cairn.v1.BlobService/${method}`;
+    const headers = { ':method': 'POST', ':path': path, ':authority': authority, 'content-type': 'application/grpc' };
+    const fields = {};
+    const stream = session.request(headers);
+    for (const event of ['response', 'trailers']) stream.on(event, (more) => Object.assign(fields, more));
+    await once(stream.resume().end(Buffer.alloc(5)), 'close');
+    expect(fields).toMatchObject({ ':status': 200, ...want });
   });
 });
 
