@@ -30,10 +30,9 @@ import { passivePage } from './passive-page.js';
 import { type BlobView, openBlobRange, serveBlob } from './read-blob.js';
 import { declaredBytes } from './request-body.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
-import type { Route, RouteHandler, RouteMethod } from './router.js';
+import { accepts, type Route, type RouteHandler, type RouteMethod } from './router.js';
 import { type FileView, storedView } from './stored-view.js';
 import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive, type TreeLink } from './trees/serve-tree.js';
-import { isRclone, wantsHtml } from './trees/tree-index.js';
 import { dispositionOf, downloadFile, openFileContent } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
 
@@ -52,13 +51,19 @@ export function withoutLink(path: string): string {
 /** A cached response would outlive the link's revocation, which only the maker of a stable link accepts. */
 const linkHeaders = { 'cache-control': 'private, no-cache', 'referrer-policy': 'no-referrer' };
 
+function isBrowser(exchange: Exchange): boolean {
+  const accept = exchange.header('accept') ?? '';
+  // Java's HttpURLConnection sends this when the program has stated no preference.
+  const isJavaDefault = accept.startsWith('text/html, image/gif, image/jpeg');
+  return accepts(accept, 'text/html') && !accepts(accept, 'application/json') && !isJavaDefault;
+}
+
 export function linkRoutes(deps: LinkRoutesDeps): Route[] {
   type Serve = (exchange: Exchange, target: LinkTarget, token: string, path: string) => Promise<HttpResponse>;
   const linked =
     (serve: Serve): RouteHandler =>
     async (exchange, token, path) => {
-      if (exchange.method !== 'PUT' && wantsHtml(exchange) && !isRclone(exchange))
-        exchange.describeError = linkErrorPage;
+      if (exchange.method !== 'PUT' && isBrowser(exchange)) exchange.describeError = linkErrorPage;
       const { target, caching } = await admit(deps, exchange, token);
       const { headers, ...response } = await serve(exchange, target, token, restOf(path));
       return { ...response, headers: { ...headers, ...caching } };

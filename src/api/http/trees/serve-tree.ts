@@ -49,12 +49,13 @@ import {
   serveBlob,
 } from '../read-blob.js';
 import { type HttpResponse, jsonResponse, Refusal, type ResponseHeaders } from '../response.js';
+import { accepts } from '../router.js';
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
 import type { WriteBlobDeps } from '../write-blob.js';
 import { archiveItems, archiveVersion, refuseMissingFiles, selectItems } from './tree-archive.js';
-import { indexEntries, isRclone, wantsHtml } from './tree-index.js';
+import { indexEntries, isRclone } from './tree-index.js';
 import { listDirectory } from './tree-listing.js';
 import { parseTreePath, type TreePath } from './tree-path.js';
 
@@ -208,7 +209,8 @@ async function serveListing(
   directory: string,
   depth: number,
 ): Promise<HttpResponse> {
-  const isHtml = wantsHtml(exchange);
+  // Mirroring programs state no preference, and would report success after saving a JSON listing.
+  const isHtml = !accepts(exchange.header('accept') ?? '', 'application/json');
   const tag = `"${isHtml ? `index-${indexVersion}` : `listing-${listingVersion}`}-${hashHex(tree.root)}"`;
   const headers = { ...immutableHeaders(exchange, tag), ...tree.headers };
   const unmodified = respondToCondition(exchange, tag, headers);

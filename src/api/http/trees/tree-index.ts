@@ -1,4 +1,4 @@
-// Decides which clients get a tree's directory as HTML, and lists its entries for them.
+// Lists the entries of a tree's directory for its HTML index.
 
 import { errorCode } from '../../../base/errors.js';
 import { listDirectoryItems } from '../../../format/tree/list-directory.js';
@@ -6,18 +6,10 @@ import { resolvePath } from '../../../format/tree/resolve-path.js';
 import type { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { Exchange } from '../exchange.js';
 import type { IndexEntry } from '../html-index.js';
-import { accepts } from '../router.js';
 
-/** rclone sends no Accept header, and would take the links in a directory's own index.html for its entries. */
+/** rclone would take the links in a directory's own index.html for its entries. */
 export function isRclone(exchange: Exchange): boolean {
   return exchange.header('user-agent')?.startsWith('rclone/') === true;
-}
-
-export function wantsHtml(exchange: Exchange): boolean {
-  const accept = exchange.header('accept') ?? '';
-  // Java's HttpURLConnection sends this when the program has stated no preference.
-  const isJavaDefault = accept.startsWith('text/html, image/gif, image/jpeg');
-  return isRclone(exchange) || (accepts(accept, 'text/html') && !accepts(accept, 'application/json') && !isJavaDefault);
 }
 
 /** A symbolic link has a URL only if it leads to a file. One to a directory could lead a recursive client in circles. */

@@ -129,6 +129,7 @@ const rows: Row[] = [
     status: 200,
     want: { ...blobHeaders, 'content-type': 'text/html; charset=utf-8', 'accept-ranges': 'bytes' },
   },
+  { path: '/site/', headers: { accept: '*/*' }, status: 200, content: '<link href=style.css rel=stylesheet>' },
   { path: '/site/', headers: { range: 'bytes=0-4' }, status: 206, content: '<link' },
   { path: '/to-site/', status: 200, want: { 'content-type': 'text/html; charset=utf-8' } },
   { path: '/a.txt/', status: 404, code: 'not_found' },
@@ -175,16 +176,28 @@ describe.each<HttpVersion>(['h1', 'h2'])('files of a tree over %s', (version) =>
     { path: '/folder-index/', names: ['index.html'] },
   ])('lists $path, which has no index.html', async ({ path, names }) => {
     const url = `${served.url}/trees/${tree}${path}`;
-    const { status, headers, body } = await ask(version, url);
+    const json = { accept: 'application/json' };
+    const { status, headers, body } = await ask(version, url, { headers: json });
     expect(status).toBe(200);
     expect(headers).toMatchObject({ ...blobHeaders, 'content-type': 'application/json' });
     const { entries, goesOn } = JSON.parse(body.toString());
     expect([entries.map(({ name }: { name: string }) => name), goesOn]).toEqual([names, false]);
-    const again = await ask(version, url, { headers: { 'if-none-match': headers.etag! } });
+    const again = await ask(version, url, { headers: { ...json, 'if-none-match': headers.etag! } });
     expect([again.status, again.body.length]).toEqual([304, 0]);
-    const head = await ask(version, url, { method: 'HEAD' });
+    const head = await ask(version, url, { method: 'HEAD', headers: json });
     expect([head.headers['content-length'], head.body.length]).toEqual([headers['content-length'], 0]);
   });
+
+  it.each([{}, { accept: '*/*' }, { accept: 'text/html,*/*;q=0.8' }, { accept: 'application/json;q=0, */*' }])(
+    'lists a directory as HTML for the headers %j',
+    async (asked) => {
+      const { headers, body } = await ask(version, `${served.url}/trees/${tree}/plain/`, { headers: asked });
+      expect([headers['content-type'], `${body}`]).toEqual([
+        'text/html; charset=utf-8',
+        expect.stringContaining('href="one"'),
+      ]);
+    },
+  );
 });
 
 describe('a tree by its name', () => {

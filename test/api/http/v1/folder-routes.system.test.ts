@@ -290,14 +290,15 @@ describe('URLs', () => {
       headers: { 'content-type': 'text/html; charset=utf-8', 'cache-control': 'no-store' },
       text: expect.stringContaining('Ask the sender'),
     });
-    for (const headers of [{ accept: '*/*' }, { 'user-agent': 'rclone/v1' }]) {
+    const java = { accept: 'text/html, image/gif, image/jpeg, */*; q=0.2' };
+    for (const headers of [{ accept: '*/*' }, { 'user-agent': 'rclone/v1' }, java]) {
       expect(JSON.parse((await open(headers)).text).code).toBe('permission_denied');
     }
   });
 
-  it('keep JSON for the clients that do not ask for HTML', async () => {
+  it('list a directory as JSON for the clients that ask for it', async () => {
     const { etag } = (await reader.http('GET /trees/@web/d/', undefined, html)).headers;
-    for (const accept of ['', '*/*', 'application/json, text/html', 'text/html, image/gif, image/jpeg, */*; q=0.2']) {
+    for (const accept of ['application/json', 'application/json, text/html', 'application/json, text/plain, */*']) {
       const { headers } = await reader.http('GET /trees/@web/d/', undefined, { accept, 'if-none-match': `${etag}` });
       expect(headers).toMatchObject({ 'content-type': 'application/json', vary: expect.stringContaining('accept') });
     }
