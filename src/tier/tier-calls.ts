@@ -54,6 +54,7 @@ export class TierCalls implements ForwardedCalls {
   async findHit(keys: readonly CacheKeyName[], lookup: KeyLookup): Promise<KeyHit | MissCause | undefined> {
     const { reads, keyRecords, store } = this.deps;
     const { range, asSlice, protection, readsAllObjects, copies = [], isCounted = false } = lookup;
+    const { removedAt } = keyRecords;
     const recordKeys = keys.flatMap(storedNamesOf).map(recordKeyOf);
     const copyOf = async (key: BlobHash) => {
       const blob = await keyRecords.lastTarget(key);
@@ -66,7 +67,7 @@ export class TierCalls implements ForwardedCalls {
       name: `key ${hashKey(recordKeys.at(-1)!)}`,
       request: { keys: [...keys], isCounted, ...protectionFields(protection) },
       copies: async () => [...copies, ...(await Promise.all(recordKeys.map(copyOf))).flat()],
-      learn: (result) => this.#learn(keys, result),
+      learn: (result) => this.#learn(keys, result, removedAt),
     });
     if (found === undefined) return undefined;
     const { result, arriving } = found;
@@ -87,7 +88,7 @@ export class TierCalls implements ForwardedCalls {
   }
 
   /** The keys before the hit have missed, so an outage must not bring them back. */
-  async #learn(keys: readonly CacheKeyName[], result: ValueResult): Promise<void> {
+  async #learn(keys: readonly CacheKeyName[], result: ValueResult, removedAt: number): Promise<void> {
     const { reads, keyRecords } = this.deps;
     const { value } = storedRecord(result);
     const hit = value && decodeCacheKey(value)!;
@@ -102,7 +103,7 @@ export class TierCalls implements ForwardedCalls {
       if (sha256 === undefined) reads.confirm(blob);
       else records.push({ key: sha256, value: encodeAlias(blob) });
     }
-    await keyRecords.learn(records);
+    await keyRecords.learn(records, removedAt);
     // A full list may omit it.
     const isFull = outputs.length === protocolLimits.keyRecordsInResponseCountMax;
     if (isFull || outputs.some(({ blob }) => blob.size === emptyTree.length)) await this.#copyEmptyTree();

@@ -1,7 +1,8 @@
 // The key records of a tier. A cache key can change, so every read asks the upstream, and the local copy serves only
-// while the upstream is away or inconclusive. Each response updates or removes that copy. An alias cannot change,
-// but the upstream can lose it, so a response counts only for a few seconds. An alias gets a copy once the tier has
-// hashed its blob, except that of a git-lfs object, because only the upstream knows its readers.
+// while the upstream is away or inconclusive. Each response updates or removes that copy, and a removal of any keys
+// suspends it: see key-copies.ts. An alias cannot change, but the upstream can lose it, so a response counts only for a few
+// seconds. An alias gets a copy once the tier has hashed its blob, except that of a git-lfs object, because only the upstream
+// knows its readers.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
 import { nextTurn } from '../base/clock.js';
@@ -22,12 +23,13 @@ import {
 } from '../names/cache-key/cache-key.js';
 import { emptySha256 } from '../names/cache-key/sha256-store.js';
 import { decodeTarget, encodeAlias, isAlias } from '../names/cache-key/target.js';
+import { confirmedRecord, stampCopy } from './key-copies.js';
 import { Recent } from './recent.js';
 import type { TierReads, TierReadsDeps } from './tier-reads.js';
 import { type Upstream, UpstreamAway, UpstreamInconclusive, upstreamCutOff } from './upstream.js';
 
 export interface TierKeyRecordsDeps extends Pick<TierReadsDeps, 'onLocalFailure' | 'clock'> {
-  readonly upstream: Pick<Upstream, 'call'>;
+  readonly upstream: Pick<Upstream, 'call' | 'contact'>;
   readonly local: LocalKeyRecordStore;
   readonly localBlobs: Pick<BlobStore, 'stat'>;
   readonly reads: Pick<TierReads, 'confirm' | 'isConfirmed'>;
@@ -56,6 +58,11 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
   constructor(private readonly deps: TierKeyRecordsDeps) {
     this.#aliases = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
     this.#readers = new Recent(deps.clock, tierLimits.upstreamPresenceMilliseconds);
+  }
+
+  /** The time of the upstream's last removal of keys, as far as the tier knows; 0 if it knows of none. */
+  get removedAt(): number {
+    return this.deps.upstream.contact.info.keysRemovedAt ?? 0;
   }
 
   async read(keys: readonly BlobHash[], options?: KeyReadOptions): Promise<Value[]> {
@@ -130,12 +137,15 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
     return this.#copy([{ key: sha256, value: encodeAlias(blob) }]);
   }
 
-  /** Takes what the upstream has just reported. A record without a value is absent there. */
-  async learn(records: readonly UpstreamRecord[]): Promise<void> {
+  /**
+   * Takes what the upstream has just reported. A record without a value is absent there. For cache keys, pass `removedAt` as it
+   * was before the request, because a response can be older than a removal that the tier has learned of meanwhile.
+   */
+  async learn(records: readonly UpstreamRecord[], removedAt = 0): Promise<void> {
     const changes = records.flatMap(({ key, value, readers }): UpstreamRecord[] => {
       if (value === undefined) this.#aliases.delete(key);
       else this.deps.reads.confirm(decodeTarget(value));
-      if (value === undefined || !isAlias(value)) return [{ key, value }];
+      if (value === undefined || !isAlias(value)) return [{ key, value: value && stampCopy(value, removedAt) }];
       this.#aliases.set(key, decodeTarget(value));
       this.#readers.set(key, { readers });
       return readers ? [{ key, value: undefined }] : [];
@@ -171,18 +181,20 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
   }
 
   async #lookUp(keys: readonly BlobHash[]): Promise<Lookup[]> {
-    const { upstream, local } = this.deps;
+    const { upstream } = this.deps;
+    const { removedAt } = this;
     let records: UpstreamRecord[];
     let isCutOff: boolean;
     try {
       ({ records, isCutOff } = await upstream.call(({ tier }) => tier.readKeys(keys)));
     } catch (error) {
       if (error instanceof UpstreamAway) return this.#readCopies(keys, error);
-      const [copy] = error instanceof UpstreamInconclusive && keys.length === 1 ? await local.read(keys) : [];
+      const [copy] =
+        error instanceof UpstreamInconclusive && keys.length === 1 ? await this.#confirmedCopies(keys) : [];
       if (copy !== undefined) return [{ value: copy }];
       throw error;
     }
-    await this.learn(isCutOff ? records.filter(({ value }) => value !== undefined) : records);
+    await this.learn(isCutOff ? records.filter(({ value }) => value !== undefined) : records, removedAt);
     if (!isCutOff) return records;
     return (await this.#readCopies(keys, upstreamCutOff())).map((copy, index) =>
       records[index]!.value ? records[index]! : copy,
@@ -191,10 +203,14 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
 
   /** Like the upstream, serves a record only if it can also serve the record's blob. */
   async #readCopies(keys: readonly BlobHash[], away: UpstreamAway): Promise<Lookup[]> {
-    const { local, localBlobs } = this.deps;
-    const copies = await local.read(keys);
+    const { localBlobs } = this.deps;
+    const copies = await this.#confirmedCopies(keys);
     const stats = (await localBlobs.stat(copies.flatMap((copy) => (copy ? [decodeTarget(copy).hash] : [])))).values();
     return copies.map((copy) => (copy && stats.next().value ? { value: copy } : away));
+  }
+
+  async #confirmedCopies(keys: readonly BlobHash[]): Promise<Value[]> {
+    return (await this.deps.local.read(keys)).map((copy) => copy && confirmedRecord(copy, this.removedAt));
   }
 
   /** The upstream must have the records' blobs. */
@@ -209,7 +225,8 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
   async #send(keyRecords: readonly KeyRecord[], uploader?: string): Promise<void> {
     const { upstream } = this.deps;
     for (const run of inRunsOf(keyRecords, protocolLimits.keyRecordsInResponseCountMax)) {
-      await this.learn(await upstream.call(({ tier }) => tier.writeKeys(run, uploader)));
+      const { removedAt } = this;
+      await this.learn(await upstream.call(({ tier }) => tier.writeKeys(run, uploader)), removedAt);
     }
   }
 

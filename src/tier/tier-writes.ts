@@ -31,7 +31,7 @@ export interface TierWritesDeps extends CopyDeps {
   readonly upstream: Pick<Upstream, 'call' | 'contact'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly reads: Pick<TierReads, 'confirm' | 'isConfirmed' | 'stat'>;
-  readonly keyRecords: Pick<TierKeyRecords, 'learn' | 'keepVerified'>;
+  readonly keyRecords: Pick<TierKeyRecords, 'learn' | 'keepVerified' | 'removedAt'>;
   readonly refusals: SpaceRefusals;
 }
 
@@ -103,8 +103,13 @@ export class TierWrites {
 
   /** Writes a key whose value the upstream has just stored. False if it has lost the value again. */
   async #nameStored(blob: Named, signal: AbortSignal): Promise<boolean> {
+    const { removedAt } = this.deps.keyRecords;
     try {
-      await this.#learn([blob], await this.deps.upstream.call((link) => nameStoredBlobs(link, [blob]), signal));
+      await this.#learn(
+        [blob],
+        await this.deps.upstream.call((link) => nameStoredBlobs(link, [blob]), signal),
+        removedAt,
+      );
       return true;
     } catch (error) {
       if (errorCode(error) !== 'not_found') throw error;
@@ -114,6 +119,7 @@ export class TierWrites {
 
   async #send(body: UploadBody, options: TierWriteOptions): Promise<WriteResult> {
     const { upstream } = this.deps;
+    const { removedAt } = this.deps.keyRecords;
     let attemptsCount = 0;
     const { existed, records } = await upstream.call(async (link, signal) => {
       if (attemptsCount++ > 0) {
@@ -127,7 +133,10 @@ export class TierWrites {
     const digest = await body.readToEnd();
     const result = { digest, existed, durability: upstream.contact.info.durability };
     this.#record(digest, result);
-    await Promise.all([body.copy(), this.#learn(options.name ? [{ name: options.name, digest }] : [], records)]);
+    await Promise.all([
+      body.copy(),
+      this.#learn(options.name ? [{ name: options.name, digest }] : [], records, removedAt),
+    ]);
     return result;
   }
 
@@ -221,6 +230,7 @@ export class TierWrites {
 
   async #sendNamed(blobs: readonly (NamedBlob & Named)[], signal: AbortSignal | undefined): Promise<Outcome[]> {
     const { upstream } = this.deps;
+    const { removedAt } = this.deps.keyRecords;
     const values = blobs.map(({ name, bytes }) => ({ name: messageOf(name), content: bytes }));
     try {
       const records = await upstream.call(async (link, linked) => {
@@ -230,7 +240,7 @@ export class TierWrites {
           if (outcome instanceof CairnError) throw outcome;
         return nameStoredBlobs(link, blobs);
       }, signal);
-      await this.#learn(blobs, records);
+      await this.#learn(blobs, records, removedAt);
       return blobs.map(({ digest }) => ({ digest, existed: false, durability: upstream.contact.info.durability }));
     } catch (error) {
       if (!(error instanceof CairnError) || !['no_space', 'too_large'].includes(error.code)) throw error;
@@ -247,7 +257,7 @@ export class TierWrites {
     }
   }
 
-  async #learn(blobs: readonly Named[], records: readonly UpstreamRecord[]): Promise<void> {
+  async #learn(blobs: readonly Named[], records: readonly UpstreamRecord[], removedAt: number): Promise<void> {
     const { keyRecords } = this.deps;
     const keys = new Map(
       blobs.flatMap(({ name }) => ('key' in name ? [[hashKey(keyOf(name)), name.key] as const] : [])),
@@ -257,6 +267,7 @@ export class TierWrites {
         const key = keys.get(hashKey(record.key));
         return key ? recordsOfKey(key, record.value) : [record];
       }),
+      removedAt,
     );
     await keyRecords.keepVerified(
       blobs

@@ -226,7 +226,9 @@ export class Upstream {
       await link.probe(() => link.tier.readKeys([]));
     accept(info);
     link.hasValueCalls = info.hasValueCalls === true;
-    return { url: link.url, info, tierIds, at: clock.now() };
+    // A node that cannot tell must not make the copies from before a removal count again.
+    const keysRemovedAt = info.keysRemovedAt ?? this.#contact?.info.keysRemovedAt;
+    return { url: link.url, info: { ...info, keysRemovedAt }, tierIds, at: clock.now() };
   }
 
   /** A new id at the address of the last contact is an upstream that was rebuilt, which the tier follows. */

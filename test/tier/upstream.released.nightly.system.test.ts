@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished } from 'vitest';
 import { findUncached } from '../support/build-caches/bazel-calls.js';
 import { jobWith, listing } from '../support/build-caches/cache-jobs.js';
+import { startCuttingProxy } from '../support/network/cutting-proxy.js';
 import { startSlowProxy } from '../support/network/slow-proxy.js';
 import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
 import { compileRelease, findRelease } from '../support/releases/released-program.js';
@@ -47,4 +48,33 @@ describeWith('a tier beside 0.10.0', 'the git history', findRelease('0.10.0'), (
     await succeed(restoring.url, ['cache', 'restore', 'web/deps', 'deps'], { cwd: restored, env });
     expect(listing(restored)).toEqual(listing(saved));
   });
+});
+
+describeWith('a tier beside 0.11.0', 'the git history', findRelease('0.11.0'), () => {
+  it.each(['tier', 'upstream', 'copies'])(
+    'serves an outage after a removal, with the %s of that release',
+    { timeout: 600_000 },
+    async (old) => {
+      const released = await compileRelease('0.11.0');
+      const programOf = (part: string) => (old === part ? released : undefined);
+      const central = await serve(programOf('upstream'), ['--data', await testDirectory(), '--cache', '1GiB']);
+      const link = await startCuttingProxy(central.url);
+      onTestFinished(() => link.close());
+      const flags = ['--data', await testDirectory(), '--upstream', link.url];
+      const call = async ({ url }: { url: string }, key: string, request?: RequestInit) => {
+        const response = await fetch(`${url}/cache/web/${key}`, request);
+        return response.ok ? response.text() : response.status;
+      };
+      for (const key of ['kept', 'removed']) await call(central, key, { method: 'PUT', body: key });
+      const first = await serve(old === 'upstream' ? undefined : released, flags);
+      expect([await call(first, 'kept'), await call(first, 'removed')]).toEqual(['kept', 'removed']);
+      await call(first, 'removed', { method: 'DELETE' });
+      await first.stop();
+      const tier = await serve(programOf('tier'), flags);
+      expect(await call(tier, 'kept')).toBe('kept');
+      link.refuses = true;
+      link.cutAll();
+      expect([await call(tier, 'kept'), await call(tier, 'removed')]).toEqual(['kept', 404]);
+    },
+  );
 });

@@ -8,6 +8,7 @@ export interface UpstreamCounts {
   readonly hits: number;
   readonly misses: number;
   readonly fetchedBytes: number;
+  unconfirmedKeys(): Promise<number>;
 }
 
 export function addUpstreamMetrics(registry: Registry, read: () => UpstreamCounts): void {
@@ -26,6 +27,14 @@ export function addUpstreamMetrics(registry: Registry, read: () => UpstreamCount
     registers,
     collect() {
       this.set(Number(read().mayWrite));
+    },
+  });
+  new Gauge({
+    name: 'cairn_tier_unconfirmed_keys',
+    help: 'Cache keys that a tier would not serve in an outage, because no lookup has confirmed them since the last removal of keys.',
+    registers,
+    async collect() {
+      this.set(await read().unconfirmedKeys());
     },
   });
   new Counter({

@@ -50,6 +50,8 @@ export interface TierServiceDeps extends GatewayDeps, Pick<RecordDeps, 'authoriz
     /** The server cannot reach its accounts, so it can neither confirm a caller nor report a revocation. */
     readonly lacksAccounts?: boolean;
   };
+  /** See `keys_removed_at_ms`. Never rejects, and waits only briefly. */
+  keysRemovedAt(): Promise<number | undefined>;
 }
 
 const none = new Uint8Array(0);
@@ -58,7 +60,8 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
   const { authorizer } = deps;
   return rpcService(TierService, {
     listTiers: () => ({ tierIds: [...deps.describe().tierIds] }),
-    getUpstreamInfo(_request, { values }) {
+    async getUpstreamInfo(_request, { values }) {
+      const keysRemovedAtMs = BigInt((await deps.keysRemovedAt()) ?? 0);
       const { clusterId, credentialsVersion, leaseSeconds, durability, isCutOff, hasPublicNamespaces, lacksAccounts } =
         deps.describe();
       if (lacksAccounts) throw new CairnError('unavailable', 'the metadata database is unavailable');
@@ -68,6 +71,7 @@ export function tierService(deps: TierServiceDeps, flow: SlicePiecesDeps): RpcSe
         credentialsVersion,
         leaseSeconds,
         isCutOff,
+        keysRemovedAtMs,
         hasValueCalls: true,
         averageChunkBytes: deps.chunks.averageChunkBytes,
         isDurable: durability === 'disk',

@@ -62,12 +62,13 @@ interface Stored {
   readonly unreadable: number;
   /** Objects present only in the bucket (`forgotten`) or only in the metadata (`missing`). Undefined without a bucket. */
   readonly bucket?: { readonly forgotten: number; readonly missing: number } | undefined;
-  /** Undefined unless the server is a tier. The counts are of blob reads since its start. */
+  /** Undefined unless the server is a tier. The hits and misses are of blob reads since its start. */
   readonly upstream?: {
     readonly connected: boolean;
     readonly read_only: boolean;
     readonly local_hits: number;
     readonly local_misses: number;
+    readonly unconfirmed_keys: number;
   };
 }
 
@@ -213,6 +214,7 @@ function parseStored(metrics: string): Stored {
         read_only: textOf('cairn_upstream_writable') === '0',
         local_hits: readsOf('hit'),
         local_misses: readsOf('miss'),
+        unconfirmed_keys: numberOf('cairn_tier_unconfirmed_keys'),
       },
     }),
     ...(forgotten !== undefined && { bucket: { forgotten: Number(forgotten), missing } }),

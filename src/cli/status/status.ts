@@ -89,6 +89,10 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
         reads === 0 ? '' : `; ${Math.round((100 * hits) / reads)} % of ${count(reads, 'read', 'reads')} were local`;
       lines.push(`tier    the upstream is ${connected ? 'connected' : 'away'}${rate}`);
       if (isReadOnly) lines.push('        the tier is read-only: its token may not write upstream');
+      if (stored.upstream.unconfirmed_keys > 0) {
+        const keys = count(stored.upstream.unconfirmed_keys, 'key awaits', 'keys await');
+        lines.push(`        ${keys} confirmation since keys were removed upstream, and would miss in an outage`);
+      }
     }
   }
   if (problems.length === 0)

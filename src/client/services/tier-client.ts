@@ -37,6 +37,8 @@ export interface UpstreamInfo {
   /** Undefined in a contact that 0.3 has saved. */
   readonly hasValueCalls?: boolean;
   readonly averageChunkBytes?: number;
+  /** In Unix milliseconds. Undefined if the server has reported none. */
+  readonly keysRemovedAt?: number | undefined;
 }
 
 /** See `GetCallerResponse`. */
@@ -92,8 +94,10 @@ export class TierClient {
   }
 
   async info(): Promise<UpstreamInfo> {
-    const { $typeName, $unknown, isDurable, ...info } = await called(this.#service.getUpstreamInfo({}));
-    return { ...info, durability: isDurable ? 'disk' : 'memory' };
+    const { $typeName, $unknown, isDurable, keysRemovedAtMs, ...info } = await called(
+      this.#service.getUpstreamInfo({}),
+    );
+    return { ...info, durability: isDurable ? 'disk' : 'memory', keysRemovedAt: Number(keysRemovedAtMs) || undefined };
   }
 
   /** Returns, and does not throw, the server's refusal of these credentials. */

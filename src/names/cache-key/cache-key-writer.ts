@@ -30,6 +30,7 @@ import {
 } from './cache-key.js';
 import { keyExists, type ValueOptions } from './forwarded-calls.js';
 import { type KeyCommitter, type KeyOptions, type PendingKey, putValue } from './put-value.js';
+import { advanceRemovalTime } from './removal-time.js';
 import type { RemovedBlobs } from './removed-blobs.js';
 import type { UnneededFinder } from './unneeded-finder.js';
 
@@ -264,6 +265,7 @@ export class CacheKeyWriter implements KeyCommitter {
     for (const each of [httpResultName(names[0]), ...names.toReversed()]) {
       if (each !== undefined && (await this.#delete(each, { cause: 'deleted' }))) existed = true;
     }
+    await advanceRemovalTime(this.deps.keyRecords, this.deps.clock);
     return existed;
   }
 

@@ -25,10 +25,11 @@ import {
 } from './cache-key.js';
 import type { ForEachPage } from './key-scan.js';
 import { NamespaceTally } from './namespace-tally.js';
+import { advanceRemovalTime } from './removal-time.js';
 import type { RemovedBlobs } from './removed-blobs.js';
 
 export interface NamespacesDeps {
-  readonly keyRecords: Pick<KeyRecordStore, 'write'> & {
+  readonly keyRecords: Pick<KeyRecordStore, 'read' | 'write'> & {
     /** Lists the records of the whole deployment after a key. An empty result marks the end. */
     list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
   };
@@ -145,6 +146,7 @@ export class Namespaces {
       await this.delete(doomed, { cause: 'deleted' });
       yield count;
     }
+    await advanceRemovalTime(this.deps.keyRecords, this.deps.clock);
   }
 
   async delete(cacheKeys: readonly LiveCacheKey[], removal: Removal): Promise<void> {

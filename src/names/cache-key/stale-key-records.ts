@@ -2,13 +2,14 @@
 // so both the work and the space of stale records are proportional to the deletions.
 
 import { agreedTime, type Clock } from '../../base/clock.js';
-import { type BlobHash, hashKey } from '../../base/digest.js';
+import { type BlobHash, hashesEqual, hashKey } from '../../base/digest.js';
 import { gcLimits } from '../../base/limits/gc.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/store/key-record-store.js';
 import type { StoreTrust } from '../../store/trust/store-trust.js';
 import { decodeCacheKey, deletedAt, isCacheKey, timeOf } from './cache-key.js';
 import type { ForEachPage, KeyScan } from './key-scan.js';
+import { removalTimeKey } from './removal-time.js';
 import { removedBlobOf } from './removed-blobs.js';
 import { decodeTarget } from './target.js';
 
@@ -91,7 +92,10 @@ export class StaleKeyRecords {
       );
     };
     await forEachPage(async (page) => {
-      old.push(...page.filter(({ bytes }) => bytes === undefined || isOld(bytes)));
+      // A tier may return after any time, and must still learn of the last removal.
+      old.push(
+        ...page.filter(({ key, bytes }) => bytes === undefined || (isOld(bytes) && !hashesEqual(key, removalTimeKey))),
+      );
       if (isDropCheap || old.length >= storeLimits.keyRecordsListedCountMax) await dropBatch();
     });
     await dropBatch();

@@ -6,6 +6,7 @@ import { forwardKeyRecords } from '../../base/store/key-record-store.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { TemporaryFiles } from '../../store/cas/files/temporary-files.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
+import { UnconfirmedCounter } from '../../tier/key-copies.js';
 import { tierStores } from '../../tier/tier-stores.js';
 import type { Upstream } from '../../tier/upstream.js';
 import { upstreamCheck } from '../health/upstream-check.js';
@@ -26,6 +27,7 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
   });
   // The upstream decides whether a blob may be deleted, and a local key must not keep a copy from being evicted.
   const referenced = { find: async () => [] };
+  const unconfirmed = new UnconfirmedCounter(store.keyRecords, clock);
   return {
     ...local,
     blobs,
@@ -50,6 +52,7 @@ export function tierBackend(deps: BackendDeps, store: LocalStore, upstream: Upst
         ...counts,
         isConnected: upstream.failure === undefined,
         mayWrite: upstream.contact.info.operations.includes('write'),
+        unconfirmedKeys: () => unconfirmed.count(keyRecords.removedAt),
       }),
     },
     label: () => 'tier',

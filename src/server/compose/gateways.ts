@@ -15,6 +15,7 @@ import type { TierServiceDeps } from '../../api/tier/tier-service.js';
 import { OpenUploads, type UploadFinder, type Uploads } from '../../api/uploads/open-uploads.js';
 import { UploadRouter } from '../../api/uploads/upload-router.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
+import { resultWithin } from '../../base/async/result-within.js';
 import type { Clock } from '../../base/clock.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { isEntry } from '../../base/names/cache-entry.js';
@@ -30,6 +31,7 @@ import { LfsFilter } from '../../names/cache-key/lfs-filter.js';
 import { LfsIndex } from '../../names/cache-key/lfs-index.js';
 import { LfsLocks } from '../../names/cache-key/lfs-locks.js';
 import { LfsObjects } from '../../names/cache-key/lfs-objects.js';
+import { readRemovalTime } from '../../names/cache-key/removal-time.js';
 import type { RemovedBlobs } from '../../names/cache-key/removed-blobs.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/cache-key/sha256-store.js';
 import { storedLfsAccess } from '../../names/cache-key/stored-lfs-access.js';
@@ -46,6 +48,8 @@ import { olderNodes } from './savings.js';
 /** Temporary space for the interrupted uploads of all threads, and its limit as a part of a cache's size. */
 const idleUploadsBytesMax = 16_384 * mib;
 const idleUploadsCacheFraction = 0.05;
+/** How long the response to a tier's probe waits for the time of the last removal. */
+const removalTimeMillisecondsMax = 500;
 
 /** The capability of a node whose GC retains collectable blobs that cache keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
@@ -206,7 +210,7 @@ function gatewayChunks(deps: GatewaysDeps, lfsAccess: GatewayDeps['lfsAccess']):
 
 /** Builds what TierService needs. A tier passes on what its own upstream has reported. */
 export async function composeTierCalls(
-  { config, kv, random, tier, namespaces }: Foundation,
+  { config, kv, clock, random, tier, namespaces }: Foundation,
   { keys }: Gateways,
   { authorizer, authenticator }: Pick<Accounts, 'authorizer' | 'authenticator'>,
 ): Promise<TierServiceDeps> {
@@ -216,7 +220,7 @@ export async function composeTierCalls(
       const { contact, writeFailure } = tier.upstream;
       return { ...contact.info, tierIds: [tier.id, ...contact.tierIds], isCutOff: writeFailure !== undefined };
     };
-    return { ...common, describe };
+    return { ...common, describe, keysRemovedAt: async () => tier.upstream.contact.info.keysRemovedAt };
   }
   const fixed = {
     tierIds: [],
@@ -234,5 +238,8 @@ export async function composeTierCalls(
     credentialsVersion: `${run}/${authenticator.version}`,
     lacksAccounts: authenticator.lacksAccounts && !authorizer.isOpen(),
   });
-  return { ...common, describe };
+  // A cluster without a quorum must still respond to probes.
+  const keysRemovedAt = () =>
+    resultWithin(clock, removalTimeMillisecondsMax, readRemovalTime(keys.keyRecords)).catch(() => undefined);
+  return { ...common, describe, keysRemovedAt };
 }

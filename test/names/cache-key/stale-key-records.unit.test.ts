@@ -3,6 +3,7 @@ import { hashKey, toDigest, toHash } from '../../../src/base/digest.js';
 import { gcLimits } from '../../../src/base/limits/gc.js';
 import { encodeCacheKey } from '../../../src/names/cache-key/cache-key.js';
 import { KeyScan } from '../../../src/names/cache-key/key-scan.js';
+import { advanceRemovalTime } from '../../../src/names/cache-key/removal-time.js';
 import { deletedKeyMilliseconds, StaleKeyRecords } from '../../../src/names/cache-key/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/cache-key/target.js';
 import { seededRandom } from '../../support/simulation/random.js';
@@ -28,6 +29,8 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
     { key: forgotten, bytes: encodeCacheKey(deletion) },
     { key: future, bytes: encodeCacheKey({ ...deletion, blob, writtenAt: clock.now() + 1e8 }) },
   ]);
+  // This tombstone is never dropped.
+  await advanceRemovalTime(keyRecords, clock);
   const rounds: string[] = [];
   const tasks = tasksOn(clock, (error) => rounds.push(String(error)));
   const scan = new KeyScan({ name: 'scan', clock, tasks, list: (after, limit) => keyRecords.list(after, limit) });
@@ -44,7 +47,7 @@ it('scans all key records after a start, and keeps tombstones for a while', asyn
   stale.start(trusted);
   clock.advance(gcLimits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => rounds).toEqual(['name']);
-  deletedCount++;
+  deletedCount += 2;
   clock.advance(deletedKeyMilliseconds);
   await expect.poll(() => rounds).toHaveLength(2);
   expect(rounds[1]!.split(',').sort()).toEqual(['forgotten', 'future', 'name']);

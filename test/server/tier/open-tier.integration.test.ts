@@ -55,6 +55,11 @@ function callerAt({ url }: TestServer): TeamCaller {
 it.each(['gRPC', 'HTTP'])(
   'serves no cleared result in an outage, after a miss over %s through two tiers',
   async (how) => {
+    // As with an upstream of 0.11.0, only the miss shows the removal.
+    const { info } = TierClient.prototype;
+    vi.spyOn(TierClient.prototype, 'info').mockImplementation(async function (this: TierClient) {
+      return { ...(await info.call(this)), keysRemovedAt: undefined };
+    });
     const { central, tier: office, cut, expectConnected } = await startTiers({ central: { workers: 0 } });
     const laptop = await startTier({ urls: [office.url] });
     const action = (instanceName: string) => ({ instanceName, actionDigest: digestOf(Buffer.from('action')) });
