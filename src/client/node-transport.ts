@@ -21,7 +21,7 @@ import { closedError } from './pending-calls.js';
 import { type Address, addressOf, urlOf } from './transport/address.js';
 import { Attempts, isUnstarted, needsOtherServer } from './transport/attempts.js';
 import type { BlobConnection, Deltas } from './transport/blob-connection.js';
-import type { ConnectOptions, Traffic } from './transport/connect-options.js';
+import { type ConnectOptions, type Traffic, tlsOptions } from './transport/connect-options.js';
 import { wasNeverSent } from './transport/connection-failure.js';
 import { isBrokenConnection } from './transport/error-codes.js';
 import { Link, totalTraffic } from './transport/link.js';
@@ -52,7 +52,8 @@ export function openNodeTransport(
   clock: Clock = systemClock,
   random: Random = systemRandom,
 ): ClientTransport {
-  const hasClientCertificate = options.cert !== undefined;
+  // This also refuses an unusable `ca` before the first call.
+  const hasClientCertificate = tlsOptions(options).cert !== undefined;
   const addresses = [urls].flat().map((url) => withProxy({ ...checkedAddressOf(url), hasClientCertificate }));
   const servers = addresses.map((address) => new Server(address, clock, options));
   const {

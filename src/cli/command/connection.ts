@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
+import { requireCertificate } from '../../base/network/require-certificate.js';
 import { commandName } from '../../base/node/command-name.js';
 import { decodeText } from '../../base/text/decode-text.js';
 import { type CompressionMode, type ConnectOptions, compressionModes } from '../../client/transport/connect-options.js';
@@ -86,9 +87,10 @@ export function adviceOnCredentials({ reason }: CairnError, usual: string): stri
 
 /** The connection without a token or a password. */
 export async function anonymousConnection(flags: ConnectionFlags): Promise<Connection> {
-  const { server, ca, cert, key, delta } = flags;
+  const { server, ca = process.env.CAIRN_CA, cert, key, delta } = flags;
   const compression = compressionOf(flags);
-  const [caPem, certPem, keyPem] = await Promise.all([ca ?? process.env.CAIRN_CA, cert, key].map(readPem));
+  const [caPem, certPem, keyPem] = await Promise.all([ca, cert, key].map(readPem));
+  if (ca !== undefined) requireCertificate(caPem!, ca);
   const urls = serverUrls(server);
   return { url: urls[0]!, urls, options: { ca: caPem, cert: certPem, key: keyPem, compression, delta } };
 }

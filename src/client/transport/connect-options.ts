@@ -1,6 +1,7 @@
 // Client options: credentials, TLS, timeouts, retries and compression.
 
 import { CairnError } from '../../base/errors.js';
+import { requireCertificate } from '../../base/network/require-certificate.js';
 
 export type TokenFunction = () => string | Promise<string>;
 
@@ -67,10 +68,10 @@ export function authorizationOf({ token, user, password }: Credentials): string 
   return `Basic ${new TextEncoder().encode(`${user}:${password}`).toBase64()}`;
 }
 
-/** Converts the credentials to Node's TLS options. */
+/** Converts the credentials to Node's TLS options. Throws `invalid_argument` for a `ca` without a certificate. */
 export function tlsOptions({ ca, cert, key }: Credentials) {
   return {
-    ...(ca !== undefined && { ca: asText(ca) }),
+    ...(ca !== undefined && { ca: requireCertificate(asText(ca), 'ca') }),
     ...(cert !== undefined && { cert: asText(cert) }),
     ...(key !== undefined && { key: asText(key) }),
   };

@@ -6,6 +6,7 @@ import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
+import { requireCertificate } from '../../base/network/require-certificate.js';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -110,7 +111,9 @@ function tlsOptions(sslmode: string, { sslrootcert = '', sslcert = '', sslkey = 
   if ((sslcert === '') !== (sslkey === '')) throw invalid('a client certificate needs both sslcert and sslkey');
   const query = new URLSearchParams({ sslmode, sslcert, sslkey, sslrootcert: isSystem ? '' : sslrootcert });
   try {
-    return toClientConfig(parse(`postgres://?${query}`, { useLibpqCompat: true })).ssl as ConnectionOptions;
+    const tls = toClientConfig(parse(`postgres://?${query}`, { useLibpqCompat: true })).ssl as ConnectionOptions;
+    if (query.get('sslrootcert')) requireCertificate(String(tls.ca ?? ''), sslrootcert);
+    return tls;
   } catch (error) {
     throw invalid(`cannot read a certificate or key: ${(error as Error).message}`);
   }

@@ -24,9 +24,10 @@ export interface NodeView {
   close(): Promise<void>;
 }
 
-/** Rejects if the metadata cannot be read. Only one caller in a server passes `warnOfCa`. */
-export async function followNodes(deps: FollowNodesDeps, warnOfCa?: (message: string) => void): Promise<NodeView> {
+/** Rejects if the metadata cannot be read, or a TLS file is unusable. */
+export async function followNodes(deps: FollowNodesDeps): Promise<NodeView> {
   const { logger, kv, clock, random, token, durability, tls, tracer } = deps;
+  const currentTls = currentPeerTls(tls);
   const rows = await FollowedRows.open({
     kv,
     clock,
@@ -40,7 +41,7 @@ export async function followNodes(deps: FollowNodesDeps, warnOfCa?: (message: st
     token,
     tracer,
     urlOf: (nodeId) => nodes.find(nodeId)?.url,
-    currentTls: currentPeerTls(tls, warnOfCa),
+    currentTls,
   });
   nodes.onChange(() => peers.closeOutdated());
   return {

@@ -62,7 +62,7 @@ export async function openThisNode(deps: ThisNodeDeps): Promise<ThisNode> {
       onFailed: (err) => logger.warn({ err }, "recording the store's generation failed; retrying"),
     });
   }
-  return { ...(await followNodes(following, (message) => logger.warn(message))), token, generation };
+  return { ...(await followNodes(following)), token, generation };
 }
 
 /**

@@ -18,6 +18,7 @@ import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import type { TraceSettings } from '../../lib/trace/trace-settings.js';
 import type { ServerConfig } from '../config/config.js';
+import { loadAuthorities } from '../config/load-certificates.js';
 import type { createLogger } from '../config/logger.js';
 import { readPem } from '../config/read-pem.js';
 import type { Runtime } from '../config/runtime.js';
@@ -71,7 +72,7 @@ export async function openTracing({ config, logger, clock, random }: TracingDeps
     if (settings?.url.protocol === 'https:') {
       const { ca, cert, key } = settings.tlsFiles;
       secureContext = createSecureContext({
-        ca: ca && readPem(ca),
+        ca: ca && loadAuthorities(ca),
         cert: cert && readPem(cert),
         key: key && readPem(key),
       });

@@ -5,6 +5,7 @@ import { createSecureContext } from 'node:tls';
 import { CairnError } from '../../base/errors.js';
 import type { EtcdAccess } from '../../meta/etcd/etcd-client.js';
 import type { ServerConfig } from './config.js';
+import { loadAuthorities } from './load-certificates.js';
 import { readPasswordFile, readPem } from './read-pem.js';
 
 export type EtcdAccessConfig = Pick<
@@ -34,7 +35,8 @@ function secureContextOf({ etcd, etcdCa, etcdCert, etcdKey }: EtcdAccessConfig):
   if (!etcd.every((url) => /^https:/i.test(url))) {
     throw new CairnError('invalid_argument', '--etcd-ca and --etcd-cert need https:// endpoints in --etcd');
   }
-  const [ca, cert, key] = [etcdCa, etcdCert, etcdKey].map((path) => path && readPem(path));
+  const ca = etcdCa === undefined ? undefined : loadAuthorities(etcdCa);
+  const [cert, key] = [etcdCert, etcdKey].map((path) => path && readPem(path));
   try {
     return createSecureContext({ ca, cert, key });
   } catch (cause) {

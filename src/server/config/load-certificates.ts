@@ -4,6 +4,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
 import { CairnError, isError } from '../../base/errors.js';
+import { requireCertificate } from '../../base/network/require-certificate.js';
 import { decodeText } from '../../base/text/decode-text.js';
 
 const certificateBlock = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
@@ -28,10 +29,10 @@ export function loadKeyPair(files: { readonly cert: string; readonly key: string
 /**
  * Returns PEM in which every CA of the file is trusted. OpenSSL ends a chain only at a self-signed certificate or at one
  * with trust settings, so an intermediate CA gets those unless its issuer is in the file too.
- * Throws `failed_precondition` for a file without a certificate, with which Node would trust the public CAs.
+ * Throws `invalid_argument` for a file without a certificate, and `failed_precondition` for an unreadable or damaged one.
  */
 export function loadAuthorities(path: string): string {
-  const text = read(path);
+  const text = requireCertificate(read(path), path);
   withTlsError(path, () => new X509Certificate(text));
   const listed = new Map(text.match(certificateBlock)?.flatMap(parsed));
   return text.replace(certificateBlock, (block) => {

@@ -8,7 +8,6 @@ import type { PeerTls } from '../../meta/raft/peer-links.js';
 import { CertificateFiles, type CertificateFilesDeps } from './certificate-files.js';
 import type { RaftConfig } from './config.js';
 import { loadAuthorities, loadKeyPair } from './load-certificates.js';
-import { readPem } from './read-pem.js';
 
 export interface OpenedPeerTls {
   readonly initial: PeerTls;
@@ -40,25 +39,11 @@ export async function openPeerTls(
  * For the connections of replication, in any thread. The result reads the files for each new connection, and keeps the
  * previous certificates while they are unusable. `openPeerTls` logs that.
  */
-export function currentPeerTls(
-  { tls, ca }: Pick<RaftConfig, 'tls' | 'ca'>,
-  warn: (message: string) => void = () => {},
-): (() => Partial<PeerTls>) | undefined {
+export function currentPeerTls({ tls, ca }: Pick<RaftConfig, 'tls' | 'ca'>): (() => Partial<PeerTls>) | undefined {
   const caFile = tls?.ca ?? ca;
   if (caFile === undefined) return undefined;
   const load = (): Partial<PeerTls> => ({ ca: loadAuthorities(caFile), ...(tls && loadKeyPair(tls)) });
-  let current: Partial<PeerTls>;
-  try {
-    current = load();
-  } catch (error) {
-    if (tls !== undefined) throw error;
-    // A deployment's template may pass an empty file, although its servers need no private CA.
-    current = { ca: readPem(caFile) };
-    const trusted = current.ca === '' ? 'the public CAs' : 'no CA';
-    warn(
-      `until --peer-tls-ca has a certificate, this server trusts ${trusted} for its peers: ${(error as Error).message}`,
-    );
-  }
+  let current = load();
   return () => {
     try {
       const changed = load();

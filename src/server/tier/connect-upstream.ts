@@ -12,6 +12,7 @@ import { hasUnknownAuthority } from '../../client/transport/connection-failure.j
 import { Upstream, UpstreamAway, UpstreamUnusable } from '../../tier/upstream.js';
 import type { ServerConfig, UpstreamConfig } from '../config/config.js';
 import { exposureOf } from '../config/exposure.js';
+import { loadAuthorities } from '../config/load-certificates.js';
 import type { TierState } from './tier-file.js';
 
 export interface ConnectUpstreamDeps {
@@ -25,7 +26,7 @@ export interface ConnectUpstreamDeps {
 export async function connectUpstream({ config, id, clock, saved }: ConnectUpstreamDeps): Promise<Upstream> {
   const { urls, token, tokenFile, caFile } = config.upstream;
   for (const url of urls) refuseOwnAddress(config, url);
-  const ca = caFile === undefined ? undefined : await readText(caFile, '--upstream-ca');
+  const ca = caFile === undefined ? undefined : loadAuthorities(caFile);
   let presented = token;
   const credentials = async () => {
     if (tokenFile !== undefined) presented = await readToken(tokenFile);
@@ -136,13 +137,10 @@ function refuseMissingGateways({ gateways }: ServerConfig, info: UpstreamInfo): 
 }
 
 async function readToken(path: string): Promise<string> {
-  const token = (await readText(path, '--upstream-token-file')).trim();
+  const text = await readFile(path, 'utf8').catch((cause: Error) => {
+    throw new CairnError('invalid_argument', `cannot read --upstream-token-file: ${cause.message}`, { cause });
+  });
+  const token = text.trim();
   if (/^[\x21-\x7e]+$/.test(token)) return token;
   throw new CairnError('invalid_argument', `--upstream-token-file ${path} must contain one token, and nothing else`);
-}
-
-function readText(path: string, flag: string): Promise<string> {
-  return readFile(path, 'utf8').catch((cause: Error) => {
-    throw new CairnError('invalid_argument', `cannot read ${flag}: ${cause.message}`, { cause });
-  });
 }

@@ -6,7 +6,7 @@ import { objectStoreEnvironment } from '../../../src/server/backend/open-bucket.
 import { readPem } from '../../../src/server/config/read-pem.js';
 import { withDirectory } from '../../support/stores/local-store.js';
 
-const text = '-----BEGIN CERTIFICATE-----\r\n';
+const text = '-----BEGIN CERTIFICATE-----\r\nAA==\r\n-----END CERTIFICATE-----\r\n';
 
 it.each([
   { name: 'UTF-8', bytes: Buffer.from(`\ufeff${text}`) },

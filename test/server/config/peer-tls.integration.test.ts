@@ -94,16 +94,12 @@ it('a CA alone verifies another server, and the error without one names the flag
   await expect(call(undefined)).rejects.toThrow(/unknown CA.*--peer-tls-ca/);
 });
 
-it('a CA file without a certificate gets a warning, and is used once it has one', () => {
-  const [ca, warnings] = [`${authority.ca}.later`, [] as string[]];
-  const open = () => currentPeerTls({ tls: undefined, ca }, (message) => warnings.push(message))!;
-  expect(open).toThrow('cannot be read');
-  writeFileSync(ca, '\n');
-  open();
+it('keeps the CA while its file is empty during a renewal', () => {
+  const [ca, pem] = [`${authority.ca}.renewed`, readFileSync(authority.ca, 'utf8')];
+  writeFileSync(ca, pem);
+  const current = currentPeerTls({ tls: undefined, ca })!;
   writeFileSync(ca, '');
-  const current = open();
-  expect(warnings).toEqual([expect.stringContaining('trusts no CA'), expect.stringContaining('trusts the public CAs')]);
-  expect(current()).toEqual({ ca: '' });
-  writeFileSync(ca, readFileSync(authority.ca));
-  expect(current().ca).toBe(readFileSync(authority.ca, 'utf8'));
+  expect(current().ca).toBe(pem);
+  writeFileSync(ca, pem + pem);
+  expect(current().ca).toBe(pem + pem);
 });

@@ -2,6 +2,7 @@
 
 import { createSecureContext } from 'node:tls';
 import { CairnError } from '../../../base/errors.js';
+import { requireCertificate } from '../../../base/network/require-certificate.js';
 import { findProxy, type Network } from '../../../base/node/network.js';
 import { type AwsSettings, type Surroundings, settingOf } from './aws-settings.js';
 
@@ -17,8 +18,9 @@ export async function readNetwork(
 ): Promise<S3Network> {
   const path = settingOf(settings, 'ca_bundle');
   const ca = path === undefined ? undefined : await readTextFile(path);
-  if (path !== undefined && !ca?.includes('CERTIFICATE-----')) {
-    throw new CairnError('invalid_argument', `the AWS CA bundle ${path} is missing, or has no PEM certificate`);
+  if (path !== undefined) {
+    if (ca === undefined) throw new CairnError('invalid_argument', `the AWS CA bundle ${path} is missing`);
+    requireCertificate(ca, `the AWS CA bundle ${path}`);
   }
   return networkOf(ca, (origin) => findProxy(origin, settings.variables));
 }
