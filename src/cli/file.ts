@@ -261,7 +261,7 @@ export function addFileCommand(program: Command): void {
       run(command, async (client, context) => {
         const rule = keepRuleOf(flags);
         const prune = async (id: string) => {
-          for await (const each of client.prune(id, rule, flags)) {
+          for await (const each of client.prune(id, rule, { dryRun: flags.dryRun })) {
             const NAME = formatPath(each.file_name);
             show(context, each, { NAME, VERSION: each.version, SIZE: each.file_size, TIME: each.modified_at });
             await context.output.ready();
@@ -368,15 +368,17 @@ async function move(client: FileClient, context: CommandContext, from: string, t
   const file = from.endsWith('/') ? undefined : await (isFileId(from) ? client.info(from) : client.find(from));
   if (file !== undefined) {
     const name = to.endsWith('/') ? folderPrefix(to) + posix.basename(file.file_name) : to;
-    const renamed = await client.rename(file.file_id, name, context);
+    const renamed = await client.rename(file.file_id, name, { signal: context.signal });
     show(context, renamed, `${file.file_id}\t${formatPath(name)}`);
     return warnExpiring(context, expiringOf(renamed), 'move the file back out of that namespace');
   }
-  const moved = await client.moveFolder(folderPrefix(from), folderPrefix(to), context).catch((cause: unknown) => {
-    if (context.signal.aborted) context.log('some files may have moved: run the command again to move the rest');
-    if (errorCode(cause) !== 'not_found') throw cause;
-    throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(from)}`, { cause });
-  });
+  const moved = await client
+    .moveFolder(folderPrefix(from), folderPrefix(to), { signal: context.signal })
+    .catch((cause: unknown) => {
+      if (context.signal.aborted) context.log('some files may have moved: run the command again to move the rest');
+      if (errorCode(cause) !== 'not_found') throw cause;
+      throw new CairnError('not_found', `there is no file or folder ${JSON.stringify(from)}`, { cause });
+    });
   show(context, moved, `moved ${count(moved.count, 'file', 'files')}`);
   warnExpiring(context, expiringOf(moved), 'move the files back out of that namespace');
 }

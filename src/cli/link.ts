@@ -49,7 +49,11 @@ export function addLinkCommand(program: Command): void {
     )
     .addOption(new Option('--file', 'the target is a file').conflicts(['tree', 'upload']))
     .addOption(new Option('--tree', 'the target is the name or the digest of a tree').conflicts('upload'))
-    .option('--upload <bytes>', 'make a link that uploads the blob, which has this size', parseSize)
+    .addOption(
+      new Option('--upload <bytes>', 'make a link that uploads the blob, which has this size')
+        .argParser(parseSize)
+        .conflicts('stable'),
+    )
     .addOption(
       new Option('--upload-file <size>', 'make a link that uploads the file, with at most this size, such as 20MiB')
         .argParser(parseLimit)
@@ -88,9 +92,9 @@ function parseLimit(text: string): number {
 }
 
 async function link(context: CommandContext, text: string, flags: LinkFlags): Promise<void> {
-  const { client, output, json, log } = context;
+  const { client, output, json, log, signal } = context;
   const target = { ...(await targetOf(context, text, flags)), ...(flags.stable && { stableSeconds: flags.stable }) };
-  const { url, expiresAt } = await (await client.access()).createLink(target, flags.expires, context);
+  const { url, expiresAt } = await (await client.access()).createLink(target, flags.expires, { signal });
   output.line(json ? JSON.stringify({ url, expires_at: formatTime(expiresAt) }) : url);
   if (!json) log(`valid until ${formatTime(expiresAt)}`);
 }

@@ -4,6 +4,7 @@
 import { type BlobHash, type Digest, hashLength, parseHash, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { ExpectedBlob } from '../base/store/expected-blob.js';
+import { refuseUnknownNames } from '../base/unknown-names.js';
 
 /** A hash and the blob's size. The text form is `blake3:<64 hex digits> <size>`, as from `formatDigest`. */
 export type DigestInput = Digest | string | { readonly hash: BlobHash | string; readonly size: number };
@@ -157,9 +158,13 @@ export function checkRangeOptions({
   if (end !== undefined && length === undefined) throw wrongArgument('end', 'is not an option: use { start, length }');
 }
 
-/** For calls that would do harm if they ignored a misspelled option, such as `dryRun`. */
+/** For a call that changes data, and passes its options on. Throws `invalid_argument` for an unknown one. */
 export function checkOptionNames<T extends object>(options: T, known: Readonly<Record<keyof T, true>>): void {
   if (typeof options !== 'object' || options === null) throw wrongType('options', 'an object', options);
-  const unknown = Object.keys(options).find((name) => !Object.hasOwn(known, name));
-  if (unknown !== undefined) throw wrongArgument(unknown, `is not one of the options ${Object.keys(known).join(', ')}`);
+  refuseUnknownNames(Object.keys(options), Object.keys(known), 'an option');
+}
+
+/** The same for a call that destructures its options. `others` is the rest. */
+export function refuseOtherOptions(others: Readonly<Record<string, never>>, advice?: string): void {
+  refuseUnknownNames(Object.keys(others), [], 'an option', advice);
 }

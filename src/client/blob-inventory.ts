@@ -3,9 +3,8 @@
 import { type BlobHash, type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { protocolLimits } from '../base/limits/protocol.js';
-import { refuseRestrictions } from '../base/restrictions.js';
 import type { BlobStat } from '../base/store/blob-store.js';
-import { arrayArgument, type HashInput, hashArgument } from './arguments.js';
+import { arrayArgument, type HashInput, hashArgument, refuseOtherOptions } from './arguments.js';
 import type { Services } from './services/services.js';
 import type { BlobConnection } from './transport/blob-connection.js';
 import { called } from './transport/called.js';
@@ -145,7 +144,7 @@ export class BlobInventory {
     hashes: readonly HashInput[],
     { signal, force = false, partsOnly = false, ...others }: DeleteOptions,
   ): Promise<boolean[]> {
-    refuseRestrictions('deleteBlobs', others, { partsOnly });
+    refuseOtherOptions(others);
     const blobs = await this.service();
     const all: boolean[] = [];
     for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), protocolLimits.batchItemsCountMax)) {

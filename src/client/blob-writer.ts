@@ -12,7 +12,14 @@ import type { BlobSource, NamedBlob, WriteResult } from '../base/store/blob-stor
 import { checkExpected, type ExpectedBlob } from '../base/store/expected-blob.js';
 import { mib } from '../base/units.js';
 import type { HashEngine } from '../lib/blake3/hash-engine.js';
-import { arrayArgument, blobArgument, type HashInput, isExactDigest } from './arguments.js';
+import {
+  arrayArgument,
+  blobArgument,
+  checkOptionNames,
+  type HashInput,
+  isExactDigest,
+  refuseOtherOptions,
+} from './arguments.js';
 import { batchWrite } from './blobs/batch.js';
 import { asCollectable, packBlobs } from './blobs/blob-pack.js';
 import { collect } from './blobs/collect.js';
@@ -55,6 +62,16 @@ export interface PutOptions extends CallOptions, ReuseOptions {
   readonly copiesMin?: number | undefined;
 }
 
+const putOptionNames = {
+  expect: true,
+  like: true,
+  asPart: true,
+  copiesMin: true,
+  onSent: true,
+  onReused: true,
+  signal: true,
+} as const;
+
 export type PutResult = Pick<WriteResult, 'digest' | 'existed'>;
 
 export interface SmallBlob {
@@ -81,6 +98,7 @@ export class BlobWriter {
   ) {}
 
   async put(source: ContentInput, { expect, ...options }: PutOptions): Promise<PutResult> {
+    checkOptionNames({ expect, ...options }, putOptionNames);
     const content = source instanceof Blob ? source : sourceArgument(source, 'source');
     const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
     // Small in-memory bytes wait only on the connection, which cancels its own calls when it is closed.
@@ -90,6 +108,7 @@ export class BlobWriter {
   }
 
   async putSeekable(content: Seekable, { expect, ...options }: PutOptions): Promise<PutResult> {
+    checkOptionNames({ expect, ...options }, putOptionNames);
     const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
     const compared = await this.compare(content, options);
     const open = () => content.read(0, content.size);
@@ -183,8 +202,9 @@ export class BlobWriter {
 
   async putSmall(
     given: readonly SmallBlob[],
-    { signal, asParts, copiesMin }: MissingOptions,
+    { signal, asParts, copiesMin, ...others }: MissingOptions,
   ): Promise<(boolean | CairnError)[]> {
+    refuseOtherOptions(others);
     const blobs = arrayArgument(given, 'blobs', (blob, name): NamedBlob => {
       if (isExactDigest(blob?.digest) && blob.bytes instanceof Uint8Array) return blob as NamedBlob;
       const bytes = bytesArgument(blob?.bytes, `${name}.bytes`);
@@ -212,10 +232,22 @@ export class BlobWriter {
     return outcomes;
   }
 
-  putMany<Item extends PutItem, Pack extends PutPack>(
+  async putMany<Item extends PutItem, Pack extends PutPack>(
     items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
     options: PutManyOptions<Item, Pack>,
   ): Promise<PutSummary> {
+    checkOptionNames(options, {
+      asParts: true,
+      copiesMin: true,
+      reopen: true,
+      onOutcome: true,
+      onPackOutcome: true,
+      onPackEnd: true,
+      onMissing: true,
+      onSent: true,
+      onReused: true,
+      signal: true,
+    });
     const { asParts, copiesMin } = options;
     const { deltas } = this.connection;
     const uploadDelta = async (digest: Digest, upload: DeltaUpload) =>

@@ -2,13 +2,11 @@
 
 import { CairnError, errorCode } from '../base/errors.js';
 import type { KeepRule } from '../base/names/keep-rule.js';
-import { refuseRestrictions } from '../base/restrictions.js';
+import { checkOptionNames } from './arguments.js';
 
-/** `others` has the options that the call does not read. */
-export function refusePruneRestrictions(rule: KeepRule, dryRun: boolean, others: object): void {
-  const { last, daily, weekly, monthly, withinSeconds, ...misplaced } = rule;
-  for (const given of [misplaced, others])
-    refuseRestrictions('deleteVersions', given, { last, daily, weekly, monthly, withinSeconds, dryRun });
+/** A misspelled clause is refused, since the rule would keep less than its caller means. */
+export function checkClauseNames(rule: KeepRule): void {
+  checkOptionNames(rule, { last: true, daily: true, weekly: true, monthly: true, withinSeconds: true });
 }
 
 /** A server before 0.8.0 would ignore `withinSeconds`. It refuses a dry run with that clause alone, as an empty rule. */

@@ -107,10 +107,10 @@ export class RemoteStore implements BlobStore {
     return this.#client.readBatch(digests);
   }
 
-  async write(source: BlobSource, { collectable, ...options }: WriteOptions = {}): Promise<WriteResult> {
+  async write(source: BlobSource, { collectable, expect, copiesMin, signal }: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
     const written = await this.#writes.track(
-      this.#client.put(source, { ...options, asPart: collectable !== undefined }),
+      this.#client.put(source, { expect, copiesMin, signal, asPart: collectable !== undefined }),
     );
     return { ...written, durability: this.#durability };
   }
@@ -125,7 +125,13 @@ export class RemoteStore implements BlobStore {
         blobs.filter((blob) => !isSmall(blob)),
         options,
       ),
-      this.#writes.track(this.#client.putSmall(small, { ...options, asParts: options?.collectable !== undefined })),
+      this.#writes.track(
+        this.#client.putSmall(small, {
+          signal: options?.signal,
+          copiesMin: options?.copiesMin,
+          asParts: options?.collectable !== undefined,
+        }),
+      ),
     ]);
     const results = small.map(({ digest }, index) => {
       const existed = outcomes[index]!;

@@ -4,6 +4,7 @@ import { type TSchema, Type } from '@sinclair/typebox';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
+import { deletesAllVersions } from '../../base/unknown-names.js';
 import type { StoredFile } from '../../names/file/file-info.js';
 import { checkFileName } from '../../names/file/file-name.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
@@ -23,6 +24,8 @@ import { timedPart } from './v1/timed-part.js';
 import { uploadHeaders, uploadOptions } from './v1/upload-options.js';
 import { whenFile } from './v1/when-file.js';
 
+const s3Advice = 'this is a call of S3, which has a listener of its own: use the port of --listen s3=HOST:PORT';
+
 export type NamedFileWriter = Pick<NamedFiles, 'upload' | 'deleteByName'>;
 
 export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
@@ -33,9 +36,12 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
     refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
     isConditional: true,
-    change: 'putFile',
+    advise: (exchange) => (isFromS3Client(exchange) ? s3Advice : undefined),
     summary: 'Store the body as a file, or as a new version if the name exists',
-    query: Type.Object(ifExistsQuery),
+    query: Type.Object({
+      ...ifExistsQuery,
+      'x-id': Type.Optional(Type.String({ description: 'Has no effect. The SDKs of S3 add it' })),
+    }),
     takes: 'application/octet-stream',
     gives: 'application/json',
     headers: uploadHeaders,
@@ -45,7 +51,8 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
       const name = authorizedName(exchange, 'write', call.path('name'));
       const contentType = exchange.header('content-type') || undefined;
       refuseOtherThanContent(exchange, contentType);
-      refuseOtherS3Call(exchange);
+      if (isFromS3Client(exchange) && exchange.header('x-amz-copy-source') !== undefined)
+        throw new CairnError('invalid_argument', s3Advice);
       const expectedSize = isEncoded(exchange) ? undefined : declaredBytes(exchange);
       // Node's parser delivers a body that has arrived with its head only after the handler has begun.
       await Promise.resolve();
@@ -63,15 +70,11 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
     need: 'delete:name',
     inWorkers: 'unlessTracing',
     isConditional: true,
-    change: 'deleteFile',
+    advise: () => deletesAllVersions,
     summary: 'Delete a file and all its versions',
     async handle({ exchange, path, preconditions }) {
       exchange.subjectName = path('name');
       const name = authorizedName(exchange, 'delete', path('name'));
-      // It may be a guess at how to select a version, or the rest of a name whose question mark is not encoded.
-      const [parameter] = exchange.query.keys();
-      if (parameter !== undefined)
-        throw invalidParameter(parameter, 'is not supported: this call deletes the file with all its versions');
       await files.deleteByName(name, whenFile(preconditions));
     },
   });
@@ -97,12 +100,8 @@ function authorizedName({ path, principal }: Exchange, operation: 'write' | 'del
 }
 
 /** An S3 client with the wrong port reaches this route. Only its plain Put means the same here. */
-function refuseOtherS3Call(exchange: Exchange): void {
-  if (exchange.header('x-amz-date') === undefined) return;
-  const isOtherCall = [...exchange.query.keys()].some((name) => !name.startsWith('x-') && name !== 'if_exists');
-  if (!isOtherCall && exchange.header('x-amz-copy-source') === undefined) return;
-  const message = 'this is a call of S3, which has a listener of its own: use the port of --listen s3=HOST:PORT';
-  throw new CairnError('invalid_argument', message);
+function isFromS3Client(exchange: Exchange): boolean {
+  return exchange.header('x-amz-date') !== undefined;
 }
 
 /** Such a body would replace the file with something that the client did not mean to store. */

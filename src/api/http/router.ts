@@ -4,8 +4,8 @@
 
 import type { Eventual } from '../../base/async/eventual.js';
 import { CairnError } from '../../base/errors.js';
-import { type ChangeKind, refuseRestrictions } from '../../base/restrictions.js';
-import type { Permission } from '../auth/principal.js';
+import { refuseUnknownNames } from '../../base/unknown-names.js';
+import { operationOf, type Permission } from '../auth/principal.js';
 import type { WatchOptions } from '../auth/revocation-watch.js';
 import { noRouteMessage } from '../common/error-map.js';
 import type { NodeRequest } from '../common/request-listener.js';
@@ -37,8 +37,10 @@ export interface RouteMethod extends WatchOptions {
   readonly openRange?: OpenRange | undefined;
   /** Whether the handler evaluates preconditions. If not, the router refuses conditional writes. */
   readonly isConditional?: boolean | undefined;
-  /** Set if the handler deletes or overwrites, and reads no restriction from the query. The router then refuses them. */
-  readonly change?: ChangeKind | undefined;
+  /** The names in the query of a method that changes data. The router refuses all others. Default: none. */
+  readonly parameters?: readonly string[] | 'unchecked' | undefined;
+  /** What that refusal advises, in place of the list of names. */
+  readonly advise?: ((exchange: Exchange) => string | undefined) | undefined;
   readonly inWorkers?: WorkerRule | undefined;
   /** For a protocol that has several calls on one method and path. The first that matches a request replaces this method. */
   readonly calls?: readonly RouteCall[] | undefined;
@@ -141,7 +143,8 @@ export class Router {
     const found = route.methods[method === 'HEAD' ? 'GET' : method];
     if (Object.hasOwn(route.methods, method === 'HEAD' ? 'GET' : method) && found !== undefined) {
       const call = request && found.calls?.find((each) => each.matches(request));
-      const { need, isEndless, handle, change, refusedInMaintenance: refused, isConditional = false } = call ?? found;
+      const { need, isEndless, handle, refusedInMaintenance: refused, isConditional = false } = call ?? found;
+      const { parameters = [], advise } = call ?? found;
       return {
         name: call?.name ?? `${method} ${route.path}`,
         need,
@@ -150,7 +153,8 @@ export class Router {
         handle: (exchange) => {
           if (refused === true || refused?.(exchange)) this.deps.refuseWrites?.();
           if (!isConditional) refuseConditions(exchange);
-          if (change !== undefined) refuseRestrictions(change, exchange.query);
+          if (parameters !== 'unchecked' && changesData(method, need) && exchange.query.size > 0)
+            refuseUnknownNames(exchange.query.keys(), parameters, 'a query parameter', advise?.(exchange));
           return handle(exchange, ...parts);
         },
       };
@@ -187,6 +191,11 @@ export class Router {
     }
     return undefined;
   }
+}
+
+/** Some reads use POST, for the size of their request. */
+export function changesData(method: string, need: Permission): boolean {
+  return method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS' && operationOf(need) !== 'read';
 }
 
 /** Whether the Accept header names the type explicitly, with a non-zero weight. */

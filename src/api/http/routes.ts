@@ -57,7 +57,7 @@ export function routes(deps: RoutesDeps): Route[] {
         PUT: { need: 'write:blob', isConditional: true, handle: (exchange, hash) => putBlob(deps, exchange, hash) },
         DELETE: {
           need: 'delete',
-          change: 'deleteBlobs',
+          parameters: ['force'],
           isConditional: true,
           handle: (exchange, hash) => deleteBlob(store, exchange, hash),
         },

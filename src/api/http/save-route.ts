@@ -27,6 +27,7 @@ export function saveRoute({ authorizer, find, proxies }: SaveRouteDeps): Route {
       POST: {
         // The handler calls the authorizer once it has read the token.
         need: 'public',
+        parameters: 'unchecked',
         async handle(exchange) {
           const form = await readForm(exchange);
           const [path = '', token = '', name = ''] = ['path', 'token', 'name'].map((field) => form.get(field) ?? '');

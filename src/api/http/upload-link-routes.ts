@@ -61,7 +61,6 @@ export function uploadLinkPuts(deps: UploadLinkDeps & UploadPartDeps): ApiRoute[
     need: 'public',
     refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
-    change: 'putFile',
     summary: 'Store the body as the file of an upload link',
     takes: 'application/octet-stream',
     gives: 'application/json',
@@ -93,7 +92,6 @@ export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRo
     path: sessionPath,
     need: 'public',
     refusedInMaintenance: true,
-    change: 'overwrite',
     summary: 'Start a resumable upload through an upload link',
     headers: uploadHeaders,
     body: Type.Object({
@@ -124,7 +122,6 @@ export function uploadLinkRoutes(deps: UploadLinkDeps & UploadRoutesDeps): ApiRo
     path: `${sessionPath}/complete`,
     need: 'public',
     refusedInMaintenance: true,
-    change: 'overwrite',
     summary: 'Complete the upload of an upload link, and create its file',
     query: Type.Object({ ...sessionQuery, ...senderQuery }),
     headers: uploadHeaders,

@@ -7,8 +7,8 @@ import { Value } from '@sinclair/typebox/value';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import { mib } from '../../base/units.js';
+import { refuseUnknownNames } from '../../base/unknown-names.js';
 import type { HeldBytes } from '../flow/held-bytes.js';
 import { countJsonFields } from '../flow/message-cost.js';
 import type { Codec } from './codec.js';
@@ -53,6 +53,8 @@ const schemas = {
   }),
 } satisfies Record<Action, TSchema>;
 
+const changesData = (action: Action) => action === 'UPLOAD' || action === 'DELETE';
+
 export const version1: Codec = {
   version: 1,
   bodyBytesMax: (action) => (action === 'UPLOAD' ? lmofJsonBytesMax : callLimits.lmofMetadataBytesMax),
@@ -83,6 +85,7 @@ function dataOf(action: Action, requestId: bigint, bytes: Buffer): unknown {
   }
   const body = parseJson(bytes);
   if (typeof body !== 'object' || body === null) throw invalid('the body must be a JSON object');
+  if (changesData(action)) refuseUnknownNames(Object.keys(body), ['type', 'request_id', 'data'], 'a field');
   const { type, request_id: id, data } = body as Readonly<Record<string, unknown>>;
   if (type !== undefined && type !== `${action}_REQUEST`) {
     throw invalid(`the header's type is ${action}_REQUEST, but the body's is ${JSON.stringify(type).slice(0, 64)}`);
@@ -108,10 +111,9 @@ function requestOf(action: Action, data: unknown): unknown {
     const first = Value.Errors(schema, data).First();
     throw invalid(`data${first?.path.replaceAll('/', '.') ?? ''}: ${first?.message ?? 'invalid value'}`);
   }
-  if (action === 'DELETE') refuseRestrictions('deleteVersions', data);
+  if (changesData(action)) refuseUnknownNames(Object.keys(data), Object.keys(schema.properties), 'a field');
   if (action !== 'UPLOAD') return data;
-  const { file_content: text, ...rest } = data as { file_content: string; if_exists?: string };
-  refuseRestrictions('overwrite', rest, { if_exists: rest.if_exists });
+  const { file_content: text, ...rest } = data as { file_content: string };
   return { ...rest, isSizeExact: false, content: contentOf(text) };
 }
 

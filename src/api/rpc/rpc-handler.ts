@@ -30,7 +30,6 @@ import { callRefusal } from './call/call-refusal.js';
 import { revocationStatus, watchCall } from './call/call-revocation.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { getAsPost } from './call/connect-get.js';
-import { withoutRestrictions } from './call/json-restrictions.js';
 import {
   acceptedCompression,
   compressedResponse,
@@ -169,7 +168,7 @@ async function serve(
     if (call.refusal.code !== Code.PermissionDenied) countAnonymous();
   }
   try {
-    const whole = wholeMessages({
+    const messages = wholeMessages({
       pieces: isText ? decodeText(pieces) : pieces,
       method: handler.method,
       header: received.header,
@@ -184,9 +183,6 @@ async function serve(
     });
     const headerOf = (name: string) => request.headers[name];
     const contentType = received.header.get('content-type') ?? '';
-    const messages = withoutRestrictions(whole, handler.method, contentType, (error) =>
-      refusalOf(deps, call, error, received.signal),
-    );
     const protocol = streamingProtocol(contentType);
     const compression = protocol && responseCompression(request.headers, protocol);
     // Connect would compress every message or none.

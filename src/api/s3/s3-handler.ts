@@ -51,6 +51,7 @@ function s3Routes(deps: S3Deps, signatures: SignatureCheck): Route[] {
   const refusal: RouteMethod = {
     need: 'public',
     isConditional: true,
+    parameters: 'unchecked',
     handle(_exchange, name = '') {
       if (writes === undefined) throw new S3Error('MethodNotAllowed', onlyReads);
       bucketOf(name);

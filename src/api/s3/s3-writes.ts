@@ -25,7 +25,7 @@ export interface S3WriteDeps extends Pick<CopyDeps, 'store'> {
 type WriteMethod = 'PUT' | 'POST' | 'DELETE';
 export type WriteCalls = Record<WriteMethod, readonly RouteCall[]>;
 
-interface Call extends Omit<RouteMethod, 'handle'> {
+interface Call extends Omit<RouteMethod, 'handle' | 'parameters'> {
   /** The parameters of its query. A request must have all but `versionId`. */
   readonly parameters?: readonly string[];
   readonly isCopy?: true;
@@ -51,6 +51,8 @@ export function writeCalls(
         /^\/files([/?]|$)/.test(request.url ?? '') &&
         tests.every((test) => test(request)) &&
         (!isCopy || request.headers['x-amz-copy-source'] !== undefined),
+      // S3 has its own error for an unknown parameter.
+      parameters: 'unchecked',
       handle(exchange: Exchange, _bucket, key = '') {
         refuseOtherCalls(exchange, parameters);
         return serve(readWriteRequest(exchange, decodePart(key), signatures.payloadOf(exchange)));

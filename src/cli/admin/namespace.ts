@@ -99,7 +99,7 @@ async function set(context: CommandContext, namespace: string, flags: SetFlags):
   }
   await confirmPruning(context, { namespace, ...changes }, flags);
   const access = await context.client.access();
-  show(context, await access.setNamespace({ namespace, ...changes }, context));
+  show(context, await access.setNamespace({ namespace, ...changes }, { signal: context.signal }));
   if (/^(bazel|http|turbo|nx)\/./.test(namespace)) {
     const own = withoutGateway(namespace);
     context.log(`if you mean the keys that \`cairn cache\` lists as ${namespace}: their namespace is ${own}`);

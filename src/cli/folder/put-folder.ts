@@ -117,7 +117,8 @@ async function putBatch(transfer: FolderTransfer, files: readonly LocalFile[], o
     return [];
   });
   const call = { ifExists: options.ifExists, signal: transfer.context.signal };
-  const results = await transfer.client.uploadBatch(read, call).catch((error: unknown) => {
+  const named = read.map(({ name, content }) => ({ name, content }));
+  const results = await transfer.client.uploadBatch(named, call).catch((error: unknown) => {
     if (errorCode(error) !== 'too_large') throw error;
     // A proxy limits the size of a request.
     singles.push(...read.splice(0));

@@ -6,10 +6,10 @@ import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/dig
 import { type CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import { manifestOf } from '../../format/chunk/manifest-of.js';
 import { browserEngine } from '../../lib/blake3/browser-engine.js';
+import { checkOptionNames } from '../arguments.js';
 import type { PutItem } from '../blobs/put-many.js';
 import type { ManagingClient } from '../managing-client.js';
 import { joinHold } from '../services/shared-holds.js';
@@ -59,7 +59,7 @@ export async function storeFiles<File extends FileToStore>(
   all: Iterable<File> | AsyncIterable<File>,
   options: StoreFilesOptions<File> = {},
 ): Promise<void> {
-  refuseRestrictions('overwrite', options);
+  checkOptionNames(options, { signal: true, onFile: true, onBytes: true });
   let firstError: CairnError | undefined;
   let firstQuotaError: CairnError | undefined;
   const onFile = (file: File, error: CairnError | undefined) => {

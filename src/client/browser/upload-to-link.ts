@@ -8,8 +8,7 @@ import { errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
-import { stringArgument, wrongArgument } from '../arguments.js';
+import { checkOptionNames, stringArgument, wrongArgument } from '../arguments.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import type { UploadFileOptions } from '../files/basic-file-client.js';
 import { discardOnCancel } from '../files/discard-on-cancel.js';
@@ -36,7 +35,16 @@ export async function uploadToLink(
   content: Blob | BytesInput,
   options: LinkUploadOptions = {},
 ): Promise<FileEntry> {
-  refuseRestrictions('overwrite', options);
+  checkOptionNames(options, {
+    contentType: true,
+    onProgress: true,
+    signal: true,
+    keepOnCancel: true,
+    headers: true,
+    timeoutMilliseconds: true,
+    retryCount: true,
+    retryIntervalMilliseconds: true,
+  });
   if (!/^https?:.*\/links\/upload\/[\w.-]+$/.test(stringArgument(url, 'url')))
     throw wrongArgument('url', 'is not a link that uploads a file');
   const blob = content instanceof Blob ? content : new Blob([new Uint8Array(bytesArgument(content, 'content'))]);

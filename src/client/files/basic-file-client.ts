@@ -8,18 +8,20 @@ import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { KeepRule } from '../../base/names/keep-rule.js';
 import { type Random, uniqueName } from '../../base/random.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
+import { deletesAllVersions } from '../../base/unknown-names.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import {
+  checkOptionNames,
   folderArgument,
   type HashInput,
   hashArgument,
+  refuseOtherOptions,
   stringArgument,
   wrongArgument,
   wrongType,
 } from '../arguments.js';
 import { type ContentInput, piecesArgument } from '../content-argument.js';
-import { refusePruneRestrictions, requireClauses } from '../prune-rule.js';
+import { checkClauseNames, requireClauses } from '../prune-rule.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
 import { DirectRoute } from './direct-route.js';
 import { type DirectUploadDeps, directUpload, type NewVersionOptions } from './direct-upload.js';
@@ -60,6 +62,18 @@ export interface UploadFileOptions extends ReuseOptions, NewVersionOptions, Canc
   /** Called with the total number of durable bytes: about every second during a session, and at the end. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
 }
+
+const uploadOptionNames = {
+  contentType: true,
+  ifExists: true,
+  ifMatch: true,
+  copiesMin: true,
+  like: true,
+  keepOnCancel: true,
+  onProgress: true,
+  onReused: true,
+  signal: true,
+} as const;
 
 export interface SnapshotOptions extends Cancelable {
   /** Replaces only this folder of the latest version, and keeps the rest. */
@@ -162,22 +176,22 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     name: string,
     size: number,
     content: ContentInput,
-    options: UploadFileOptions & CompleteOptions & Pick<SessionOptions, 's3Headers'> = {},
+    { isRestored, s3Headers, ...options }: UploadFileOptions & CompleteOptions & Pick<SessionOptions, 's3Headers'> = {},
   ): Promise<UploadedFile> {
     const pieces = piecesArgument(content, 'content');
     this.checkUpload(options);
     return discardOnCancel({ keepOnCancel: true, ...options }, async (own) => {
       const session = await own((signal) =>
-        this.createUploadSession(name, size, { ...options, ifMatch: undefined, signal }),
+        this.createUploadSession(name, size, { ...options, s3Headers, ifMatch: undefined, signal }),
       );
-      return this.#resume(session, pieces, options);
+      return this.#resume(session, pieces, { ...options, isRestored });
     });
   }
 
   /** Throws `invalid_argument` for options that an upload cannot obey. */
-  protected checkUpload({ ifExists, ifMatch, ...others }: UploadFileOptions): void {
-    refuseRestrictions('overwrite', others, { ifExists, ifMatch });
-    matchHeader(ifMatch);
+  protected checkUpload(options: UploadFileOptions): void {
+    checkOptionNames(options, uploadOptionNames);
+    matchHeader(options.ifMatch);
   }
 
   /** Resumes and completes an upload session. `content` must start at `session.uploadedSize`. */
@@ -223,9 +237,11 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   async createUploadSession(
     name: string,
     size: number,
-    { contentType, s3Headers, ifExists, copiesMin, chunkSize, copyOf, signal, ...others }: SessionOptions = {},
+    { s3Headers, chunkSize, copyOf, ...options }: SessionOptions = {},
   ): Promise<Session> {
-    refuseRestrictions('overwrite', others, { ifExists });
+    this.checkUpload(options);
+    const { contentType, ifExists, ifMatch, copiesMin, signal } = options;
+    if (ifMatch !== undefined) throw wrongArgument('ifMatch', 'must be passed to resume or complete');
     const sender = uniqueName(this.#deps.random);
     const request = {
       file_name: stringArgument(name, 'name'),
@@ -251,7 +267,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     root: HashInput,
     { contentType, ifExists, ifMatch, copiesMin, signal, ...others }: NewVersionOptions = {},
   ): Promise<FileDetails> {
-    refuseRestrictions('overwrite', others, { ifExists, ifMatch });
+    refuseOtherOptions(others);
     const manifest = formatHash(hashArgument(root, 'manifest'));
     const request = {
       file_name: stringArgument(name, 'name'),
@@ -412,7 +428,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     newName: string,
     { ifMatch, signal, ...others }: Cancelable & MatchOptions = {},
   ): Promise<FileDetails> {
-    refuseRestrictions('any', others, { ifMatch });
+    refuseOtherOptions(others);
     const fileId = await this.idOf(file, signal);
     this.#deps.onChange?.(fileId);
     const call = post(
@@ -432,7 +448,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     toPrefix: string,
     { signal, ...others }: Cancelable = {},
   ): Promise<{ readonly count: number } & Expiring> {
-    refuseRestrictions('moveFolder', others);
+    refuseOtherOptions(others);
     const request = { from: stringArgument(fromPrefix, 'fromPrefix'), to: stringArgument(toPrefix, 'toPrefix') };
     try {
       return await longCall(this.#deps.calls, {
@@ -453,7 +469,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     treeName: string,
     { into, expectedVersion, message, signal, ...others }: SnapshotOptions = {},
   ): Promise<FolderSnapshot> {
-    refuseRestrictions('convertFolder', others, { expectedVersion });
+    refuseOtherOptions(others);
     const request = {
       prefix: stringArgument(prefix, 'prefix'),
       tree_name: stringArgument(treeName, 'treeName'),
@@ -475,7 +491,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     prefix: string,
     { overwrite, signal, ...others }: Cancelable & { readonly overwrite?: boolean | undefined } = {},
   ): Promise<OpenedTree> {
-    refuseRestrictions('convertFolder', others, { overwrite: overwrite ?? false });
+    refuseOtherOptions(others);
     const request = {
       tree: stringArgument(reference, 'reference'),
       prefix: stringArgument(prefix, 'prefix'),
@@ -494,7 +510,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
 
   /** Restores an earlier version as the latest one. */
   async restore(file: string, version: number, { ifMatch, ...others }: MatchOptions = {}): Promise<FileDetails> {
-    refuseRestrictions('any', others, { ifMatch });
+    refuseOtherOptions(others);
     const fileId = await this.idOf(file);
     this.#deps.onChange?.(fileId);
     const path = `${filePath(fileId)}/versions/${version}/restore`;
@@ -511,7 +527,8 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     rule: KeepRule,
     { dryRun = false, ...others }: { readonly dryRun?: boolean | undefined } = {},
   ): AsyncGenerator<FileDetails> {
-    refusePruneRestrictions(rule, dryRun, others);
+    checkClauseNames(rule);
+    refuseOtherOptions(others);
     const path = `${filePath(await this.idOf(file))}/versions/prune`;
     const call = ({ last, daily, weekly, monthly, withinSeconds }: KeepRule, isDryRun: boolean, before?: number) => {
       const counts = { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly };
@@ -535,7 +552,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     const { name, version, expectedVersion, ifMatch, ...others }: DeleteFileOptions = isVersion
       ? { version: options }
       : options;
-    refuseRestrictions('deleteFile', others, { name, version, expectedVersion, ifMatch });
+    refuseOtherOptions(others, deletesAllVersions);
     const fileId = await this.idOf(file);
     // Servers before 0.6.0 ignore `version` and `expected_version`.
     if (

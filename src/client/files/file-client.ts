@@ -10,9 +10,16 @@ import { callLimits } from '../../base/limits/call.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { type BoundedMap, boundedMap } from '../../base/memory/bounded-map.js';
 import { type Random, systemRandom } from '../../base/random.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
-import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
+import {
+  arrayArgument,
+  checkOptionNames,
+  type HashInput,
+  hashArgument,
+  refuseOtherOptions,
+  stringArgument,
+  wrongType,
+} from '../arguments.js';
 import type { ContentInput } from '../content-argument.js';
 import type { CompressionMode, Credentials, Timeouts, Traffic } from '../transport/connect-options.js';
 import { totalTraffic } from '../transport/link.js';
@@ -178,7 +185,8 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   async uploadBatch(files: readonly NamedContent[], call: BatchCall = {}): Promise<BatchUploaded[]> {
     if (!Array.isArray(files)) throw wrongType('files', 'an array', files);
     checkBatch(files.length);
-    for (const given of [call, ...files]) refuseRestrictions('overwrite', given, { ifExists: call.ifExists });
+    checkOptionNames(call, { ifExists: true, copiesMin: true, signal: true });
+    for (const file of files) checkOptionNames(file, { name: true, content: true, contentType: true });
     if (files.length === 0) return [];
     const form = formOf(files, this.#random);
     const names = files.map(({ name }) => name);
@@ -206,13 +214,15 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /** Starts tracking the pending moves, and rate-limits them until they are done. Requires the admin role. */
-  startRebalance({
+  async startRebalance({
     bytesPerSecond,
     signal,
+    ...others
   }: {
     readonly bytesPerSecond?: number | undefined;
     readonly signal?: AbortSignal | undefined;
   } = {}): Promise<RebalanceStatus> {
+    refuseOtherOptions(others);
     const request = jsonBody({ strategy: 'balance_by_capacity', max_migration_rate: bytesPerSecond });
     return this.#caller.data({
       method: 'POST',

@@ -7,6 +7,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import type { ByteRange } from '../../base/range.js';
 import { kib, mib } from '../../base/units.js';
+import { refuseOtherOptions } from '../arguments.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 import type { NumberedPage, ReceivedChunk, SessionState, UploadedFile } from './file-shapes.js';
@@ -236,7 +237,11 @@ export class UploadSession {
   }
 
   /** Completes the upload and creates the file. Throws `invalid_argument` if bytes are missing. */
-  async complete(signal?: AbortSignal, { ifMatch, isRestored }: CompleteOptions = {}): Promise<UploadedFile> {
+  async complete(
+    signal?: AbortSignal,
+    { ifMatch, isRestored, ...others }: CompleteOptions = {},
+  ): Promise<UploadedFile> {
+    refuseOtherOptions(others);
     if (ifMatch !== undefined && this.ifExists === undefined) throw cannotMatch();
     const path = this.#pathOf('/complete', { sender: this.#owner, restored: isRestored ? 'true' : undefined });
     return this.#deps.calls.data<UploadedFile>({

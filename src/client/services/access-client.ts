@@ -6,7 +6,6 @@ import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { checkKeepRule, effectiveRule, type KeepRule, withAllClauses } from '../../base/names/keep-rule.js';
 import type { NamespaceSettings, PrunePreview, QuotaEvictions } from '../../base/names/namespace.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import { AccessService, type NamespaceSettings as SettingsMessage } from '../../gen/cairn/v1/access_service_pb.js';
 import {
   checkOptionNames,
@@ -14,11 +13,12 @@ import {
   digestArgument,
   type HashInput,
   hashArgument,
+  refuseOtherOptions,
   stringArgument,
   wrongArgument,
   wrongType,
 } from '../arguments.js';
-import { cannotKeepWithin } from '../prune-rule.js';
+import { cannotKeepWithin, checkClauseNames } from '../prune-rule.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 
@@ -99,9 +99,9 @@ export class AccessClient {
 
   /** Changes the settings that are given; an empty text, false and 0 turn one off. Needs an admin. */
   async setNamespace(changes: NamespaceSettings, { signal, ...others }: CallOptions = {}): Promise<NamespaceSettings> {
-    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds, keep } = changes;
-    for (const given of [changes, others])
-      refuseRestrictions('namespace', given, { isWriteOnce, isPublic, quotaBytes });
+    const { namespace, fallback, isWriteOnce, isPublic, quotaBytes, logsWrites, maxAgeSeconds, keep, ...unknown } =
+      changes;
+    refuseOtherOptions({ ...unknown, ...others });
     const request = {
       namespace,
       ...(fallback !== undefined && { fallback }),
@@ -159,22 +159,13 @@ export class AccessClient {
     const lifetime = seconds === undefined ? 2 * stableSeconds || protocolLimits.linkSeconds : seconds;
     if (!Number.isFinite(Number(lifetime))) throw wrongType('seconds', 'a number', seconds);
     const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(lifetime)), stableSeconds };
-    refuseMisplaced(target, others);
-    if (seconds === undefined && Object(target).seconds)
-      throw wrongArgument('seconds', 'is the second argument of createLink');
-    // A digest already identifies one version, as in the results of `sync` and `find`.
-    const { case: sent, value } = request.target;
-    const treeName = sent === 'treeName' ? value : sent === 'treeFile' ? value.treeName : undefined;
-    const version = treeName === undefined ? Object(target).version : /@(\d+)$/.exec(treeName)?.[1];
-    const kind =
-      'tree' in target ? 'link' : 'upload' in target || 'uploadFile' in target ? 'uploadLink' : 'contentLink';
-    for (const given of [target, others]) refuseRestrictions(kind, given, { seconds, version });
+    refuseOtherOptions(others, 'the options of a link belong in its target, the first argument');
     const { path, expiresAtMs, hasAppliedOptions } = await called(
       this.#service.createLink(request, signal && { signal }),
     ).catch((error: Error) => {
       // An older server does not see the target.
       if (!error.message.includes('a link needs a blob')) throw error;
-      throw tooOld(sent === 'treeFile' ? "link a tree's file" : 'make links that upload files');
+      throw tooOld('treeFile' in target ? "link a tree's file" : 'make links that upload files');
     });
     if ((inline || downloadAs || stableSeconds) && !hasAppliedOptions)
       throw tooOld('make inline, named or stable links');
@@ -182,11 +173,10 @@ export class AccessClient {
   }
 }
 
-/** A misspelled clause is refused, since the rule would keep less than its caller means. */
 function keepField(keep: KeepRule | undefined) {
   if (keep === undefined) return undefined;
   if (typeof keep !== 'object' || keep === null) throw wrongType('keep', 'a rule such as { last: 3 }', keep);
-  checkOptionNames(keep, { last: true, daily: true, weekly: true, monthly: true, withinSeconds: true });
+  checkClauseNames(keep);
   if (Object.keys(keep).length > 0) checkKeepRule(keep);
   if (Object.values(keep).some((count) => count >= 2 ** 32))
     throw wrongArgument('keep', 'has a number that is too large');
@@ -195,23 +185,6 @@ function keepField(keep: KeepRule | undefined) {
 
 function tooOld(action: string): CairnError {
   return new CairnError('unimplemented', `this server is too old to ${action}`, { reason: 'old_server' });
-}
-
-/** Such a link would silently differ from the one that the caller means. */
-function refuseMisplaced(target: LinkTarget, options: object): void {
-  const inline = 'treeFile' in target ? 'treeFile' : 'file';
-  for (const [name, kind] of Object.entries({ inline, downloadAs: 'file', bytesMax: 'uploadFile' })) {
-    if (Object(target)[name] && !(kind in target)) throw wrongArgument(name, `needs the target { ${kind} }`);
-  }
-  const names = [
-    'inline',
-    'downloadAs',
-    'stableSeconds',
-    'bytesMax',
-    ...('uploadFile' in target ? ['contentType', 'overwrite'] : []),
-  ];
-  const misplaced = names.find((name) => Object(options)[name]);
-  if (misplaced !== undefined) throw wrongArgument(misplaced, 'belongs in the target, the first argument');
 }
 
 function targetMessage(target: LinkTarget) {
@@ -231,18 +204,25 @@ function targetMessage(target: LinkTarget) {
     return { case: 'uploadFile', value: { name, bytesMax: BigInt(bytesMax), contentType, overwrite } } as const;
   }
   if ('treeFile' in target) {
+    checkOptionNames(target, { treeFile: true, treeName: true, inline: true, stableSeconds: true });
     const [treeName, path] = [stringArgument(target.treeName, 'treeName'), stringArgument(target.treeFile, 'treeFile')];
     return { case: 'treeFile', value: { treeName, path, inline: target.inline ?? false } } as const;
   }
-  if ('blob' in target) return { case: 'blob', value: hashArgument(target.blob, 'blob') } as const;
+  if ('blob' in target) {
+    checkOptionNames(target, { blob: true, stableSeconds: true });
+    return { case: 'blob', value: hashArgument(target.blob, 'blob') } as const;
+  }
   if ('file' in target) {
+    checkOptionNames(target, { file: true, version: true, inline: true, downloadAs: true, stableSeconds: true });
     const { file: name, version, inline = false, downloadAs = '' } = target;
     return { case: 'file', value: { name, version: BigInt(version ?? 0), inline, downloadAs } } as const;
   }
   if ('upload' in target) {
+    checkOptionNames(target, { upload: true });
     const { hash, size } = digestArgument(target.upload, 'upload');
     return { case: 'upload', value: { hash, sizeBytes: BigInt(size) } } as const;
   }
+  checkOptionNames(target, { tree: true, stableSeconds: true });
   const { tree } = target;
   return typeof tree === 'string' && !isHashText(tree)
     ? ({ case: 'treeName', value: tree } as const)

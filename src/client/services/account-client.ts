@@ -3,7 +3,6 @@
 
 import type { Client } from '@connectrpc/connect';
 import { CairnError } from '../../base/errors.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type AccountService,
   type CreateTokenResponse,
@@ -13,6 +12,7 @@ import {
   Operation as WireOperation,
   Role as WireRole,
 } from '../../gen/cairn/v1/account_service_pb.js';
+import { refuseOtherOptions } from '../arguments.js';
 import { toCairnError } from '../transport/error-codes.js';
 
 /** `reader`, `writer`, `admin` or `node`. */
@@ -131,7 +131,7 @@ export class AccountClient implements AccountAdmin {
   }
 
   async addAccount({ name, roles, grants = [], password, email = '', ...others }: NewAccount): Promise<AccountInfo> {
-    refuseRestrictions('grant', others, { roles, grants });
+    refuseOtherOptions(others);
     const request = {
       username: name,
       roles: roles.map(toWireRole),
@@ -178,7 +178,7 @@ export class AccountClient implements AccountAdmin {
 
   async createToken(wanted: NewToken) {
     const { account, label, operations, grants, seconds, ...others } = { ...wanted, ...tokenRequestOf(wanted) };
-    refuseRestrictions('token', others, { account: account || undefined, operations, grants, seconds });
+    refuseOtherOptions(others);
     const request = { username: account, label, expiresIn: BigInt(seconds) };
     const { accessToken, token } = await this.#call<Pick<CreateTokenResponse, 'accessToken' | 'token'>>((service) =>
       grants === undefined
@@ -230,7 +230,7 @@ function fromWireOperation(operation: WireOperation): string {
 }
 
 function toWireGrant({ namespace, operations, ...others }: GrantInfo) {
-  refuseRestrictions('grant', others, { namespace, operations });
+  refuseOtherOptions(others);
   return {
     namespace,
     operations: operations.map((name) => toWireOperation(name as OperationName) ?? WireOperation.UNSPECIFIED),

@@ -5,16 +5,15 @@ import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type KeepRule, toKeepFields } from '../../base/names/keep-rule.js';
 import { crc32 } from '../../base/node/crc32.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   BlockService,
   type ListNumberedFilesResponse,
   type BlockVersion as Message,
 } from '../../gen/cairn/v1/block_service_pb.js';
 import { StorageService } from '../../gen/hugo/v1/storage/storage_pb.js';
-import { sequenceArgument } from '../arguments.js';
+import { refuseOtherOptions, sequenceArgument } from '../arguments.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
-import { refusePruneRestrictions, requireClauses } from '../prune-rule.js';
+import { checkClauseNames, requireClauses } from '../prune-rule.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 
@@ -76,7 +75,7 @@ export class BlockClient {
     block: BytesInput,
     { index, signal, ...others }: WriteBlockOptions = {},
   ): Promise<number> {
-    refuseRestrictions('overwrite', others);
+    refuseOtherOptions(others);
     const bytes = bytesArgument(block, 'bytes');
     const request = { ino: BigInt(ino), blockData: bytes, crc32: crc32(bytes) };
     const at = index === undefined ? {} : { blockIdx: BigInt(index) };
@@ -87,8 +86,9 @@ export class BlockClient {
   async append(
     ino: FileNumber,
     blocks: Iterable<BytesInput> | AsyncIterable<BytesInput>,
-    { signal }: CallOptions = {},
+    { signal, ...others }: CallOptions = {},
   ): Promise<number[]> {
+    refuseOtherOptions(others);
     const checked = sequenceArgument(blocks, 'blocks');
     async function* requests() {
       yield { mode: { case: 'header' as const, value: { ino: BigInt(ino) } } };
@@ -144,13 +144,13 @@ export class BlockClient {
 
   /** Deletes the file and all its versions. Throws `not_found` if it does not exist. */
   async remove(ino: FileNumber, { signal, ...others }: CallOptions = {}): Promise<void> {
-    refuseRestrictions('deleteVersions', others);
+    refuseOtherOptions(others);
     await called(this.#versions.deleteNumberedFile({ ino: BigInt(ino) }, signal && { signal }), signal);
   }
 
   /** Creates a version without the blocks at index `end` and above. */
   async truncate(ino: FileNumber, end: number, { signal, ...others }: CallOptions = {}): Promise<BlockVersion> {
-    refuseRestrictions('any', others);
+    refuseOtherOptions(others);
     const request = { ino: BigInt(ino), end: BigInt(end) };
     return decode((await called(this.#versions.truncate(request, signal && { signal }), signal)).version!);
   }
@@ -164,7 +164,8 @@ export class BlockClient {
     rule: KeepRule,
     { dryRun = false, signal, ...others }: PruneVersionsOptions = {},
   ): AsyncGenerator<BlockVersion> {
-    refusePruneRestrictions(rule, dryRun, others);
+    checkClauseNames(rule);
+    refuseOtherOptions(others);
     const request = { ino: BigInt(ino), dryRun, ...toKeepFields(rule) };
     const call = (fields: object) =>
       called(this.#versions.pruneVersions({ ...request, ...fields }, signal && { signal }), signal);

@@ -8,11 +8,10 @@ import { type ExpiringVersions, type KeepRule, toKeepFields } from '../../base/n
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/names/tree-omissions.js';
 import { checkMessage } from '../../base/names/version-message.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import type { RemovedEntries } from '../../format/tree/removed-entries.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
-import { countArgument, type HashInput, hashArgument, stringArgument } from '../arguments.js';
-import { refusePruneRestrictions, requireClauses } from '../prune-rule.js';
+import { countArgument, type HashInput, hashArgument, refuseOtherOptions, stringArgument } from '../arguments.js';
+import { checkClauseNames, requireClauses } from '../prune-rule.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 
@@ -123,7 +122,7 @@ export class NamedTreeClient {
     name: string,
     path: string,
     change: object,
-    { maxRemoved, ...options }: EditOptions,
+    { maxRemoved, ...options }: Omit<EditOptions, 'sourcePath'>,
   ): Promise<EditedTree> {
     const { signal } = options;
     const limit = maxRemoved === undefined ? {} : { maxRemoved: BigInt(countArgument(maxRemoved, 'maxRemoved')) };
@@ -169,7 +168,7 @@ export class NamedTreeClient {
 
   /** Deletes all versions (`docs`) or one version (`docs@3`). Throws `not_found` if there is no match. */
   async delete(name: string, { signal, ...others }: CallOptions = {}): Promise<void> {
-    refuseRestrictions('deleteVersions', others, /@\d+$/.test(name) ? { version: name.split('@').at(-1) } : {});
+    refuseOtherOptions(others);
     await called(this.#service.deleteNamedTree({ name }, withSignal(signal)), signal);
   }
 
@@ -182,7 +181,8 @@ export class NamedTreeClient {
     rule: KeepRule,
     { dryRun = false, signal, ...others }: PruneOptions = {},
   ): AsyncGenerator<NamedTree> {
-    refusePruneRestrictions(rule, dryRun, others);
+    checkClauseNames(rule);
+    refuseOtherOptions(others);
     const request = { name, dryRun, ...toKeepFields(rule) };
     const call = (fields: object) =>
       called(this.#service.pruneNamedTree({ ...request, ...fields }, signal && { signal }), signal);
@@ -195,9 +195,9 @@ export class NamedTreeClient {
 
 function versionFields(
   name: string,
-  { host = '', expectedVersion, omissions, message = '', signal: _, ...others }: NameOptions,
+  { host = '', expectedVersion, omissions, message = '', signal: _, ...others }: Omit<NameOptions, 'isRestored'>,
 ) {
-  refuseRestrictions('overwrite', others, { expectedVersion });
+  refuseOtherOptions(others);
   checkMessage(stringArgument(message, 'message'));
   const expected = expectedVersion === undefined ? {} : { expectedVersion: BigInt(expectedVersion) };
   const omitted = omissions === undefined ? {} : { omissions: copyOmissions(omissions) };

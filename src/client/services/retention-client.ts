@@ -14,7 +14,6 @@ import {
   toMissCause,
 } from '../../base/names/miss-cause.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type ExplainBlobResponse,
   type ExplainCacheKeyResponse_Limit,
@@ -30,6 +29,7 @@ import {
   digestArgument,
   type HashInput,
   hashArgument,
+  refuseOtherOptions,
   stringArgument,
   wrongArgument,
 } from '../arguments.js';
@@ -248,7 +248,7 @@ export class RetentionClient {
     signal,
     ...others
   }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
-    refuseRestrictions('collect', others);
+    refuseOtherOptions(others);
     const collecting = streamed(
       (options) =>
         this.#service.collectParts(
@@ -389,7 +389,7 @@ export class RetentionClient {
 
   /** Deletes all keys of a namespace on all servers, and returns how many had a value. After a failure, call it again. */
   async clearNamespace(namespace: string, { signal, before, ...others }: ClearNamespaceOptions = {}): Promise<number> {
-    refuseRestrictions('deleteKeys', others, { before });
+    refuseOtherOptions(others);
     const request = {
       namespace: stringArgument(namespace, 'namespace'),
       ...(await this.#before(namespace, before, signal)),
@@ -416,7 +416,7 @@ export class RetentionClient {
     key: string,
     { signal, anySpelling = false, ...others }: DeleteCacheKeyOptions = {},
   ): Promise<boolean> {
-    refuseRestrictions('any', others);
+    refuseOtherOptions(others);
     const request = { namespace: stringArgument(namespace, 'namespace'), key: stringArgument(key, 'key'), anySpelling };
     return (await called(this.#service.deleteCacheKey(request, signal && { signal }))).deleted;
   }
@@ -425,7 +425,8 @@ export class RetentionClient {
    * Protects a blob from deletion until the pin is removed. Pinning a tree or a file manifest protects everything
    * reachable from it, and fails if any of that is missing. Several pins may share a name.
    */
-  async pin(name: string, hash: HashInput, { signal }: CallOptions = {}): Promise<Pin> {
+  async pin(name: string, hash: HashInput, { signal, ...others }: CallOptions = {}): Promise<Pin> {
+    refuseOtherOptions(others);
     const request = { name: stringArgument(name, 'name'), hash: hashArgument(hash, 'hash') };
     return decode((await called(this.#service.addPin(request, signal && { signal }))).pin!);
   }
@@ -470,7 +471,8 @@ export class RetentionClient {
   }
 
   /** Restores key records that `notes` returned, from any server. Existing aliases and newer values are kept. */
-  async writeNotes(notes: readonly ListedKeyValue[], { signal }: CallOptions = {}): Promise<void> {
+  async writeNotes(notes: readonly ListedKeyValue[], { signal, ...others }: CallOptions = {}): Promise<void> {
+    refuseOtherOptions(others);
     for (const run of inRunsOf(notes, protocolLimits.keyRecordsInResponseCountMax)) {
       await called(this.#service.writeNotes({ notes: [...run] }, signal && { signal }));
     }
@@ -483,7 +485,7 @@ export class RetentionClient {
 
   /** Removes one pin, or all pins with `name` if `hash` is omitted. Throws `not_found` if there is no match. */
   async unpin(name: string, hash?: HashInput, { signal, ...others }: CallOptions = {}): Promise<void> {
-    refuseRestrictions('unpin', others, { hash });
+    refuseOtherOptions(others);
     const which = hash === undefined ? {} : { hash: hashArgument(hash, 'hash') };
     await called(this.#service.removePins({ name, ...which }, signal && { signal }));
   }

@@ -5,13 +5,12 @@ import { type BlobHash, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { uniqueName } from '../../base/random.js';
-import { refuseRestrictions } from '../../base/restrictions.js';
 import {
   type GetStreamStatusResponse,
   StreamRecord_Type as RecordType,
   StreamService,
 } from '../../gen/cairn/v1/stream_service_pb.js';
-import { arrayArgument, stringArgument } from '../arguments.js';
+import { arrayArgument, refuseOtherOptions, stringArgument } from '../arguments.js';
 import type { BytesInput } from '../content-argument.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
@@ -127,8 +126,17 @@ export class StreamClient {
   async publish(
     key: string,
     records: PublishedRecords,
-    { contentType = '', onStored = () => {}, stopAtEnd, outageMilliseconds, onOutage, signal }: PublishOptions = {},
+    {
+      contentType = '',
+      onStored = () => {},
+      stopAtEnd,
+      outageMilliseconds,
+      onOutage,
+      signal,
+      ...others
+    }: PublishOptions = {},
   ): Promise<PublishedEnd> {
+    refuseOtherOptions(others);
     const stream = { streamKey: stringArgument(key, 'key'), contentType, publisherId: uniqueName(this.#deps.random) };
     const publication = new Publication(records, stream);
     const reconnection = new Reconnection(this.#deps, signal, outageMilliseconds, onOutage);
@@ -169,8 +177,9 @@ export class StreamClient {
   async append(
     key: string,
     records: readonly (PublishedRecord | BytesInput)[],
-    { at, contentType = '', signal }: AppendOptions = {},
+    { at, contentType = '', signal, ...others }: AppendOptions = {},
   ): Promise<StreamEnd> {
+    refuseOtherOptions(others);
     const messages = arrayArgument(records, 'records', toMessage);
     const position = at === undefined ? {} : { atOffset: BigInt(at) };
     const request = { streamKey: stringArgument(key, 'key'), contentType, records: messages, ...position };
@@ -242,14 +251,14 @@ export class StreamClient {
 
   /** Stops a stream. Idempotent. Throws `not_found` for an unknown key. */
   async stop(key: string, { waitForBlob = false, signal, ...others }: StopStreamOptions = {}): Promise<StreamStatus> {
-    refuseRestrictions('deleteStream', others);
+    refuseOtherOptions(others);
     const request = { streamKey: key, waitForBlob };
     return decode((await called(this.#service.stopStream(request, signal && { signal }), signal)).status!);
   }
 
   /** Deletes a live or stopped stream, and its blob unless referenced. Throws `not_found` for an unknown key. */
   async remove(key: string, { ifUnchanged, signal, ...others }: RemoveStreamOptions = {}): Promise<void> {
-    refuseRestrictions('deleteStream', others);
+    refuseOtherOptions(others);
     if (ifUnchanged !== undefined && ifUnchanged.changedAt === undefined) {
       const message = 'this server is too old to delete a stream only if it is unchanged';
       throw new CairnError('unimplemented', message, { reason: 'old_server' });

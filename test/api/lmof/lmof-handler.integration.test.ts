@@ -143,6 +143,8 @@ describe('version 1', () => {
         ['DELETE', { file_id: 'f_000000000000' }, 1002, { file_id: 'f_000000000000' }],
         ['DELETE', { file_id, version: 9 }, 1001, { parameter: 'version' }],
         ['UPLOAD', { file_name: 'taken', overwrite: false, ...content }, 1001, { parameter: 'overwrite' }],
+        ['UPLOAD', { file_name: 'taken', if_exist: 'fail', ...content }, 1001, { parameter: 'if_exist' }],
+        ['DELETE', { file_id, vesion: 9 }, 1001, { parameter: 'vesion' }],
         ['DOWNLOAD', { file_id, offset: 11 }, 1001, {}],
         ['DOWNLOAD', { file_id, version: 9 }, 1002, {}],
         ['UPLOAD', { file_name: 'taken', if_exists: 'fail', ...content }, 1003, {}],

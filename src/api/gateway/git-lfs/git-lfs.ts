@@ -51,7 +51,6 @@ export function gitLfsRoutes(deps: GatewayRouteDeps): Route[] {
           },
         },
         DELETE: {
-          change: 'any',
           need: 'delete:name',
           async handle(_exchange, repository, oid) {
             if (await deps.lfsObjects.remove(repository, parseHash(oid))) return { status: 204, headers: {} };

@@ -38,7 +38,7 @@ export function bazelRoutes(deps: GatewayRouteDeps): Route[] {
         path: `${prefix}/ac/{hash}`,
         methods: {
           GET: { need: 'read:name', handle: readResult },
-          PUT: { need: 'write:name', change: 'overwrite', handle: writeResult },
+          PUT: { need: 'write:name', handle: writeResult },
         },
       },
       {

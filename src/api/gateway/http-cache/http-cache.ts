@@ -56,7 +56,6 @@ export function httpCacheRoutes(deps: GatewayRouteDeps): Route[] {
           },
         },
         PUT: {
-          change: 'overwrite',
           need: 'write:name',
           async handle(exchange, namespace, key) {
             const hash = hashIn(namespace, key);
@@ -70,7 +69,6 @@ export function httpCacheRoutes(deps: GatewayRouteDeps): Route[] {
           },
         },
         DELETE: {
-          change: 'any',
           need: 'delete:name',
           async handle({ principal }, namespace, key) {
             const existed = await deleteValue(deps, principal, nameOf(namespace, key));

@@ -83,8 +83,8 @@ export function turborepoRoutes(deps: GatewayRouteDeps): Route[] {
           handle: (exchange, hash) => readValue(deps, exchange, nameOf(exchange, hash), { headersOf }),
         },
         PUT: {
-          change: 'overwrite',
           need: 'write:name',
+          parameters: ['slug', 'teamId'],
           async handle(exchange, hash) {
             const written = writeValue(deps, exchange, nameOf(exchange, hash), { details: detailsOf(exchange) });
             await written.catch(refuseWhenFull);

@@ -4,14 +4,13 @@
 import { type Static, type TObject, type TSchema, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../../../base/errors.js';
-import { type ChangeKind, refuseRestrictions } from '../../../base/restrictions.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { Permission } from '../../auth/principal.js';
-import { blobTag, changeConditions, checkConditions, type Preconditions, preconditionsOf } from '../conditions.js';
+import { blobTag, checkConditions, type Preconditions, preconditionsOf } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
 import { type HttpResponse, jsonBody, jsonResponse } from '../response.js';
-import type { Route, WorkerRule } from '../router.js';
-import { checkShape, invalidParameter } from './check-shape.js';
+import { changesData, type Route, type RouteMethod, type WorkerRule } from '../router.js';
+import { checkShape, invalidParameter, refuseUnknownFields } from './check-shape.js';
 import { readJson, readUnexpectedFields } from './json-body.js';
 import { keepJsonAlive } from './keep-alive.js';
 
@@ -25,7 +24,7 @@ export interface ApiCall<Query, Body> {
   readonly preconditions: Preconditions | undefined;
 }
 
-interface RouteHead {
+interface RouteHead extends Pick<RouteMethod, 'advise'> {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   readonly path: string;
   readonly summary: string;
@@ -34,8 +33,6 @@ interface RouteHead {
   readonly refusedInMaintenance?: true;
   /** The handler checks the request's preconditions atomically with the change. */
   readonly isConditional?: true;
-  /** Set if the route deletes or overwrites. It then refuses the restrictions that its schemas lack. */
-  readonly change?: ChangeKind;
   readonly inWorkers?: WorkerRule;
   /** The descriptions of the optional request headers that the handler reads, by name. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -80,7 +77,7 @@ export function apiRoute<
   return route as ApiRoute;
 }
 
-const noQuery = Type.Object({});
+const noFields = Type.Object({});
 
 /** Builds one routing table row per path, in order of first appearance. */
 export function routerRows(routes: readonly ApiRoute[]): Route[] {
@@ -93,6 +90,8 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
       refusedInMaintenance: route.refusedInMaintenance,
       inWorkers: route.inWorkers,
       isConditional: route.isConditional,
+      parameters: Object.keys((route.query ?? noFields).properties),
+      advise: route.advise,
       handle: (exchange, ...parts) => serveRoute(route, exchange, (name) => decodePart(parts[names.indexOf(name)]!)),
     };
   }
@@ -100,15 +99,14 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
 }
 
 async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: string) => string): Promise<HttpResponse> {
-  const query: Record<string, unknown> = readQuery(exchange.query, route.query ?? noQuery);
+  const query: Record<string, unknown> = readQuery(exchange.query, route.query ?? noFields);
   const body = route.body && (await readJson(exchange, route.body));
-  if (route.change !== undefined) {
-    const obeyed = { ...declaredValues(route.query, query), ...declaredValues(route.body, body) };
-    if (route.isConditional) for (const name of changeConditions) obeyed[name] = exchange.header(name);
-    refuseRestrictions(route.change, exchange.query, obeyed);
-    if (route.takes === undefined)
-      refuseRestrictions(route.change, body ?? (await readUnexpectedFields(exchange)), obeyed);
-  }
+  if (changesData(route.method, route.need) && route.takes === undefined)
+    refuseUnknownFields(
+      body ?? (await readUnexpectedFields(exchange)),
+      route.body ?? noFields,
+      route.advise?.(exchange),
+    );
   const work = route.handle({ exchange, path, query, body, preconditions: preconditionsOf(exchange) });
   if (typeof query.keep_alive_after === 'number' && exchange.method !== 'HEAD') {
     const early = await keepJsonAlive(exchange, query.keep_alive_after, Promise.resolve(work).then(envelopeOf));
@@ -116,11 +114,6 @@ async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: stri
   }
   const data = await work;
   return route.gives === undefined ? successResponse(exchange, data) : (data as HttpResponse);
-}
-
-function declaredValues(shape: TSchema | undefined, values: unknown): Record<string, unknown> {
-  const declared = Object.entries<TSchema>(shape?.properties ?? {});
-  return Object.fromEntries(declared.map(([name, schema]) => [name, Object(values)[name] ?? schema.default]));
 }
 
 export function envelopeOf(data: unknown): object {
@@ -160,8 +153,8 @@ export function decodePart(part: string): string {
 }
 
 /**
- * Parses and validates a URL's query: integers and strings, each at most once, and arrays of strings. Unknown parameters
- * are ignored. Throws `invalid_argument` naming the invalid parameter.
+ * Parses and validates a URL's query: integers and strings, each at most once, and arrays of strings. It leaves unknown
+ * parameters to the router. Throws `invalid_argument` naming the invalid parameter.
  */
 export function readQuery<Shape extends TObject>(sent: URLSearchParams, shape: Shape): Static<Shape> {
   const values: Record<string, string | number | string[]> = {};

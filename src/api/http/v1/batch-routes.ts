@@ -47,7 +47,6 @@ export function batchUploadRoute({ files }: BatchUploadDeps): ApiRoute {
     need: 'write:name',
     refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
-    change: 'overwrite',
     summary: 'Upload several files; the response lists one result per file, in request order',
     query: Type.Object(ifExistsQuery),
     takes: 'multipart/form-data',

@@ -250,7 +250,6 @@ function workRoutes(cluster: Cluster): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/rebalance/start',
       need: 'admin',
-      change: 'any',
       summary: 'Start moving chunks between nodes to even out their disk usage',
       body: Type.Object({
         strategy: oneOf(rebalanceStrategies),

@@ -7,6 +7,7 @@ import { gcLimits } from '../../../base/limits/gc.js';
 import { coverNothingUnder } from '../../../base/names/namespace.js';
 import { writerProperty } from '../../../base/names/writer.js';
 import type { Random } from '../../../base/random.js';
+import { deletesAllVersions } from '../../../base/unknown-names.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import { type FileInfo, fileNotFound } from '../../../names/file/file-info.js';
 import { destinationName } from '../../../names/file/file-name.js';
@@ -136,7 +137,6 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       need: 'write:name',
       refusedInMaintenance: true,
       isConditional: true,
-      change: 'overwrite',
       summary: 'Create a file or a new version from a manifest whose chunks are already stored',
       body: Type.Object({
         file_name: Type.String(),
@@ -168,7 +168,7 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       path: '/api/v1/files/{file_id}',
       need: 'delete:name',
       isConditional: true,
-      change: 'deleteFile',
+      advise: () => deletesAllVersions,
       summary: 'Delete a file and all its versions',
       query: Type.Object({
         file_name: Type.Optional(Type.String({ description: 'Deletes the file only if it still has this name' })),
@@ -207,7 +207,6 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       need: 'delete:name',
       refusedInMaintenance: true,
       isConditional: true,
-      change: 'any',
       summary: 'Rename a file, keeping its id and versions; never replaces another file',
       body: Type.Object({ file_name: Type.String() }),
       data: fileDetails,
@@ -286,7 +285,6 @@ function versionRoutes({ files, cluster, isAudited }: FileRoutesDeps): ApiRoute[
       need: 'write:name',
       refusedInMaintenance: true,
       isConditional: true,
-      change: 'any',
       summary: 'Restore an earlier version by adding it as a new version',
       data: fileDetails,
       async handle({ exchange, path, preconditions }) {
@@ -302,7 +300,6 @@ function versionRoutes({ files, cluster, isAudited }: FileRoutesDeps): ApiRoute[
       method: 'POST',
       path: '/api/v1/files/{file_id}/versions/prune',
       need: 'delete:name',
-      change: 'deleteFile',
       summary: 'Delete the versions that no keep rule selects; the latest is always kept',
       body: Type.Object({ ...keepRule, dry_run: Type.Optional(Type.Boolean()), before: Type.Optional(version) }),
       data: Type.Object({ versions: Type.Array(fileDetails), more: Type.Boolean() }),

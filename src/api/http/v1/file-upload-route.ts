@@ -21,7 +21,6 @@ export function fileUploadRoute({ files }: FileUploadDeps): ApiRoute {
     refusedInMaintenance: true,
     inWorkers: 'unlessTracing',
     isConditional: true,
-    change: 'overwrite',
     summary: 'Upload a file, or a new version if the name exists',
     query: Type.Object(ifExistsQuery),
     takes: 'multipart/form-data',

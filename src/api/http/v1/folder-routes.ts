@@ -44,7 +44,6 @@ export function folderRoutes(deps: ConversionDeps): ApiRoute[] {
       path: '/api/v1/folders/move',
       need: 'delete:name',
       refusedInMaintenance: true,
-      change: 'moveFolder',
       summary: 'Move all files of a folder to another, with their ids and versions; never replaces a file',
       query: Type.Object(keepAliveQuery),
       body: Type.Object({ from: folder, to: folder }),
@@ -94,7 +93,6 @@ function conversionRoutes(deps: ConversionDeps): ApiRoute[] {
       path: '/api/v1/folders/snapshot',
       need: 'write:name',
       refusedInMaintenance: true,
-      change: 'convertFolder',
       summary: 'Store a folder as the next version of a named tree',
       query: Type.Object(keepAliveQuery),
       body: Type.Object({
@@ -153,7 +151,6 @@ function conversionRoutes(deps: ConversionDeps): ApiRoute[] {
       path: '/api/v1/folders/open',
       need: 'write:name',
       refusedInMaintenance: true,
-      change: 'convertFolder',
       summary: 'Create the files of a tree, given by name or digest, in a folder',
       query: Type.Object(keepAliveQuery),
       body: Type.Object({

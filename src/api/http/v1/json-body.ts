@@ -1,7 +1,7 @@
 // Reads a JSON request body, bounds its size before parsing, and validates it against a schema.
 
 import type { Static, TSchema } from '@sinclair/typebox';
-import { CairnError, errorCode } from '../../../base/errors.js';
+import { CairnError } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { mib } from '../../../base/units.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
@@ -46,14 +46,9 @@ async function readBounded(exchange: Exchange): Promise<Uint8Array> {
 /** For a route that takes no body: the fields that the client has sent anyway, as JSON or as `curl -d` does. */
 export async function readUnexpectedFields(exchange: Exchange): Promise<unknown> {
   if (exchange.header('content-type') === undefined) return undefined;
-  try {
-    const bytes = await readBounded(exchange);
-    const text = new TextDecoder().decode(bytes);
-    return /^\s*\{/.test(text) ? parseJson(bytes) : new URLSearchParams(text);
-  } catch (error) {
-    if (errorCode(error) !== 'invalid_argument') throw error;
-    return undefined;
-  }
+  const bytes = await readBounded(exchange);
+  const text = new TextDecoder().decode(bytes).trim();
+  return text.startsWith('{') || text === 'null' ? parseJson(bytes) : Object.fromEntries(new URLSearchParams(text));
 }
 
 function parseJson(bytes: Uint8Array): unknown {

@@ -1,14 +1,17 @@
-// Reads the files of a `multipart/form-data` body (RFC 7578) in order, skipping other fields. A file that has not fully
-// arrived is streamed, one piece at a time. A field that is a restriction, such as `if_exists`, is refused.
+// Reads the files of a `multipart/form-data` body (RFC 7578) in order. A file that has not fully arrived is streamed, one
+// piece at a time. Other fields are refused, except those that upload widgets add.
 
 import { CairnError } from '../../../base/errors.js';
 import { MultipartReader, type Part } from '../../../base/node/multipart-reader.js';
-import { refuseRestrictions, restrictionNamed } from '../../../base/restrictions.js';
+import { refuseUnknownNames } from '../../../base/unknown-names.js';
 import { decodedBody } from '../decoded-body.js';
 import type { Exchange } from '../exchange.js';
 
 /** Non-file fields per multipart form. */
 export const formFieldsCountMax = 64;
+
+/** Uppy and FilePond repeat a file's details in these fields, which are skipped like a part without a name. */
+const skippedFields = ['', 'file', 'name', 'type', 'relativePath'];
 
 export interface FilePart extends Pick<Part, 'whole' | 'body'> {
   /** The form field's name; empty if it has none. */
@@ -34,25 +37,15 @@ export async function* readFileParts(exchange: Exchange, filesMax: number): Asyn
       if (files > filesMax) throw tooMany(filesMax === 1 ? 'one file' : `${filesMax} files`);
       if (fields > formFieldsCountMax) throw tooMany(`${formFieldsCountMax} fields`);
       if (file !== undefined) yield file;
-      else await refuseField(exchange, part);
+      else refuseUnknownNames([fieldNameOf(part)], skippedFields, 'a field', 'parameters belong in the query');
     }
   } finally {
     reader.stop();
   }
 }
 
-/** Longer than any value that turns a restriction off. */
-const fieldValueBytesMax = 16;
-
-async function refuseField(exchange: Exchange, { headers, whole, body }: Part): Promise<void> {
-  const name = headerParameters(headers.get('content-disposition') ?? '').get('name') ?? '';
-  if (restrictionNamed(name) === undefined) return;
-  let value = '';
-  for await (const piece of whole === undefined ? body : [whole]) {
-    value += String.fromCharCode(...piece.subarray(0, fieldValueBytesMax - value.length));
-  }
-  const obeyed = { if_exists: exchange.query.get('if_exists'), 'if-match': exchange.header('if-match') };
-  refuseRestrictions('overwrite', { [name]: value }, obeyed);
+function fieldNameOf({ headers }: Part): string {
+  return headerParameters(headers.get('content-disposition') ?? '').get('name') ?? '';
 }
 
 export interface OnlyFilePart extends FilePart {

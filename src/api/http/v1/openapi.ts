@@ -1,8 +1,8 @@
 // Generates the OpenAPI 3.1 document from the route declarations.
 
 import type { TObject, TSchema } from '@sinclair/typebox';
-import { restrictionNames } from '../../../base/restrictions.js';
 import { changeConditions } from '../conditions.js';
+import { changesData } from '../router.js';
 import type { RouteDescription } from './api-route.js';
 import { binary, errorBody } from './schemas.js';
 
@@ -32,19 +32,16 @@ function operation(route: RouteDescription, named: Map<string, unknown>): Json {
   const body = requestBody(route, named);
   return {
     summary: route.summary,
-    ...(route.change && { description: describeRestrictions(restrictionNames(route.change)) }),
+    ...(changesData(route.method, route.need) && { description: 'An unknown parameter or field gets the status 400.' }),
     parameters: [...pathParameters(route.path), ...queryParameters(route.query, named), ...headerParameters(route)],
     ...(body && { requestBody: { required: true, content: body } }),
     responses: {
       200: { description: 'Success', content: responseBody(route, named) },
-      ...(route.change === 'putFile' && { 201: { description: 'A new file', content: responseBody(route, named) } }),
+      ...(route.method === 'PUT' &&
+        route.gives !== undefined && { 201: { description: 'A new file', content: responseBody(route, named) } }),
       default: { description: 'Error', content: { 'application/json': { schema: plain(errorBody, named) } } },
     },
   };
-}
-
-function describeRestrictions(names: readonly string[]): string {
-  return `These parameters and fields get the status 400, except where this operation declares them: ${names.join(', ')}. Other unknown ones are ignored.`;
 }
 
 function headerParameters({ isConditional, headers = {} }: RouteDescription): Json[] {

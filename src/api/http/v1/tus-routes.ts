@@ -6,7 +6,7 @@ import { type Locker, Server } from '@tus/server';
 import { hashesEqual } from '../../../base/digest.js';
 import { CairnError, type ErrorCode, isError } from '../../../base/errors.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import { refuseRestrictions } from '../../../base/restrictions.js';
+import { refuseUnknownNames } from '../../../base/unknown-names.js';
 import type { NamedFiles } from '../../../names/file/named-files.js';
 import { allows } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
@@ -20,6 +20,10 @@ import { sessionOptions } from './upload-options.js';
 
 const path = '/api/v1/tus';
 const version = '1.0.0';
+
+/** Applications choose their own metadata, so only the keys that look like a condition are refused. */
+const conditionKey =
+  /^(if(match|nonematch|unmodifiedsince|version|exists|notexists)|failifexists|expectedversion|overwrite|dryrun)$/i;
 
 /** Upload sessions do their own locking. */
 const noLocks: Locker = { newLock: () => ({ lock: async () => {}, unlock: async () => {} }) };
@@ -43,7 +47,10 @@ export function tusRoutes({ uploads, files }: TusRoutesDeps): Route[] {
       // The dispatcher handles CORS.
       allowedOrigins: () => false,
       async onUploadCreate(request, upload) {
-        refuseRestrictions('overwrite', upload.metadata);
+        const conditions = Object.keys(upload.metadata ?? {}).filter((key) =>
+          conditionKey.test(key.replace(/[-_]/g, '')),
+        );
+        refuseUnknownNames(conditions, [], 'a field', 'tus takes no conditions');
         const exchange = exchanges.get(request)!;
         authorizeName(exchange.principal, 'write', fileNameOf(upload));
         const contentType = upload.metadata?.filetype ?? upload.metadata?.type ?? undefined;
@@ -67,7 +74,6 @@ export function tusRoutes({ uploads, files }: TusRoutesDeps): Route[] {
       const refusal = new CairnError('failed_precondition', `Tus-Resumable must be ${version}, got ${requested}`);
       throw new Refusal(refusal, { 'tus-resumable': version, 'tus-version': version });
     }
-    if (method === 'POST' || method === 'DELETE') refuseRestrictions('overwrite', exchange.query);
     const request = webRequest(exchange, method);
     exchanges.set(request, exchange);
     const response = await server.handleWeb(request);

@@ -141,7 +141,6 @@ function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
       path: '/api/v1/uploads',
       need: 'write:name',
       refusedInMaintenance: true,
-      change: 'overwrite',
       summary: 'Start a resumable upload',
       headers: uploadHeaders,
       body: Type.Object({
@@ -207,7 +206,6 @@ function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
       path: '/api/v1/uploads/{upload_id}',
       need: 'write:name',
       isConditional: true,
-      change: 'any',
       summary: 'Abort an upload',
       query: Type.Object(senderQuery),
       async handle({ path, query, preconditions }) {
@@ -238,7 +236,6 @@ function partRoutes({ files, uploads }: UploadRoutesDeps): ApiRoute[] {
       need: 'write:name',
       refusedInMaintenance: true,
       isConditional: true,
-      change: 'overwrite',
       summary: 'Complete an upload and create its file; retries within a day return the same result',
       query: Type.Object({ ...ifExistsQuery, ...senderQuery, restored: Type.Optional(restored) }),
       headers: uploadHeaders,

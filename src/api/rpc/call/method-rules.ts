@@ -1,4 +1,4 @@
-// One row for each RPC: its permission, message limits, restrictions and audit, and whether a tier or a server in maintenance
+// One row for each RPC: its permission, message limits and audit, and whether a tier or a server in maintenance
 // serves it. (HTTP routes declare their own.) A missing method of a listed service is a compile error. A missing service
 // admits no call.
 
@@ -7,7 +7,6 @@ import { Code } from '@connectrpc/connect';
 import { assert } from '../../../base/errors.js';
 import { callLimits } from '../../../base/limits/call.js';
 import { protocolLimits } from '../../../base/limits/protocol.js';
-import type { ChangeKind } from '../../../base/restrictions.js';
 import { kib } from '../../../base/units.js';
 import {
   ActionCache,
@@ -40,7 +39,7 @@ import { ServerReflection as ServerReflectionAlpha } from '../../../gen/grpc/ref
 import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
 import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { Permission } from '../../auth/principal.js';
+import { operationOf, type Permission } from '../../auth/principal.js';
 import type { WatchOptions } from '../../auth/revocation-watch.js';
 import type { AuditEvent } from '../../common/call-log.js';
 import type { MessageLimits } from './message-limits.js';
@@ -52,8 +51,8 @@ interface MethodRules extends WatchOptions {
   readonly refusedInMaintenance?: true;
   /** The limits of a request message, if the default ones are too low. */
   readonly message?: MessageLimits;
-  /** Set if the method deletes, overwrites or grants. It selects the restrictions that a JSON request must not add. */
-  readonly change?: ChangeKind;
+  /** Marks a read whose permission does not show that it is one. A preview of a change is not marked. */
+  readonly onlyReads?: true;
   /** The event for the audit log, and the fields that it copies. Secrets stay out because they are not listed. */
   readonly audit?: readonly [event: AuditEvent, request: readonly string[], response?: readonly string[]];
   /**
@@ -93,13 +92,12 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     batchRead: { need: 'fetch:blob', message: listMessage, tier: 'serves' },
     batchWrite: { need: 'write:blob', message: dataMessage, tier: 'serves' },
     uploadPart: { need: 'write:blob', message: partMessage, tier: 'serves' },
-    getUploadOffset: { need: 'write:blob', tier: 'serves' },
+    getUploadOffset: { need: 'write:blob', onlyReads: true, tier: 'serves' },
     stat: { need: 'fetch:blob', message: listMessage, tier: 'serves' },
     list: { need: 'read', tier: 'serves' },
     delete: {
       need: 'delete',
       message: listMessage,
-      change: 'deleteBlobs',
       audit: ['delete', ['hashes', 'force', 'callers']],
       tier: 'serves',
     },
@@ -118,39 +116,38 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     listFolder: { need: 'read:name' },
     listFileVersions: { need: 'read:name' },
     readFile: { need: 'read:name' },
-    writeFile: { need: 'write:name', refusedInMaintenance: true, message: partMessage, change: 'putFile' },
-    copyFile: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite' },
+    writeFile: { need: 'write:name', refusedInMaintenance: true, message: partMessage },
+    copyFile: { need: 'write:name', refusedInMaintenance: true },
     renameFile: {
       need: 'delete:name',
       refusedInMaintenance: true,
-      change: 'any',
       audit: ['move', ['name', 'new_name']],
     },
-    deleteFile: { need: 'delete:name', change: 'deleteFile', audit: ['delete', ['name']] },
-    createFileUpload: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite' },
+    deleteFile: { need: 'delete:name', audit: ['delete', ['name']] },
+    createFileUpload: { need: 'write:name', refusedInMaintenance: true },
     uploadFilePart: { need: 'write:name', refusedInMaintenance: true, message: partMessage },
     getFileUpload: { need: 'resume:name' },
-    completeFileUpload: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite' },
-    abortFileUpload: { need: 'write:name', change: 'any', audit: ['delete', ['upload_id']] },
+    completeFileUpload: { need: 'write:name', refusedInMaintenance: true },
+    abortFileUpload: { need: 'write:name', audit: ['delete', ['upload_id']] },
   }),
   ...service(TreeService, {
     listTree: { need: 'fetch:blob', tier: 'serves' },
     statTree: { need: 'fetch:blob', tier: 'serves' },
     diffTrees: { need: 'fetch:blob', tier: 'serves' },
     checkTree: { need: 'read:blob', tier: 'leases' },
-    setNamedTree: { need: 'write:name', change: 'overwrite' },
-    editNamedTree: { need: 'write:name', change: 'overwrite' },
+    setNamedTree: { need: 'write:name' },
+    editNamedTree: { need: 'write:name' },
     checkTreeQuota: { need: 'write:name' },
     getNamedTree: { need: 'read:name' },
     listNamedTrees: { need: 'read:name' },
     listTreeVersions: { need: 'read:name' },
-    deleteNamedTree: { need: 'delete:name', change: 'deleteVersions', audit: ['delete', ['name']] },
-    pruneNamedTree: { need: 'delete:name', change: 'deleteVersions', audit: ['delete', ['name', 'dry_run']] },
+    deleteNamedTree: { need: 'delete:name', audit: ['delete', ['name']] },
+    pruneNamedTree: { need: 'delete:name', audit: ['delete', ['name', 'dry_run']] },
   }),
   ...service(CacheService, {
     findEntry: { need: 'read:name', tier: 'serves' },
     checkEntry: { need: 'write:name', refusedInMaintenance: true, tier: 'serves' },
-    saveEntry: { need: 'write:name', refusedInMaintenance: true, change: 'overwrite', tier: 'serves' },
+    saveEntry: { need: 'write:name', refusedInMaintenance: true, tier: 'serves' },
   }),
   ...service(RetentionService, {
     holdParts: { need: 'write:blob', isEndless: true },
@@ -158,29 +155,27 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     extendLease: { need: 'read:blob', message: listMessage, tier: 'leases' },
     collectParts: {
       need: 'admin',
-      change: 'collect',
       audit: ['delete', ['trust_metadata', 'accept_loss', 'evict_unclassified', 'erase', 'delete_standalone']],
     },
     explainBlob: { need: 'read:report' },
     measureNames: { need: 'read:report' },
     measureNamespaces: { need: 'read:report' },
-    listCacheKeys: { need: 'admin' },
+    listCacheKeys: { need: 'admin', onlyReads: true },
     clearNamespace: {
       need: 'admin',
       refusedInMaintenance: true,
-      change: 'deleteKeys',
       audit: ['delete', ['namespace', 'before']],
     },
     explainCacheKey: { need: 'read:name' },
-    deleteCacheKey: { need: 'delete:name', change: 'any', audit: ['delete', ['namespace', 'key']] },
+    deleteCacheKey: { need: 'delete:name', audit: ['delete', ['namespace', 'key']] },
     addPin: { need: 'write:name' },
     listPins: { need: 'read:name' },
-    removePins: { need: 'delete:name', change: 'unpin', audit: ['delete', ['name', 'hash']] },
-    listNotes: { need: 'admin' },
+    removePins: { need: 'delete:name', audit: ['delete', ['name', 'hash']] },
+    listNotes: { need: 'admin', onlyReads: true },
     writeNotes: { need: 'admin', message: dataMessage, audit: ['cluster', []] },
-    checkMetadata: { need: 'admin' },
-    getChangeToken: { need: 'admin' },
-    getFingerprints: { need: 'admin' },
+    checkMetadata: { need: 'admin', onlyReads: true },
+    getChangeToken: { need: 'admin', onlyReads: true },
+    getFingerprints: { need: 'admin', onlyReads: true },
   }),
   ...service(StorageService, {
     read: { need: 'read' },
@@ -191,10 +186,10 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(BlockService, {
     stat: { need: 'read' },
     listVersions: { need: 'read' },
-    pruneVersions: { need: 'delete', change: 'deleteVersions', audit: ['delete', ['ino', 'dry_run']] },
-    truncate: { need: 'write', change: 'any' },
+    pruneVersions: { need: 'delete', audit: ['delete', ['ino', 'dry_run']] },
+    truncate: { need: 'write' },
     listNumberedFiles: { need: 'read' },
-    deleteNumberedFile: { need: 'delete', change: 'deleteVersions', audit: ['delete', ['ino']] },
+    deleteNumberedFile: { need: 'delete', audit: ['delete', ['ino']] },
   }),
   ...service(StreamService, {
     publish: { need: 'write:name', isEndless: true, message: dataMessage },
@@ -202,14 +197,14 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     subscribe: { need: 'read:name', isEndless: true },
     getStreamStatus: { need: 'read:name' },
     listStreams: { need: 'read:name' },
-    stopStream: { need: 'write:name', change: 'deleteStream' },
-    deleteStream: { need: 'delete:name', change: 'deleteStream', audit: ['delete', ['stream_key']] },
+    stopStream: { need: 'write:name' },
+    deleteStream: { need: 'delete:name', audit: ['delete', ['stream_key']] },
   }),
   ...service(CopyService, {
     listForms: { need: 'read', message: listMessage },
     readFrames: { need: 'read', message: listMessage },
     // These write without a quota.
-    getAcceptedForms: { need: 'admin' },
+    getAcceptedForms: { need: 'admin', onlyReads: true },
     writeCopies: { need: 'admin', message: listMessage, audit: ['cluster', []] },
     writeCopy: { need: 'admin', audit: ['cluster', []] },
     writeChunked: { need: 'admin', audit: ['cluster', []] },
@@ -221,7 +216,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   }),
   // WriteKeys also requires `delete` for a deletion, which it checks itself.
   ...service(TierService, {
-    listTiers: { need: 'public', tier: 'serves' },
+    listTiers: { need: 'public', onlyReads: true, tier: 'serves' },
     getUpstreamInfo: { need: 'fetch:blob', tier: 'serves' },
     getCaller: { need: 'read:report', tier: 'serves' },
     readKeys: { need: 'read:name', tier: 'serves' },
@@ -231,8 +226,8 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     uploadValue: { need: 'write:name', message: dataMessage, tier: 'serves' },
   }),
   ...service(AgentService, {
-    describe: { need: 'node' },
-    listBlobs: { need: 'node' },
+    describe: { need: 'node', onlyReads: true },
+    listBlobs: { need: 'node', onlyReads: true },
     verify: { need: 'node', message: listMessage },
     fill: { need: 'node' },
     awaitWrites: { need: 'node', message: listMessage },
@@ -240,19 +235,19 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     condemnParts: { need: 'node', message: listMessage },
     findHeldParts: { need: 'node', message: listMessage },
     endSweep: { need: 'node', message: listMessage },
-    readNotes: { need: 'node', message: listMessage },
+    readNotes: { need: 'node', onlyReads: true, message: listMessage },
     mergeNotes: { need: 'node', message: dataMessage },
-    listOwnNotes: { need: 'node' },
-    findReferences: { need: 'node', message: listMessage },
+    listOwnNotes: { need: 'node', onlyReads: true },
+    findReferences: { need: 'node', onlyReads: true, message: listMessage },
     takeBlob: { need: 'node' },
     runSavingStep: { need: 'node' },
     shareBlob: { need: 'node' },
     takeChunked: { need: 'node' },
   }),
   ...service(UploadRelayService, {
-    getOpenUpload: { need: 'node' },
+    getOpenUpload: { need: 'node', onlyReads: true },
     feedOpenUpload: { need: 'node', message: partMessage },
-    listPartSenders: { need: 'node' },
+    listPartSenders: { need: 'node', onlyReads: true },
   }),
   ...service(ClusterService, {
     registerNode: { need: 'node' },
@@ -264,7 +259,7 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     watchNodes: { need: 'read', isEndless: true },
     getClusterInfo: { need: 'read', tier: 'serves' },
     getNodeHealth: { need: 'read', tier: 'serves' },
-    getTime: { need: 'public', tier: 'serves' },
+    getTime: { need: 'public', onlyReads: true, tier: 'serves' },
     checkStop: { need: 'read' },
     locateReplicas: { need: 'read' },
   }),
@@ -277,18 +272,18 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     batchGetFiles: { need: 'read:name' },
   }),
   ...service(MemberService, {
-    listMembers: { need: 'admin' },
+    listMembers: { need: 'admin', onlyReads: true },
     removeMember: { need: 'admin', audit: ['cluster', ['node_id']] },
     transferLeadership: { need: 'admin', audit: ['cluster', ['node_id']] },
   }),
   ...service(MetaService, {
-    getKey: { need: 'admin' },
-    rangeKeys: { need: 'admin' },
-    countKeys: { need: 'admin' },
+    getKey: { need: 'admin', onlyReads: true },
+    rangeKeys: { need: 'admin', onlyReads: true },
+    countKeys: { need: 'admin', onlyReads: true },
     commitTxn: { need: 'admin', message: listMessage, audit: ['cluster', []] },
-    watchKeys: { need: 'admin', isEndless: true },
+    watchKeys: { need: 'admin', onlyReads: true, isEndless: true },
     compactHistory: { need: 'admin', audit: ['cluster', ['revision']] },
-    getMetaStatus: { need: 'admin' },
+    getMetaStatus: { need: 'admin', onlyReads: true },
   }),
   ...service(AccountService, {
     // These issue credentials, or carry them in the request message.
@@ -296,26 +291,25 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     register: { need: 'public', audit: ['account', ['username']] },
     refreshToken: { need: 'public' },
     logout: { need: 'public' },
-    getUser: { need: 'account', tier: 'serves' },
-    createUser: { need: 'admin', change: 'grant', audit: ['account', ['username', 'roles', 'grants']] },
-    restoreUsers: { need: 'admin', change: 'any', message: dataMessage, audit: ['account', [], ['usernames']] },
-    listUsers: { need: 'admin' },
-    deleteUser: { need: 'admin', change: 'any', audit: ['account', ['username']] },
-    setRoles: { need: 'admin', change: 'grant', audit: ['account', ['username', 'roles']] },
-    setGrant: { need: 'admin', change: 'grant', audit: ['account', ['username', 'grant']] },
-    rotateSigningKey: { need: 'admin', change: 'rotateKey', audit: ['account', ['overlap_seconds']] },
+    getUser: { need: 'account', onlyReads: true, tier: 'serves' },
+    createUser: { need: 'admin', audit: ['account', ['username', 'roles', 'grants']] },
+    restoreUsers: { need: 'admin', message: dataMessage, audit: ['account', [], ['usernames']] },
+    listUsers: { need: 'admin', onlyReads: true },
+    deleteUser: { need: 'admin', audit: ['account', ['username']] },
+    setRoles: { need: 'admin', audit: ['account', ['username', 'roles']] },
+    setGrant: { need: 'admin', audit: ['account', ['username', 'grant']] },
+    rotateSigningKey: { need: 'admin', audit: ['account', ['overlap_seconds']] },
     // For the caller's own account. The methods themselves require `admin` for other accounts.
     setPassword: { need: 'account', audit: ['account', ['username']] },
-    createToken: { need: 'account', change: 'token', audit: ['account', ['username'], ['token']] },
-    createScopedToken: { need: 'account', change: 'token', audit: ['account', ['username'], ['token']] },
-    listTokens: { need: 'account' },
-    revokeToken: { need: 'account', change: 'any', audit: ['account', ['username', 'id']] },
+    createToken: { need: 'account', audit: ['account', ['username'], ['token']] },
+    createScopedToken: { need: 'account', audit: ['account', ['username'], ['token']] },
+    listTokens: { need: 'account', onlyReads: true },
+    revokeToken: { need: 'account', audit: ['account', ['username', 'id']] },
   }),
   // CreateLink requires what the link allows, which it checks itself.
   ...service(AccessService, {
     setNamespace: {
       need: 'admin',
-      change: 'namespace',
       audit: [
         'account',
         ['namespace', 'fallback', 'write_once', 'is_public', 'quota_bytes', 'logs_writes', 'max_age_seconds', 'keep'],
@@ -325,7 +319,6 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
     listNamespaces: { need: 'read:report' },
     createLink: {
       need: 'account',
-      change: 'link',
       audit: ['link', ['blob', 'file', 'tree', 'tree_name', 'tree_file', 'upload', 'upload_file'], ['expires_at_ms']],
     },
   }),
@@ -348,19 +341,19 @@ export const methodRules: ReadonlyMap<string, MethodRules> = new Map([
   ...service(ByteStream, {
     read: { need: 'read:blob', tier: 'serves' },
     write: { need: 'write:blob', message: bazelData, tier: 'serves' },
-    queryWriteStatus: { need: 'write:blob', tier: 'serves' },
+    queryWriteStatus: { need: 'write:blob', onlyReads: true, tier: 'serves' },
   }),
   // Load balancers have no accounts, and the service descriptors are in the public source anyway.
   ...service(Health, {
-    check: { need: 'public', tier: 'serves' },
-    list: { need: 'public', tier: 'serves' },
-    watch: { need: 'public', tier: 'serves' },
+    check: { need: 'public', onlyReads: true, tier: 'serves' },
+    list: { need: 'public', onlyReads: true, tier: 'serves' },
+    watch: { need: 'public', onlyReads: true, tier: 'serves' },
   }),
   ...service(ServerReflection, {
-    serverReflectionInfo: { need: 'public', tier: 'serves' },
+    serverReflectionInfo: { need: 'public', onlyReads: true, tier: 'serves' },
   }),
   ...service(ServerReflectionAlpha, {
-    serverReflectionInfo: { need: 'public', tier: 'serves' },
+    serverReflectionInfo: { need: 'public', onlyReads: true, tier: 'serves' },
   }),
 ]);
 
@@ -373,6 +366,15 @@ export function permissionOfMethod(method: string): Permission {
   const rules = rulesOf(method);
   assert(rules !== undefined, `${method} has no row in api/rpc/call/method-rules.ts`);
   return rules.need;
+}
+
+/**
+ * How to decode a JSON request. A method that changes data refuses unknown fields and enum values. Binary messages have no names
+ * to misspell, and keep their unknown fields, which a newer node may send.
+ */
+export function jsonOptionsOf(method: DescMethod): { readonly ignoreUnknownFields: boolean } {
+  const rules = rulesOf(method);
+  return { ignoreUnknownFields: rules === undefined || rules.onlyReads || operationOf(rules.need) === 'read' };
 }
 
 export function refuseInMaintenance({ refuseWrites }: Pick<RpcDeps, 'refuseWrites'>, method: string): void {

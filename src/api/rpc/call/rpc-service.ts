@@ -2,6 +2,7 @@
 
 import type { DescService } from '@bufbuild/protobuf';
 import type { ConnectRouter, ServiceImpl } from '@connectrpc/connect';
+import { jsonOptionsOf } from './method-rules.js';
 
 export interface RpcService {
   readonly descriptor: DescService;
@@ -13,7 +14,17 @@ export function rpcService<Service extends DescService>(
   implementation: ServiceImpl<Service>,
   options: { readonly compressMinBytes?: number } = {},
 ): RpcService {
-  return { descriptor, register: (router) => void router.service(descriptor, implementation, options) };
+  return {
+    descriptor,
+    register(router) {
+      // Connect takes options for a whole service, so each method is registered as one.
+      for (const method of descriptor.methods)
+        router.service({ ...descriptor, methods: [method] }, implementation, {
+          ...options,
+          jsonOptions: jsonOptionsOf(method),
+        });
+    },
+  };
 }
 
 export function rpcRoutes(services: readonly RpcService[]): (router: ConnectRouter) => void {

@@ -3,7 +3,15 @@
 // sees a short placeholder for each of those.
 
 import { randomBytes } from 'node:crypto';
-import { type DescMessage, fromBinary, fromJsonString, type Message, toBinary, toJsonString } from '@bufbuild/protobuf';
+import {
+  type DescMessage,
+  fromBinary,
+  fromJsonString,
+  type JsonReadOptions,
+  type Message,
+  toBinary,
+  toJsonString,
+} from '@bufbuild/protobuf';
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/network/envelope.js';
@@ -47,25 +55,24 @@ export function jsonEnvelope(schema: DescMessage, envelope: Uint8Array): Uint8Ar
 }
 
 const decoder = new TextDecoder();
-const options = { ignoreUnknownFields: true };
 
-/**
- * Returns the binary form of a JSON message. Throws the same errors as the general handler. `check` gets the text, if
- * possible without its long `bytes` values.
- */
-export function binaryMessage(schema: DescMessage, json: Uint8Array, check?: (text: string) => void): Uint8Array {
+/** Returns the binary form of a JSON message. Throws the same errors as the general handler. */
+export function binaryMessage(schema: DescMessage, json: Uint8Array, options: Partial<JsonReadOptions>): Uint8Array {
   const text = decoder.decode(json);
-  const parsed = parseWithPlaceholders(schema, text);
-  check?.(parsed?.shortened ?? text);
+  const parsed = parseWithPlaceholders(schema, text, options);
   try {
-    return toBinary(schema, parsed?.message ?? fromJsonString(schema, text, options));
+    return toBinary(schema, parsed ?? fromJsonString(schema, text, options));
   } catch (error) {
     throw ConnectError.from(error, Code.InvalidArgument);
   }
 }
 
 /** Undefined unless the message is valid, has long strings of standard base64, and all are values of `bytes` fields. */
-function parseWithPlaceholders(schema: DescMessage, text: string): { message: Message; shortened: string } | undefined {
+function parseWithPlaceholders(
+  schema: DescMessage,
+  text: string,
+  options: Partial<JsonReadOptions>,
+): Message | undefined {
   const values: Buffer[] = [];
   let [shortened, copied] = ['', 0];
   for (let start = 0, end = text.indexOf('"'); end >= 0; start = end + 1, end = text.indexOf('"', start)) {
@@ -92,7 +99,7 @@ function parseWithPlaceholders(schema: DescMessage, text: string): { message: Me
     restoredCount++;
     return values[value.readUIntBE(prefix.length, indexBytes)]!;
   });
-  return restoredCount === values.length ? { message, shortened } : undefined;
+  return restoredCount === values.length ? message : undefined;
 }
 
 /** Visits the singular `bytes` fields of a message, and of the messages in its fields and lists. */

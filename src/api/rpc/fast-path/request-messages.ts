@@ -8,10 +8,10 @@ import { callLimits } from '../../../base/limits/call.js';
 import { freeBuffer } from '../../../base/node/buffers.js';
 import { GrowingBuffer } from '../../../base/node/growing-buffer.js';
 import type { CallWatch } from '../../auth/revocation-watch.js';
-import { refuseJsonRestrictions } from '../call/json-restrictions.js';
 import { type ArrivalDeps, MessageArrival, type MessageMemory } from '../call/message-arrival.js';
 import type { MessageEncoding } from '../call/message-compression.js';
 import { type MessageCost, malformedMessage } from '../call/message-limits.js';
+import { jsonOptionsOf } from '../call/method-rules.js';
 import type { RpcProtocol } from '../call/protocols.js';
 import { binaryMessage } from './json-messages.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
@@ -239,8 +239,7 @@ export class RequestMessages implements MessageMemory {
 function jsonReader<T>(method: DescMethod, readBinary: Read<T>): Read<T> {
   return (json, cost) => {
     cost.addFields(json, undefined);
-    const binary = binaryMessage(method.input, json, (text) => refuseJsonRestrictions(method, text));
-    return readBinary(binary, cost);
+    return readBinary(binaryMessage(method.input, json, jsonOptionsOf(method)), cost);
   };
 }
 

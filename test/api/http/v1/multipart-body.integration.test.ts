@@ -107,7 +107,11 @@ describe('files of a form', () => {
         ['file', 'c', '3'],
       ],
     },
-    { name: 'fields beside them', body: `${part('name="x"', 'y')}${file('a', '1')}--b--`, want: [['file', 'a', '1']] },
+    {
+      name: 'fields beside them',
+      body: `${part('name="type"', 'y')}${file('a', '1')}--b--`,
+      want: [['file', 'a', '1']],
+    },
     { name: 'names with paths', body: `${file('../a/b', '1')}--b--`, want: [['file', '../a/b', '1']] },
     { name: 'names in UTF-8', body: `${file('文件 é.txt', '1')}--b--`, want: [['file', '文件 é.txt', '1']] },
     {
@@ -208,7 +212,7 @@ describe('invalid bodies', () => {
     { name: 'a field without a file name', body: `${part('name="file"', 'hello')}--b--`, status: 400 },
     { name: 'another field', body: whole.replace('"file"', '"data"'), status: 400 },
     { name: 'two files', body: `${file('a', '1')}${whole}`, status: 413 },
-    { name: 'many fields', body: `${part('name="x"', 'y').repeat(formFieldsCountMax + 1)}${whole}`, status: 413 },
+    { name: 'many fields', body: `${part('name="type"', 'y').repeat(formFieldsCountMax + 1)}${whole}`, status: 413 },
     { name: 'many headers', body: part('name="file"; filename="a"', '', 'X: y\r\n'.repeat(10_000)), status: 400 },
     { name: 'an endless header', body: `--b\r\nX: ${'y'.repeat(1_000_000)}\r\n\r\n1\r\n--b--`, status: 400 },
   ])('$name', async ({ body, status }) => {

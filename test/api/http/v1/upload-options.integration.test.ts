@@ -66,7 +66,7 @@ function session(step: 'create' | 'part' | 'complete', isLink = false) {
     const at = (each: typeof step) => (each === step ? upload : { ifExists: 'version', headers: {} });
     const start = isLink ? `${await linkFor(upload)}/session` : '/api/v1/uploads';
     const terms = {
-      file_name: upload.name,
+      file_name: isLink ? undefined : upload.name,
       file_size: size,
       content_type: type,
       if_exists: isLink ? undefined : at('create').ifExists,
@@ -78,7 +78,7 @@ function session(step: 'create' | 'part' | 'complete', isLink = false) {
       throw error;
     });
     await send(
-      `POST ${path}/complete?if_exists=${isLink ? 'version' : at('complete').ifExists}`,
+      `POST ${path}/complete${isLink ? '' : `?if_exists=${at('complete').ifExists}`}`,
       undefined,
       at('complete').headers,
     );
@@ -105,7 +105,7 @@ const routes = {
   'POST /links/upload/{token}/session': session('create', true),
   'POST /links/upload/{token}/session/complete': session('complete', true),
   tus: ({ name, ifExists, headers }) =>
-    send(`POST /api/v1/tus?if_exists=${ifExists}`, content, {
+    send(`POST /api/v1/tus${ifExists === 'fail' ? '?if_exists=fail' : ''}`, content, {
       'tus-resumable': '1.0.0',
       'content-type': 'application/offset+octet-stream',
       'upload-length': `${size}`,

@@ -32,7 +32,7 @@ it.each([
 ])('reads $name as the library does', ({ item }) => {
   const text = `{"items": [{${item}}]}`;
   const want = toBinary(schema, fromJsonString(schema, text, { ignoreUnknownFields: true }));
-  expect(hex(binaryMessage(schema, Buffer.from(text)))).toBe(hex(want));
+  expect(hex(binaryMessage(schema, Buffer.from(text), { ignoreUnknownFields: true }))).toBe(hex(want));
 });
 
 it.each([
@@ -40,14 +40,10 @@ it.each([
   { name: 'a repeated key', item: `"data": "${long}", "data": "${long}"` },
   { name: 'base64 as a number', item: `"digest": {"sizeBytes": "${long}"}` },
 ])('refuses $name', ({ item }) => {
-  expect(() => binaryMessage(schema, Buffer.from(`{"items": [{${item}}]}`))).toThrow('[invalid_argument]');
+  expect(() => binaryMessage(schema, Buffer.from(`{"items": [{${item}}]}`), {})).toThrow('[invalid_argument]');
 });
 
-it('lets its caller check all keys without parsing the content again', () => {
-  let checked = '';
-  binaryMessage(schema, Buffer.from(`{"items": [{"data": "${long}"}], "dryRun": true}`), (text) => {
-    checked = text;
-  });
-  expect(JSON.parse(checked)).toMatchObject({ dryRun: true });
-  expect(checked).not.toContain(long);
+it('can refuse an unknown field beside long content', () => {
+  const json = Buffer.from(`{"items": [{"data": "${long}"}], "dryRun": true}`);
+  expect(() => binaryMessage(schema, json, { ignoreUnknownFields: false })).toThrow('"dryRun" is unknown');
 });

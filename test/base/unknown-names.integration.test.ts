@@ -1,4 +1,4 @@
-// Each interface refuses the restrictions that it would otherwise ignore.
+// In each interface, a call that changes data refuses a name that it does not know, and a read ignores it.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
@@ -16,7 +16,7 @@ let ids: Record<string, string>;
 const hex = '0'.repeat(64);
 
 beforeAll(async () => {
-  server = await FileServer.start({ gateways: ['bazel', 'http', 'turbo', 'lfs'] });
+  server = await FileServer.start({ gateways: ['bazel', 'http', 'turbo', 'nx', 'lfs'] });
   client = connect(server.url);
   files = await client.files();
   await files.upload('d/a', 'first');
@@ -79,6 +79,37 @@ describe('the server', () => {
     ['dry_run', 'DELETE /cache/n/k?dry_run=1'],
     ['dry_run', 'DELETE /lfs/r/objects/HEX?dry_run=1'],
     ['if_exists', 'PUT /cache/n/k?if_exists=fail'],
+    ['ifmatch', 'PUT /files/d/a?ifmatch=x'],
+    ['version', 'DELETE /files/d/a?version=1'],
+    ['if_exist', 'POST files?if_exist=fail', form(file)],
+    ['if_exist', 'POST files', form(field('if_exist', 'fail'), file)],
+    ['if_exist', 'POST uploads', { json: { file_name: 'd/a', file_size: 0, if_exist: 'fail' } }],
+    [
+      'sendr',
+      'POST uploads',
+      { json: { file_name: 'b', file_size: 0, copy_of: { upload_id: 'u', uploaded_size: 0, sendr: 'a' } } },
+    ],
+    ['afer', 'PUT uploads/UPLOAD?offset=0&afer=a'],
+    [
+      'vesion',
+      'DELETE files/FILE',
+      {
+        headers: { 'content-type': 'application/x-www-form-urlencoded' },
+        body: Buffer.from('vesion=1'),
+        version: 'h2',
+      },
+    ],
+    ['If-Match', 'POST tus', tus(`,If-Match ${btoa('x')}`)],
+    ['copies', 'POST /blobs?copies=3'],
+    ['at', 'POST /streams/s?at=0'],
+    ['team', 'PUT /v8/artifacts/k?team=web'],
+    ['why', 'PUT /v1/cache/k?why=1'],
+    ['force', 'POST /lfs/r/locks/1/unlock?force=true'],
+    ['expectedVersoin', 'POST /cairn.v1.TreeService/SetNamedTree', { json: { name: 't', expectedVersoin: 1 } }],
+    ['ifMach', 'POST /cairn.v1.FileService/DeleteFile', { json: { name: 'd/a', ifMach: 'x' } }],
+    ['why', 'POST /cairn.v1.BlobService/BatchWrite', { json: { why: 1 } }],
+    ['why', 'POST /cairn.v1.BlobService/BatchWrite', { json: { why: 1 }, version: 'h2' }],
+    ['READ', 'POST /cairn.v1.AccountService/CreateToken', { json: { operations: ['READ'] } }],
     ['content-range', 'PUT /cache/n/k', { headers: { 'content-range': 'bytes 0-0/2' }, body: Buffer.from('a') }],
     ['if_exists', 'PUT /ac/HEX?if_exists=fail'],
     ['if_exists', 'PUT /v8/artifacts/k?if_exists=fail'],
@@ -98,11 +129,12 @@ describe('the server', () => {
     ['version', 'POST /cairn.v1.TreeService/DeleteNamedTree', { json: { name: 't', version: 1 } }],
   ])('refuses %s in %s', async (name, line, options) => {
     const { status, body } = await send(line, options);
-    expect([status, `${body}`]).toEqual([400, expect.stringContaining(`${name} is `)]);
+    // The decoder of JSON messages quotes the name.
+    expect([status, `${body}`.replaceAll('\\"', "'")]).toEqual([400, expect.stringMatching(`${name} is |'${name}'`)]);
     await expectUnchanged();
   });
 
-  it('refuses a restriction in the envelope of a streaming call', async () => {
+  it('refuses an unknown field in the envelope of a streaming call', async () => {
     const json = Buffer.from('{"namespace":"http/n","dryRun":true}');
     const { body } = await send('POST /cairn.v1.RetentionService/ClearNamespace', {
       headers: { 'content-type': 'application/connect+json' },
@@ -114,36 +146,62 @@ describe('the server', () => {
   it.each<[number, string, CallOptions?]>([
     [409, 'POST uploads/UPLOAD/complete?if_exists=fail'],
     [412, 'DELETE uploads/UPLOAD', { headers: { 'if-unmodified-since': new Date(0).toUTCString() } }],
-    [409, 'POST files?if_exists=fail', form(field('if_exists', 'fail'), file)],
-    [200, 'POST files?trace=1', form(field('name', 'x'), field('overwrite', 'true'), { ...file, name: 'b' })],
-    [200, 'POST files/FILE/versions/prune?dry_run=true', { json: { keep_last: 1, dry_run: true, why: 1 } }],
-    [404, 'POST folders/open', { json: { tree: 't', prefix: 'd/', if_exists: 'fail' } }],
+    [409, 'POST files?if_exists=fail', form(file)],
+    [
+      200,
+      'POST files',
+      form(field('name', 'b'), field('type', 'text/plain'), field('relativePath', 'null'), { ...file, name: 'b' }),
+    ],
+    [201, 'POST tus', { headers: { ...tus(`,caption ${btoa('x')}`).headers, 'upload-length': '1' } }],
+    [200, 'PUT /v8/artifacts/k?teamId=team_1&slug=web', { body: Buffer.from('a') }],
+    [200, 'POST /v8/artifacts/events?why=1'],
+    [200, 'GET files?why=1'],
+    [200, 'POST files/batch/digests?why=1', { json: { files: [], why: 1 } }],
+    [200, 'POST /cairn.v1.BlobService/FindMissing', { json: { why: 1 } }],
+    [200, 'POST /cairn.v1.AccountService/ListUsers', { json: { why: 1 } }],
+    [404, 'DELETE files/f_000000000000', { json: {}, version: 'h2' }],
     [404, 'DELETE files/f_000000000000', { headers: { 'content-type': 'application/json' } }],
-    [200, setNamespace, { json: { namespace: 'e', keep: { last: 1, withinSeconds: 2, yearly: 0 }, why: 1 } }],
-    [200, 'POST /cairn.v1.BlobService/Delete', { json: { parts_only: true, why: 1 } }],
+    [200, setNamespace, { json: { namespace: 'e', keep: { last: 1, withinSeconds: 2 } } }],
+    [200, 'POST /cairn.v1.BlobService/Delete', { json: { parts_only: true } }],
     [200, 'POST /cairn.v1.AccessService/CreateLink', { json: { file: { name: 'd/a', version: 1 }, expiresIn: 9 } }],
   ])('responds with %d to %s', async (status, line, options) => {
     expect((await send(line, options)).status).toBe(status);
     await expectUnchanged();
   });
 
-  it('describes the restrictions of each route that can delete or overwrite', async () => {
+  it('refuses an unknown parameter in each route whose description says so, and in no read', async () => {
     const paths: Record<string, object> = JSON.parse(`${(await send('GET openapi.json')).body}`).paths;
-    const others = Object.entries(paths).flatMap(([path, methods]) =>
-      Object.entries(methods).flatMap(([method, { description }]) => (method === 'get' || description ? [] : [path])),
-    );
-    expect(
-      others.filter(
-        (path) => !/(download|digests|upload_id\}|session|uploads\/check|maintenance|recovery\/start)$/.test(path),
-      ),
-    ).toEqual([]);
+    for (const [path, methods] of Object.entries(paths)) {
+      for (const [method, { description }] of Object.entries(methods)) {
+        const { body } = await send(`${method.toUpperCase()} ${path.replace(/[{][a-z_]+[}]/g, 'x')}?why=1`);
+        const changes = method !== 'get' && !/batch.(download|digests)$/.test(path);
+        expect([method, path, `${body}`.includes('why is not'), description !== undefined]).toEqual([
+          method,
+          path,
+          changes,
+          changes,
+        ]);
+      }
+    }
+  });
+
+  it('warns that a deletion without the parameter removes all versions', async () => {
+    for (const line of ['DELETE files/FILE?keep_last=1', 'DELETE /files/d/a?version=1'])
+      expect(`${(await send(line)).body}`).toContain('deletes all versions');
   });
 });
 
 describe('the library', () => {
   const large = Buffer.alloc(2 ** 21);
   const grant = { namespace: 'a', operations: [] };
-  const upload = { if_exists: 'fail', failIfExists: true, overwrite: false, ifNoneMatch: '*', expectedVersion: 1 };
+  const upload = {
+    ifMach: '*',
+    if_exists: 'fail',
+    failIfExists: true,
+    overwrite: false,
+    ifNoneMatch: '*',
+    expectedVersion: 1,
+  };
   const deletion = { version: 1, fileVersion: 1, keepLast: 1, dryRun: true };
   const rule = { keepDaily: 7, dryRun: true };
   const pruning = { daily: 7, dry_run: true, before: 2 };
@@ -175,6 +233,19 @@ describe('the library', () => {
     ['openTree', { version: 1 }, (o) => files.openTree('t', 'd/', o)],
     ['the rule for files', rule, (o) => files.prune('d/a', { last: 1, ...o }).next()],
     ['prune', pruning, (o) => files.prune('d/a', { last: 1 }, o).next()],
+    ['copy', { ifExist: 'fail' }, (o) => files.copy('d/a', 'e', o)],
+    ['complete', { ifMach: '*' }, async (o) => (await files.createUploadSession('d/a', 0)).complete(undefined, o)],
+    ['uploadToLink', { overwrite: false }, (o) => browser.uploadToLink(`${server.url}/links/upload/x`, 'x', o)],
+    ['startRebalance', { rate: 1 }, (o) => files.startRebalance(o)],
+    ['put', { expected: hex }, (o) => client.put('x', o)],
+    ['putFile', { copies: 2 }, (o) => client.putFile(import.meta.filename, o)],
+    ['putSmall', { copies: 2 }, (o) => client.putSmall([], o)],
+    ['putMany', { copies: 2 }, (o) => client.putMany([], o)],
+    ['pin', { seconds: 9 }, async (o) => (await client.retention()).pin('p', hex, o)],
+    ['streams.append', { offset: 0 }, async (o) => (await client.streams()).append('s', ['x'], o)],
+    ['streams.publish', { at: 0 }, async (o) => (await client.streams()).publish('s', [], o)],
+    ['blocks.append', { index: 0 }, async (o) => (await client.blocks()).append(1, [], o)],
+    ['trees.removePath', { maxRemove: 1 }, async (o) => (await client.namedTrees()).removePath('t', 'a', o)],
     ['blobs.delete', { dryRun: true, asParts: true }, (o) => client.delete([hex], o)],
     ['trees.set', { ifVersion: 0 }, async (o) => (await client.namedTrees()).set('t', hex, o)],
     ['trees.delete', deletion, async (o) => (await client.namedTrees()).delete('t', o)],
@@ -222,16 +293,10 @@ describe('the library', () => {
     ],
   ];
 
-  it.each(calls)('refuses in %s each of %o', async (_, restrictions, call) => {
-    for (const [id, value] of Object.entries(restrictions)) {
+  it.each(calls)('refuses in %s each of %o', async (_, options, call) => {
+    for (const [id, value] of Object.entries(options)) {
       await expect(call({ [id]: value })).rejects.toMatchObject({ code: 'invalid_argument', subject: { id } });
     }
-    await expectUnchanged();
-  });
-
-  it('accepts one object as both the rule and the options', async () => {
-    const both = { last: 1, dryRun: true, why: 'cleanup' };
-    expect((await files.prune('d/a', both, both).next()).value).toMatchObject({ version: 1 });
     await expectUnchanged();
   });
 
