@@ -47,8 +47,10 @@ describe.each([0, 1])('with %i workers', (workers) => {
     const { name, path, holder, files } = await newLink({ bytesMax: 5, contentType: 'image/png' });
     for (const _ of ['first', 'retry'])
       expect(await holder.status(`PUT ${path}`, 'hello', { 'idempotency-key': 'k' })).toBe(201);
-    expect(await holder.status(`PUT ${path}?if_exists=version`, 'other')).toBe(409);
-    expect(await holder.status(`POST ${path}/session`, { file_size: 1, if_exists: 'version' })).toBe(409);
+    expect(await holder.status(`PUT ${path}`, 'other')).toBe(409);
+    expect(await holder.status(`POST ${path}/session`, { file_size: 1 })).toBe(409);
+    expect(await holder.status(`PUT ${path}?if_exists=version`, 'other')).toBe(400);
+    expect(await holder.status(`POST ${path}/session`, { file_size: 1, if_exists: 'version' })).toBe(400);
     const writer = { account: `app${count}`, credential: expect.stringMatching(/^link:/) };
     expect((await files.versions(name)).versions).toMatchObject([{ file_size: 5, content_type: 'image/png', writer }]);
   });
@@ -113,7 +115,8 @@ describe.each([0, 1])('with %i workers', (workers) => {
 
   it("has one session, which ends with its maker's right", async () => {
     const { path, holder, sessions } = await newLink();
-    for (const size of [2, 1]) await holder.http(`POST ${path}/session`, { file_size: size, file_name: 'users/other' });
+    for (const size of [2, 1]) await holder.http(`POST ${path}/session`, { file_size: size });
+    expect(await holder.status(`POST ${path}/session`, { file_size: 3, file_name: 'users/other' })).toBe(400);
     expect((await sessions()).map(({ fileSize }) => fileSize)).toEqual([1]);
     const accounts = await teams.root.client.accounts();
     await accounts.setGrant(`app${count}`, { namespace: 'users', operations: ['read', 'cache'] });
