@@ -1,6 +1,7 @@
 """The file objects of the file system."""
 
 import io
+import logging
 import os
 import sys
 import tempfile
@@ -139,6 +140,8 @@ class FileWriter(AbstractBufferedFile):
     def close(self) -> None:
         error = sys.exception()
         if not self.closed and error is not None and id(error) not in self._earlier_exceptions:
+            # The caller may be handling the exception, which then never shows that the file is missing.
+            logging.getLogger(__name__).warning("did not store %s, which was closed during %r", self.path, error)
             self.discard()
         self._earlier_exceptions.clear()
         super().close()
