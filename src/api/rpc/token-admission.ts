@@ -7,7 +7,6 @@ import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { unrestrictedPrincipal } from '../auth/principal.js';
-import { isForwarded } from '../auth/trusted-proxies.js';
 import { permissionOfMethod } from './call/method-rules.js';
 import type { Admission } from './call/rpc-deps.js';
 import type { TokenHolders } from './call/token-holders.js';
@@ -19,8 +18,6 @@ export interface AdmissionDeps {
   readonly authorizer: Authorizer;
   /** See `Accounts.awaitsFirst`. */
   awaitsFirstAccount(): boolean;
-  /** Whether the visitors of a proxy may create the first account too. */
-  readonly insecure?: boolean;
   /** `required` refuses Transport calls without a valid token. `optional` ignores and counts invalid tokens. */
   readonly transportTokens: 'optional' | 'required';
 }
@@ -37,12 +34,7 @@ export function admission(deps: AdmissionDeps): Admission {
   return (method, header, caller, session) => {
     const presentsNothing = caller.authorization === undefined && header.get(tokenHeader) === null;
     if (presentsNothing && transportTokens === 'optional' && authorizer.isOpen()) return unrestrictedPrincipal;
-    if (
-      deps.awaitsFirstAccount() &&
-      method === createUser &&
-      (deps.insecure || !isForwarded((name) => header.get(name)))
-    )
-      return unrestrictedPrincipal;
+    if (deps.awaitsFirstAccount() && method === createUser) return unrestrictedPrincipal;
     return admit(deps, method, header, caller, session);
   };
 }

@@ -133,6 +133,21 @@ def test_file_opened_by_an_exception_handler_is_published(fs, options):
     assert fs.find("files/handler") == [f"files/handler/{name}" for name in ("except", "finally", "nested")]
 
 
+def test_file_closed_by_a_handler_is_stored_or_fails(fs):
+    def write(name, error):
+        file = fs.open(f"files/closed/{name}", "wb")
+        try:
+            file.write(b"rows")
+            raise error
+        except type(error):
+            file.close()
+
+    write("ended", StopIteration())
+    with pytest.raises(EOFError, match="was not stored"):
+        write("failed", EOFError())
+    assert fs.find("files/closed") == ["files/closed/ended"]
+
+
 def test_exception_caught_inside_the_block_publishes_the_part(fs, options):
     with fsspec.open("cairn://files/caught", "w", encoding="ascii", **options) as file, suppress(UnicodeEncodeError):
         file.write("part")

@@ -1,7 +1,6 @@
 """The file objects of the file system."""
 
 import io
-import logging
 import os
 import sys
 import tempfile
@@ -139,11 +138,13 @@ class FileWriter(AbstractBufferedFile):
 
     def close(self) -> None:
         error = sys.exception()
-        if not self.closed and error is not None and id(error) not in self._earlier_exceptions:
-            # The caller may be handling the exception, which then never shows that the file is missing.
-            logging.getLogger(__name__).warning("did not store %s, which was closed during %r", self.path, error)
-            self.discard()
+        has_failed = not self.closed and id(error) not in self._earlier_exceptions
         self._earlier_exceptions.clear()
+        if has_failed and error is not None and not isinstance(error, StopIteration | StopAsyncIteration):
+            self.discard()
+            # A caller that is handling the exception would otherwise take the file for stored.
+            error.add_note(f"{self.path} was not stored, because it was closed during this exception")
+            raise error
         super().close()
 
     def __exit__(self, kind: type[BaseException] | None, *rest: object) -> None:
