@@ -13,7 +13,7 @@ function parse(flags: string, fromFile: Record<string, number> = {}): Command {
 }
 
 const expanded = '--gateway all --max-size 1GiB --when-full evict';
-const bucket = '--store s3://b/p';
+const bucket = '--store s3://b/p --cache-size 2GiB';
 
 it.each([
   { flags: '--cache 1GiB', want: expanded },
@@ -28,8 +28,8 @@ it.each([
   expect(configOf(parse(flags, file))).toEqual(configOf(parse(want)));
 });
 
-it('refuses --cache with --max-size', () => {
-  expect(() => expandCacheFlag(parse('--cache 1GiB --max-size 2GiB'))).toThrow(
+it.each(['--max-size 2GiB', '--store s3://b/p'])('refuses --cache with only %s', (flags) => {
+  expect(() => expandCacheFlag(parse(`--cache 1GiB ${flags}`))).toThrow(
     expect.objectContaining({ code: 'invalid_argument' }),
   );
 });
