@@ -107,9 +107,10 @@ it('gives an account only the rights that the command names', async () => {
 });
 
 it.each([
-  [[], 'it allows read, write, delete, admin on the whole store, and is valid until it is revoked'],
+  [[], 'it allows read, write, delete, admin on the whole store'],
+  [['--account', 'bob'], 'it allows all that the grants of its account allow'],
   [['--namespace', 'web=read,cache', '--expires', '1d'], 'it allows read, cache in web, and is valid until 2'],
-  [['--namespace', 'web'], 'it allows read, write, delete in web,'],
+  [['--namespace', 'web'], 'it allows read, write, delete in web\n'],
 ])('names the rights of a token with the flags %j', async (flags, rights) => {
   expect((await run('token', 'create', ...flags)).stderr).toContain(rights);
 });

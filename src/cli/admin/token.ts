@@ -75,7 +75,7 @@ export function addTokenCommand(program: Command): void {
           if (variables === undefined) output.line(made.token);
           for (const [name, value] of Object.entries(variables ?? {})) output.line(`export ${name}=${value}`);
           if (made.id !== '') log(`token ${made.id}`);
-          log(describeRights(made));
+          log(describeRights(made, grants === undefined && flags.allow === undefined && !s3));
           if (made.parentId !== undefined) {
             log(`it expires with the login or token that created it; pass --user to create an independent token`);
           }
@@ -114,13 +114,16 @@ export function addTokenCommand(program: Command): void {
   addRotateKey(token);
 }
 
-function describeRights({ operations, grants = [], expiresAt }: TokenInfo): string {
+/** An unrestricted token that lists no grants follows those of its account. */
+function describeRights({ operations, grants, expiresAt, parentId }: TokenInfo, isUnrestricted: boolean): string {
+  const followsAccount = isUnrestricted && grants === undefined && !operations.includes('delete');
   const rights = [
     ...(operations.length > 0 ? [`${operations.join(', ')} on the whole store`] : []),
-    ...grants.map((grant) => `${grant.operations.join(', ')} in ${grant.namespace}`),
+    ...(grants ?? []).map((grant) => `${grant.operations.join(', ')} in ${grant.namespace}`),
+    ...(followsAccount ? ['all that the grants of its account allow'] : []),
   ];
-  const end = expiresAt === undefined ? 'valid until it is revoked' : `valid until ${formatTime(expiresAt)}`;
-  return `it allows ${rights.join('; ') || 'nothing yet'}, and is ${end}`;
+  const endless = parentId === undefined ? ', and is valid until it is revoked' : '';
+  return `it allows ${rights.join('; ')}${expiresAt === undefined ? endless : `, and is valid until ${formatTime(expiresAt)}`}`;
 }
 
 /** The values need no quotes in a shell. Some tools read one name of the region, and some the other. */

@@ -1,7 +1,7 @@
 // The rules of the commands that delete. They check all arguments before the first delete, because a wrong argument
 // usually means that the user has meant another command. Deleting several versions of a name needs --yes.
 
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { formatPath } from '../terminal/format.js';
 import type { CommandContext } from './command-context.js';
 
@@ -32,13 +32,13 @@ export async function deleteAll(
         return false;
       },
     );
-  // A single delete is its own check, and so needs no right to read.
+  // A single delete is its own check, and so needs no right to read unless it must be confirmed.
   const isAlone = texts.length === 1;
   let isValid = true;
   for (const text of texts) {
     const isChecked = await succeeds(text, async () => {
       if (!isAlone) await check(text);
-      await confirm?.(text);
+      await confirm?.(text).catch(adviseYes);
     });
     isValid &&= isChecked;
   }
@@ -50,6 +50,11 @@ export async function deleteAll(
     if (done.length > 0) log(`the command has stopped there, and has taken effect only for ${done.join(', ')}`);
     return;
   }
+}
+
+function adviseYes(error: unknown): never {
+  if (!(error instanceof CairnError) || error.code !== 'permission_denied') throw error;
+  throw withMessage(error, `cannot count the versions, so pass --yes to delete them all: ${error.message}`);
 }
 
 /** Rethrows any error but `not_found`. */
