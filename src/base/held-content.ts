@@ -2,9 +2,11 @@
 
 import type { BlobHash } from './digest.js';
 
+export type ContentKind = 'tree' | 'manifest' | 'blob';
+
 /** A blob, or the root of a tree or of a file version with all that it references. */
 export interface HeldContent {
-  readonly kind: 'tree' | 'manifest' | 'blob';
+  readonly kind: ContentKind;
   readonly hash: BlobHash;
 }
 

@@ -193,7 +193,7 @@ describe('the server', () => {
 
 describe('the library', () => {
   const large = Buffer.alloc(2 ** 21);
-  const grant = { namespace: 'a', operations: [] };
+  const grant = { namespace: 'a', operations: ['read'] };
   const upload = {
     ifMach: '*',
     if_exists: 'fail',

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { gatewayNames } from '../../src/api/gateway/gateway-deps.js';
-import { type Digest, hashHex } from '../../src/base/digest.js';
+import { type Digest, hashHex, parseHash } from '../../src/base/digest.js';
 import { encodeNode } from '../../src/format/tree/tree-node.js';
 import { AccountService, Role } from '../../src/gen/cairn/v1/account_service_pb.js';
 import { BlobService } from '../../src/gen/cairn/v1/blob_service_pb.js';
@@ -22,6 +22,7 @@ import { created, lfs, messages, textOf } from '../support/access/named-operatio
 import { methods, readRouteRules, routeRules, ruleOf, rulesThat } from '../support/access/permission-table.js';
 import { startTeams, TeamCaller, type Teams } from '../support/access/teams.js';
 import { file, leaf } from '../support/content/trees.js';
+import { runCairn } from '../support/processes/cairn-process.js';
 import { suiteDirectory } from '../support/runner/suite-directory.js';
 import { serve } from '../support/servers/served.js';
 import { seededRandom } from '../support/simulation/random.js';
@@ -220,6 +221,47 @@ describe.each([{ workers: 0 }, { workers: 2 }, { workers: 0, fastPath: false }])
       }
     });
 
+    it('follows no reference of a public file that has the bytes of a private node', async () => {
+      const files = await teams.root.client.files();
+      const { manifest } = await files.info((await files.upload('hidden/file', Buffer.from('a hidden file'))).file_id);
+      const root = parseHash(manifest!);
+      await files.upload('open/manifest', Buffer.concat(await Array.fromAsync(teams.root.client.get(root))));
+      const hidden = treeOf('in a hidden tree');
+      await storeTree(teams.root, 'hidden/tree', 'in a hidden tree');
+      await files.upload('open/node', hidden.node);
+      for (const hash of [root, hidden.stored.tree.hash])
+        expect(await anonymous.status(`GET /blobs/${hashHex(hash)}`)).toBe(200);
+
+      for (const [rule, read] of fetches)
+        expect(await outcomeOf(read(anonymous, hidden.stored)), rule).toBe('Unauthenticated');
+      const ranges = { content: { kind: { case: 'manifest', value: root } }, ranges: [{ start: 0n }] } as const;
+      expect(await outcomeOf(anonymous.rpc(DeltaService).readRanges({ ...ranges, ranges: [...ranges.ranges] }))).toBe(
+        'Unauthenticated',
+      );
+      await files.rename('hidden/file', 'open/file');
+      expect(await outcomeOf(anonymous.rpc(DeltaService).readRanges({ ...ranges, ranges: [...ranges.ranges] }))).toBe(
+        'ok',
+      );
+    });
+
+    it('does not explain a private blob to an account without rights', async () => {
+      const explain = ({ blob }: Stored) =>
+        outcomeOf(strangers[1]![0].rpc(RetentionService).explainBlob({ hash: blob.hash }));
+      expect([await explain(open), await explain(secret)]).toEqual(['ok', 'PermissionDenied']);
+    });
+
+    it.each([[[]], [['--path', 'folder']]])('shows the changes in a checkout without credentials: %j', async (part) => {
+      const [source, copy] = [newDirectory(), newDirectory()];
+      await mkdir(join(source, 'folder'), { recursive: true });
+      for (const name of ['a.txt', 'b.txt']) await writeFile(join(source, 'folder', name), name);
+      await teams.root.client.sync(source, { name: 'open/changed' });
+      const run = (...args: string[]) => runCairn(args, { server: teams.url });
+      expect((await run('checkout', 'open/changed', copy, ...part)).code).toBe(0);
+      expect(await run('changes', copy)).toMatchObject({ code: 0, stdout: '' });
+      await writeFile(join(copy, part.length > 0 ? '' : 'folder', 'a.txt'), 'edited');
+      expect((await run('changes', copy)).stdout).toMatch(/^M .*a\.txt\n$/);
+    });
+
     it('lets an account without rights make a link to a public name, but not to a digest', async () => {
       const access = await strangers[1]![0].client.access();
       const { url } = await access.createLink({ tree: 'open/tree' }, 60);
@@ -291,7 +333,11 @@ it('serves every blob by its digest with --public-blobs', async () => {
 });
 
 describe('behind a proxy, without accounts', () => {
-  const forwarded = [{ 'x-forwarded-for': '192.0.2.7' }, { forwarded: 'for=192.0.2.7' }];
+  const forwarded = [
+    { 'x-forwarded-for': '192.0.2.7' },
+    { 'x-forwarded-for': '', forwarded: 'for=192.0.2.7' },
+    { 'x-real-ip': '192.0.2.7' },
+  ];
 
   async function start(settings: Partial<ServerConfig>): Promise<TeamCaller> {
     const { server, url } = await serve(undefined, { data: newDirectory(), gateways: gatewayNames, ...settings });
@@ -330,11 +376,14 @@ describe('behind a proxy, without accounts', () => {
     const insecure = await start({ ...settings, insecure: true });
     expect(await insecure.status('PUT /files/a.txt', 'a', forwarded[0])).toBe(201);
 
-    const { url } = await start({ ...settings, requireAccounts: true });
+    const { url } = await start({ ...settings, requireAccounts: true, workers: 1 });
     const visitor = new TeamCaller(url, undefined);
     onTestFinished(() => visitor.close());
     const create = (headers = {}) =>
       outcomeOf(visitor.rpc(AccountService).createUser({ username: 'root', roles: [Role.ADMIN] }, { headers }));
-    expect([await create(forwarded[0]), await create()]).toEqual(['Unauthenticated', 'ok']);
+    for (const headers of forwarded) expect(await create(headers)).toBe('PermissionDenied');
+    const first = { username: 'root', roles: ['ROLE_ADMIN'] };
+    expect(await visitor.status('POST /cairn.v1.AccountService/CreateUser', first, { host: 'cairn.test' })).toBe(403);
+    expect(await create()).toBe('ok');
   });
 });

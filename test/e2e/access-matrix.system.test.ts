@@ -230,7 +230,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
           (/\/(folders\/open|Assemble)$/.test(rule)
             ? caller.startsWith('short')
             : /\/(folders\/snapshot|objects\/batch)$/.test(rule)) &&
-          promisedOutcome('write only', rule) !== 'succeeds';
+          promisedOutcome('write only', rule, rule.split('/')[1]!) !== 'succeeds';
         if (((has('*') || has(owner)) && !lacksRead) || isOpen) expected.push(`${caller}: ${name}`);
         // A read or a refusal leaves the name as the next caller needs it.
         if (passed && operation !== 'read') prepared = undefined;

@@ -82,7 +82,7 @@ async function createToken(username: string): Promise<string> {
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-fuzz-'));
   const args = ['--data', directory, '--workers', '2', '--gateway', 'all', '--durability', 'memory'];
-  server = await startCairnServer([...args, '--cors-origin', 'http://app.example'], { ownProcess: true });
+  server = await startCairnServer([...args, '--insecure', '--cors-origin', 'http://app.example'], { ownProcess: true });
   port = Number(new URL(server.url).port);
   await addAdmin('root', {} as typeof root);
   root.authorization = `Bearer ${await createToken('root')}`;

@@ -235,8 +235,10 @@ export function noCredentials(): CairnError {
   return new CairnError('unauthenticated', 'this server requires credentials');
 }
 
-export function privateBlobRefusal(principal: Principal): CairnError {
-  const rule = 'a public namespace opens only its files, trees and keys, unless the server has --public-blobs';
+export function privateBlobRefusal(
+  principal: Principal,
+  rule = 'a public namespace opens only its files, trees and keys, unless the server has --public-blobs',
+): CairnError {
   if (isAnonymous(principal))
     return new CairnError('unauthenticated', `this read by digest requires credentials: ${rule}`);
   const message = `${JSON.stringify(principal.name)} lacks the "read" permission for this read by digest: ${rule}`;

@@ -2,20 +2,28 @@
 // the blobs of public files and trees. The refusal is the same whether or not the server has a blob.
 
 import { type BlobHash, toHash } from '../../base/digest.js';
+import type { ContentKind } from '../../base/held-content.js';
 import { type Principal, privateBlobRefusal } from './principal.js';
 
 export interface PublicBlobDeps {
-  /** See `PublicContent.hasAll`. Without it, no blob is public. */
-  readonly arePublic?: ((blobs: readonly BlobHash[]) => Promise<boolean>) | undefined;
+  /** See `PublicContent.hasAll`. Undefined on a tier, which has no names. */
+  readonly arePublic?: ((blobs: readonly BlobHash[], kind: ContentKind) => Promise<boolean>) | undefined;
 }
 
-/** Resolves if the caller may read all of the blobs. Where a turn of the event loop matters, test `isPublicOnly` first. */
+/**
+ * Resolves if the caller may read all of the blobs. A handler that follows their references must give their `kind`. Where a turn of
+ * the event loop matters, test `isPublicOnly` first.
+ */
 export async function authorizeBlobs(
   { arePublic }: PublicBlobDeps,
   principal: Principal,
   blobs: readonly Uint8Array[],
+  kind: ContentKind = 'blob',
 ): Promise<void> {
   if (!principal.isPublicOnly) return;
+  if (arePublic === undefined)
+    throw privateBlobRefusal(principal, 'a tier cannot tell which blobs are public, so ask its upstream');
   // A hash may be a view of a request's buffer, which must not travel to another thread.
-  if (!(await arePublic?.(blobs.map((blob) => toHash(new Uint8Array(blob)))))) throw privateBlobRefusal(principal);
+  const hashes = blobs.map((blob) => toHash(new Uint8Array(blob)));
+  if (!(await arePublic(hashes, kind))) throw privateBlobRefusal(principal);
 }

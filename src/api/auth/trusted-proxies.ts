@@ -27,10 +27,8 @@ export function parseProxyRange(text: string): string {
   return range;
 }
 
-/** Whether a request says that a proxy has forwarded it. `header` returns a request header. */
-export function isForwarded(header: (name: string) => unknown): boolean {
-  return Boolean(header('x-forwarded-for') ?? header('forwarded'));
-}
+/** The headers by which a proxy shows that it has forwarded a request. */
+export const proxyHeaders = ['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip', 'forwarded'];
 
 export class TrustedProxies {
   readonly #ranges: readonly ReturnType<typeof ipaddr.parseCIDR>[];

@@ -6,7 +6,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { isLoopback } from '../../base/network/loopback.js';
-import { isForwarded } from '../auth/trusted-proxies.js';
+import { proxyHeaders } from '../auth/trusted-proxies.js';
 import { cachedHostCheck } from '../common/authority.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
@@ -44,11 +44,15 @@ export function loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorizat
   };
 }
 
-/** Refuses what a proxy has forwarded while `isOpen`, since a server without accounts trusts only its own machine. */
-export function proxyCheck(isOpen: () => boolean): OriginCheck {
+/** A server that lacks accounts trusts only its own machine. `allowedHosts` are names under which a proxy serves it. */
+export function proxyCheck(lacksAccounts: () => boolean, allowedHosts: readonly string[]): OriginCheck {
+  const proxied = new Set(allowedHosts.map((host) => host.toLowerCase()));
   return ({ headers }) => {
-    if (!isForwarded((name) => headers[name]) || !isOpen()) return undefined;
-    const advice = 'create an account, or start the server with --insecure. If its store had accounts, check --data';
+    if (!lacksAccounts()) return undefined;
+    const isForProxy = proxied.size > 0 && proxied.has(hostName(String(headers[':authority'] ?? headers.host)) ?? '');
+    if (!isForProxy && proxyHeaders.every((name) => headers[name] === undefined)) return undefined;
+    const advice =
+      'create an account on its own machine, or start it with --insecure. If its store had accounts, check --data';
     return new CairnError('permission_denied', `a server without accounts refuses requests from a proxy: ${advice}`);
   };
 }

@@ -59,7 +59,7 @@ export function addNamespaceCommand(program: Command): void {
     .option('--no-fallback', 'remove the fallback')
     .option('--write-once', 'refuse to replace cache keys, files and trees, and let only admins delete')
     .option('--no-write-once', 'allow that again')
-    .option('--public', 'let anyone read the namespace, and any blob by its digest, without credentials')
+    .option('--public', 'let anyone read the namespace without credentials')
     .option('--no-public', 'require credentials again')
     .option(
       '--max-age <time>',

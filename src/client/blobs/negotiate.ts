@@ -48,10 +48,14 @@ function repeats(response: Uint8Array, query: Uint8Array): boolean {
   return response.length === query.length && response.every((byte, i) => byte === query[i]);
 }
 
-/** Handles the failure of a lookup before an upload. A caller that may only write cannot ask, so it sends everything. */
+export function isDenied(error: unknown): boolean {
+  return ['permission_denied', 'unauthenticated'].includes(errorCode(error));
+}
+
+/** Handles the failure of a lookup before an upload. A caller that may only write, or only read public names, cannot ask. */
 export function allIfDenied(digests: Digest[]): (error: unknown) => Digest[] {
   return (error) => {
-    if (errorCode(error) === 'permission_denied') return digests;
+    if (isDenied(error)) return digests;
     throw error;
   };
 }

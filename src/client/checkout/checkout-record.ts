@@ -7,6 +7,7 @@ import { type BlobHash, type Digest, hashesEqual, hashHex } from '../../base/dig
 import { errorCode } from '../../base/errors.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
+import { isDenied } from '../blobs/negotiate.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { canBeBase } from '../local/remembered-bases.js';
@@ -165,7 +166,7 @@ export class CheckoutRecord {
       for await (const item of reader.items()) items.push(item);
       return items;
     } catch (error) {
-      if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error))) return [];
+      if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error)) || isDenied(error)) return [];
       throw error;
     }
   }

@@ -15,6 +15,7 @@ import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
 import { inFolder } from '../../format/tree/folder-reader.js';
 import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import { isDenied } from '../blobs/negotiate.js';
 import { type PutItem, type PutManyOptions, type PutOutcome, type PutPack, putMany } from '../blobs/put-many.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { copyFile, type TemporaryFile } from '../local/copy-file.js';
@@ -235,8 +236,8 @@ class SyncRun {
     try {
       return (await client.checkTree(tree, { signal, asParts })).complete;
     } catch (error) {
-      // The root is missing or not a tree, the server does not support trees, or the caller may only write.
-      if (['not_found', 'invalid_argument', 'unimplemented', 'permission_denied'].includes(errorCode(error)))
+      // The root is missing or not a tree, the server does not support trees, or the caller may not ask.
+      if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error)) || isDenied(error))
         return false;
       throw error;
     }

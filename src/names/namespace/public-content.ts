@@ -7,8 +7,12 @@
 import { Batcher } from '../../base/async/batcher.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { ContentKind } from '../../base/held-content.js';
 import { isWithin } from '../../base/names/namespace.js';
+import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
+import { hashBytes } from '../../lib/blake3/hasher.js';
 import { keyText, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';
@@ -22,13 +26,19 @@ import type { NamespaceCatalog } from './namespace-catalog.js';
 
 /** Marking from scratch drops the marks of deleted names, and finds the blobs below a node that has been repaired. */
 export const publicMarksMillisecondsMax = 1_800_000;
+/** Blobs in the queries that wait, as they do while the marks are built. */
+export const waitingBlobsCountMax = 262_144;
 
 export interface PublicContentDeps {
   readonly kv: KvStore;
   readonly store: Pick<BlobStore, 'open'>;
   readonly catalog: Pick<NamespaceCatalog, 'all'>;
   readonly clock: Clock;
+  readonly random: Random;
 }
+
+/** Returns the hash under which a blob is marked as a root of this kind. */
+type RootMark = (kind: ContentKind, root: BlobHash) => BlobHash;
 
 export class PublicContent {
   #marks: { readonly namespaces: string; readonly since: number; readonly reachability: Reachability } | undefined;
@@ -41,11 +51,29 @@ export class PublicContent {
     },
   });
 
-  constructor(private readonly deps: PublicContentDeps) {}
+  #waitingCount = 0;
+  readonly #rootMark: RootMark;
 
-  /** Whether each of the blobs is part of some version of a public file or tree. */
-  hasAll(blobs: readonly BlobHash[]): Promise<boolean> {
-    return this.#queries.add(blobs);
+  constructor(private readonly deps: PublicContentDeps) {
+    // A public file may have the bytes of a node that references private blobs. The secret keeps a file from having those of a mark.
+    const secret = deps.random.bytes(16);
+    this.#rootMark = (kind, root) => hashBytes(Buffer.concat([secret, Buffer.from(kind), root]));
+  }
+
+  /**
+   * Whether each of the blobs is part of a version of a public file or tree. For `tree` and `manifest`, it must be the root of
+   * one. Throws `overloaded` if too many queries wait.
+   */
+  async hasAll(blobs: readonly BlobHash[], kind: ContentKind): Promise<boolean> {
+    const count = blobs.length + 1;
+    if (this.#waitingCount + count > waitingBlobsCountMax)
+      throw new CairnError('overloaded', 'too many reads of public content are waiting');
+    this.#waitingCount += count;
+    try {
+      return await this.#queries.add(kind === 'blob' ? blobs : blobs.map((root) => this.#rootMark(kind, root)));
+    } finally {
+      this.#waitingCount -= count;
+    }
   }
 
   #reachability(): Reachability {
@@ -53,7 +81,7 @@ export class PublicContent {
     const opened = catalog.all.flatMap(({ namespace, isPublic }) => (isPublic ? [namespace] : []));
     const [namespaces, now] = [JSON.stringify(opened), clock.monotonic()];
     if (this.#marks?.namespaces !== namespaces || now - this.#marks.since >= publicMarksMillisecondsMax) {
-      const reachability = new Reachability({ kv, clock, kinds: publicRoots(this.deps, opened) });
+      const reachability = new Reachability({ kv, clock, kinds: publicRoots(this.deps, opened, this.#rootMark) });
       this.#marks = { namespaces, since: now, reachability };
     }
     return this.#marks.reachability;
@@ -61,7 +89,7 @@ export class PublicContent {
 }
 
 /** A file counts by its row by name, because a move changes no other row that GC reads. */
-function publicRoots({ kv, store }: PublicContentDeps, namespaces: readonly string[]): RootKind[] {
+function publicRoots({ kv, store }: PublicContentDeps, namespaces: readonly string[], rootMark: RootMark): RootKind[] {
   const trees = treeRoots(store);
   const publicRoot = (name: string, mark: (marks: Marks) => Promise<unknown>): Root => ({
     async mark(marks) {
@@ -71,11 +99,20 @@ function publicRoots({ kv, store }: PublicContentDeps, namespaces: readonly stri
     },
     label: async () => ({ kind: 'file', name }),
   });
-  const treeRoot = (item: KeyValue) => publicRoot(decodeVersion(item.value).name, trees.root(item).mark);
+  const treeRoot = (item: KeyValue) => {
+    const { name, tree } = decodeVersion(item.value);
+    return publicRoot(name, (marks) => {
+      marks.add(rootMark('tree', tree));
+      return trees.root(item).mark(marks);
+    });
+  };
   const fileRoot = ({ value }: KeyValue) => {
     const { name, fileId, versions, latest } = decodeFileRow(value);
     return publicRoot(name, async (marks) => {
-      const markVersion = ({ manifest }: typeof latest) => manifestsReferrer(store, [manifest.root]).mark(marks);
+      const markVersion = ({ manifest }: typeof latest) => {
+        marks.add(rootMark('manifest', manifest.root));
+        return manifestsReferrer(store, [manifest.root]).mark(marks);
+      };
       if (versions === 1) return markVersion(latest);
       for await (const row of rowsIn(kv, prefixRange(fileKeys.versions(fileId))))
         await markVersion(decodeVersionRow(row.value));

@@ -100,8 +100,8 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     budget: new ByteBudget(lmofHeldBytesMax),
   });
   const { catalog, rules: nameQuotas } = deps.namespaces;
-  const publicContent = new PublicContent({ kv: deps.kv, store, catalog, clock });
-  const arePublic = (hashes: readonly BlobHash[]) => publicContent.hasAll(hashes);
+  const publicContent = new PublicContent({ kv: deps.kv, store, catalog, clock, random: deps.random });
+  const arePublic = publicContent.hasAll.bind(publicContent);
   const keyUsage = async () => deps.keyQuotas.usage();
   const isAudited = deps.audit !== undefined;
   const access = {
@@ -123,7 +123,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
     ...rpcDepsOf(deps),
     ...blobs,
     ...calls,
-    arePublic,
+    arePublic: tier ? undefined : arePublic,
     access,
     namedFiles,
     copies: copies?.ofClients,
@@ -173,6 +173,7 @@ export function composeHandlers(deps: HandlersDeps): Handlers {
         nodes,
         refusing: clients,
         hasAccounts: () => !authorizer.isOpen(),
+        awaitsFirstAccount: accounts.awaitsFirst,
         lmof: (socket) => lmof(serving.disk === 'stalled' ? socket.destroy() : socket),
       }),
   };
@@ -190,7 +191,6 @@ function rpcDepsOf(deps: HandlersDeps) {
   const admit = admission({
     authorizer: accounts.authorizer,
     awaitsFirstAccount: accounts.awaitsFirst,
-    insecure: config.insecure,
     tokens,
     tokenHolders,
     transportTokens,

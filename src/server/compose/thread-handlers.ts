@@ -135,6 +135,8 @@ interface ListenersDeps extends Pick<DispatcherDeps, 'nodes' | 'worker'> {
   /** Any handlers of this thread, for the refusals that precede routing. */
   readonly refusing: ThreadHandlers;
   hasAccounts(): boolean;
+  /** Absent in a worker, which forwards the creation of an account. */
+  readonly awaitsFirstAccount?: () => boolean;
   readonly lmof: ProtocolListenerDeps['lmof'];
 }
 
@@ -145,7 +147,7 @@ export function addressListeners(
 ): AddressListeners {
   const { config, serving, budget } = thread;
   const isS3 = protocol === 's3';
-  const ofHost = originChecksFor(config, deps.hasAccounts)(host);
+  const ofHost = originChecksFor(config, deps.hasAccounts, deps.awaitsFirstAccount)(host);
   const originCheck = isS3 ? withPresignedEmbedding(ofHost, deps.hasAccounts) : ofHost;
   const s3Clients = () => {
     const http = deps.clients()?.s3;

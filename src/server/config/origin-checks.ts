@@ -13,6 +13,8 @@ import type { ServerConfig } from './config.js';
 export function originChecksFor(
   config: Pick<ServerConfig, 'allowedHosts' | 'corsOrigins' | 'insecure' | 'tls'>,
   hasAccounts = () => false,
+  /** The first account can be created without credentials, so a visitor of a proxy must not reach that call. */
+  awaitsFirstAccount = () => false,
 ): (host: string) => OriginCheck {
   const { allowedHosts, corsOrigins, tls } = config;
   const requestsClientCertificates = tls?.clientCa !== undefined;
@@ -20,7 +22,7 @@ export function originChecksFor(
   const onLoopback = loopbackOriginCheck({ allowedHosts, corsOrigins, needsAuthorization });
   const exposed = exposedOriginCheck({ corsOrigins, requestsClientCertificates });
   const ofWebSockets = webSocketOriginCheck({ corsOrigins, requestsClientCertificates });
-  const ofProxies = proxyCheck(() => !config.insecure && !hasAccounts());
+  const ofProxies = proxyCheck(() => !config.insecure && (!hasAccounts() || awaitsFirstAccount()), allowedHosts);
   return (host) => {
     const ofAddress = isLoopback(host) ? onLoopback : exposed;
     return (request) => ofProxies(request) ?? ofAddress(request) ?? ofWebSockets(request);

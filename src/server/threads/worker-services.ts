@@ -16,11 +16,11 @@ import type { ReadHoldCalls } from '../../api/trees/read-holds.js';
 import type { UploadFinder, UploadHolder } from '../../api/uploads/open-uploads.js';
 import type { UploadRouter } from '../../api/uploads/upload-router.js';
 import { Listeners } from '../../base/async/listeners.js';
-import type { BlobHash } from '../../base/digest.js';
 import type { BlobStore, WriteResult } from '../../base/store/blob-store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { CacheEntries } from '../../names/cache-key/forwarded-calls.js';
+import type { PublicContent } from '../../names/namespace/public-content.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import type { SharedBucket } from '../../store/bucket/workers/bucket-calls.js';
 import type { BucketShare } from '../../store/bucket/workers/share-bucket.js';
@@ -132,8 +132,7 @@ export interface Sharing {
   readonly links: Pick<Links, 'open'>;
   readonly authorizer: Authorizer;
   readonly admit: Admission;
-  /** See `PublicContent.hasAll`. */
-  arePublic(blobs: readonly BlobHash[]): Promise<boolean>;
+  readonly arePublic: PublicContent['hasAll'];
   readonly audit?: RecordAudit | undefined;
   /** See `NodeAuthorizerDeps.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;

@@ -217,10 +217,12 @@ describe('certificates', () => {
       name: 'a key in place of the certificate',
       files: () => ({ cert: authority.server.key, key: authority.server.key }),
     },
-    { name: 'an invalid CA file', files: () => ({ ...authority.server, clientCa: authority.server.key }) },
-  ])('$name prevents the server from starting', async ({ files }) => {
-    await expect(start({ tls: { clientCa: undefined, ...files() } })).rejects.toMatchObject({
-      code: 'failed_precondition',
-    });
+    {
+      name: 'an invalid CA file',
+      files: () => ({ ...authority.server, clientCa: authority.server.key }),
+      code: 'invalid_argument',
+    },
+  ])('$name prevents the server from starting', async ({ files, code = 'failed_precondition' }) => {
+    await expect(start({ tls: { clientCa: undefined, ...files() } })).rejects.toMatchObject({ code });
   });
 });

@@ -68,8 +68,7 @@ it('runs behind a proxy only if its upstream has accounts', async () => {
   expect(await refusalOf(['--upstream', url, '--allow-host', 'tier.test'])).toContain('the upstream has no accounts');
   const { data, office, reader } = await directoryWithAccounts();
   const { tier } = await startTiers({ central: { data }, tier: { allowedHosts: ['tier.test'] }, token: office });
-  const visit = (token = '') =>
-    tier.status('/cache/web/key', { token, headers: { 'x-forwarded-for': '192.0.2.7' } });
+  const visit = (token = '') => tier.status('/cache/web/key', { token, headers: { 'x-forwarded-for': '192.0.2.7' } });
   expect([await visit(), await visit(reader)]).toEqual([401, 404]);
 });
 

@@ -107,7 +107,7 @@ async function findTree(
       );
     }
     const root = parseHash(segment);
-    if (link === undefined) await authorizeBlobs({ arePublic }, principal, [root]);
+    if (link === undefined) await authorizeBlobs({ arePublic }, principal, [root], 'tree');
     const name = link?.name;
     const hex = segment.slice(-2 * hashLength).toLowerCase();
     const { omissions, headers = passivePage } = link ?? {};

@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { compressionHeader } from '../../../base/network/envelope.js';
 import type { RequestHeaders } from '../../../lib/http2/request-headers.js';
+import { proxyHeaders } from '../../auth/trusted-proxies.js';
 
 export interface Handshake {
   /** `package.Service/Method`. */
@@ -50,7 +51,7 @@ export function callHeaders({ headers }: IncomingMessage, handshake: Handshake, 
     expect: '100-continue',
     ...Object.fromEntries([
       ...(timeout === null ? [] : [['connect-timeout-ms', timeout]]),
-      ...Object.entries(headers).filter(([name]) => name === 'x-forwarded-for' || isCallersHeader(name)),
+      ...Object.entries(headers).filter(([name]) => proxyHeaders.includes(name) || isCallersHeader(name)),
       ...parseMetadata(metadata).filter(([name]) => isCallersHeader(name)),
     ]),
   };

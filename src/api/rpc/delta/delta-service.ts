@@ -26,7 +26,12 @@ export function deltaService(deps: AssembleDeps & PromoteDeps & PublicBlobDeps):
   const { clock } = deps;
   const lists = new ChunkLists(clock);
   const authorizeContent = (message: ReadRangesRequest['content'], values: HandlerContext['values']) =>
-    authorizeBlobs(deps, values.get(principalKey), message?.kind.case === undefined ? [] : [message.kind.value]);
+    authorizeBlobs(
+      deps,
+      values.get(principalKey),
+      message?.kind.case === undefined ? [] : [message.kind.value],
+      message?.kind.case,
+    );
   return rpcService(DeltaService, {
     async listChunks({ content: message, averageBytes, start: first, strideBytes, ranges }, { signal, values }) {
       const isStored = averageBytes === 0 && strideBytes === 0n && ranges.length === 0;

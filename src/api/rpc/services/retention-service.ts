@@ -82,7 +82,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       else {
         // The copy does not keep the request in memory.
         const hash = toHash(new Uint8Array(content.value));
-        await authorizeBlobs(deps, principal, [hash]);
+        await authorizeBlobs(deps, principal, [hash], content.case);
         await deps.readHolds.take(id, { kind: content.case, hash }, !allowsAnywhere(principal, 'cache'));
       }
       return {};
@@ -127,6 +127,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     },
     async explainBlob(request, context) {
       const hash = toHash(request.hash);
+      await authorizeBlobs(deps, principalOf(context), [hash]);
       const end = new LeaseEnd(deps.keptUntil);
       const finding = store.stat([hash], { intent: 'keep', protection: protectionOf(context) });
       const [[kept], handle] = await Promise.all([finding, store.open(hash, { isInspection: true })]);

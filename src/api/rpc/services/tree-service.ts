@@ -31,7 +31,7 @@ export const treeMissingCountMax = 1000;
 
 export function treeService(deps: TreeServiceDeps): ServiceImpl<typeof TreeService> {
   const mayRead = (context: HandlerContext, ...trees: Uint8Array[]) =>
-    authorizeBlobs(deps, principalOf(context), trees);
+    authorizeBlobs(deps, principalOf(context), trees, 'tree');
   return {
     statTree: (request, context) => mayRead(context, request.tree).then(() => statTree(deps, request, context.signal)),
     listTree: (request, context) => mayRead(context, request.tree).then(() => listTree(deps, request, context)),

@@ -261,7 +261,7 @@ export type GetCallerResponse = Message<"cairn.v1.GetCallerResponse"> & {
   run: string;
 
   /**
-   * The caller reads only because a namespace is public, and may not read a blob by its digest.
+   * The caller reads only because a namespace is public, so a tier serves it no blob by its digest.
    *
    * @generated from field: bool is_public_only = 13;
    */

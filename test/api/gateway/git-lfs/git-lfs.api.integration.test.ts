@@ -24,7 +24,7 @@ interface Lock {
 const data = suiteDirectory('lfs-api');
 let served: Served;
 beforeAll(async () => {
-  served = await serve(undefined, { data, gateways: ['lfs'] });
+  served = await serve(undefined, { data, gateways: ['lfs'], insecure: true });
   const open = connect(served.url);
   await (await open.accounts()).addAccount({ name: 'root', roles: ['admin'], password });
   open.close();

@@ -10,7 +10,7 @@ import { seededRandom } from '../../../support/simulation/random.js';
 
 let server: FileServer;
 beforeAll(async () => {
-  server = await FileServer.start();
+  server = await FileServer.start({ insecure: true });
 });
 afterAll(() => server.close());
 
