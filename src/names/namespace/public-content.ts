@@ -4,15 +4,15 @@
 // The first query marks the blobs of all public names, as GC does, and later ones apply the metadata's changes. Each result is
 // exact for a revision that is at least as new as the query.
 
+import { createHmac } from 'node:crypto';
 import { Batcher } from '../../base/async/batcher.js';
 import type { Clock } from '../../base/clock.js';
-import { type BlobHash, hashKey } from '../../base/digest.js';
+import { type BlobHash, hashKey, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { ContentKind } from '../../base/held-content.js';
 import { isWithin } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
-import { hashBytes } from '../../lib/blake3/hasher.js';
 import { keyText, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';
@@ -57,7 +57,7 @@ export class PublicContent {
   constructor(private readonly deps: PublicContentDeps) {
     // A public file may have the bytes of a node that references private blobs. The secret keeps a file from having those of a mark.
     const secret = deps.random.bytes(16);
-    this.#rootMark = (kind, root) => hashBytes(Buffer.concat([secret, Buffer.from(kind), root]));
+    this.#rootMark = (kind, root) => toHash(createHmac('sha256', secret).update(kind).update(root).digest());
   }
 
   /**
