@@ -63,7 +63,7 @@ export class BazelBuilds {
   }
 
   async startServer(...more: readonly string[]): Promise<void> {
-    const flags = ['--gateway', 'bazel,http', '--max-size', '1GiB', '--workers', '1', ...more];
+    const flags = ['--gateway', 'bazel,http', '--max-size', '1GiB', '--workers', '1', '--public-blobs', ...more];
     this.server = await startCairnServer(['--data', join(this.directory, 'data'), ...flags], { ownProcess: true });
   }
 

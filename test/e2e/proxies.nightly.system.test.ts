@@ -35,7 +35,15 @@ beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-proxies-'));
   await writeFile(join(directory, 'page.txt'), 'hello');
   // Production servers have workers by default.
-  server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1', '--gateway', 'bazel']);
+  server = await startCairnServer([
+    '--data',
+    join(directory, 'data'),
+    '--workers',
+    '1',
+    '--gateway',
+    'bazel',
+    '--insecure',
+  ]);
 });
 afterAll(async () => {
   await server.stop();

@@ -52,7 +52,8 @@ export const gradleEnv = ({ path }: Workspace) => ({
 
 export async function openWorkbench(sizeFlags = ['--max-size', '1GiB']): Promise<Workbench> {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-build-tools-'));
-  const flags = ['--gateway', 'all', '--workers', '3', ...sizeFlags];
+  // A fork's moon reads its outputs by digest.
+  const flags = ['--gateway', 'all', '--workers', '3', '--public-blobs', ...sizeFlags];
   const server = await startCairnServer(['--data', join(directory, 'data'), ...flags]);
   return {
     url: server.url,

@@ -37,7 +37,8 @@ async function runRound(operator: Operator): Promise<void> {
   const restoreLimits = lowerClientLimits();
   vi.stubEnv('XDG_CACHE_HOME', operator.newPath('cache'));
   try {
-    operator.flags = serverFlags;
+    // In the model, a public namespace lets every caller look up blobs.
+    operator.flags = [...serverFlags, '--public-blobs'];
     operator.gateways = ['all'];
     for (const server of servers) server.env = { ...server.env, ...serverVariables };
     const s3Ports = await freePorts(servers.length);

@@ -26,8 +26,8 @@ function block(pattern: RegExp, servers: Servers, { cert, key }: CertificateFile
     .replace(/[\d.]+\.(\d+):9000/g, (_, number) => new URL(urls[number - 1]!).host);
 }
 
-/** The flags that the page gives the server. */
-export const documentedFlags = () => /Start the server with `(.*?)`/.exec(page())![1]!.split(' ');
+/** The flags that the page gives a server that starts without accounts. */
+export const documentedFlags = () => [.../Start the server with `(.*?)`/.exec(page())![1]!.split(' '), '--insecure'];
 
 export const documentedProxies = {
   async nginx(servers: Servers, certificate: CertificateFile): Promise<RunningProxy> {
