@@ -7,7 +7,6 @@ import { errorCode, errorReason } from '../../base/errors.js';
 import { folderReader } from '../../format/tree/folder-reader.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
-import { allIfDenied } from '../blobs/negotiate.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 
@@ -34,9 +33,7 @@ export async function keptEntries(
     if (errorCode(error) !== 'not_found' && errorReason(error) !== 'content_lost') throw error;
   }
   const digests = items.flatMap((item) => (item.kind === 'file' ? [item.digest] : []));
-  const missing = new Set(
-    (await client.missing(digests, { signal, asParts }).catch(allIfDenied(digests))).map(digestKey),
-  );
+  const missing = new Set((await client.missing(digests, { signal, asParts })).map(digestKey));
   return items.filter((item) => item.kind !== 'file' || !missing.has(digestKey(item.digest)));
 }
 

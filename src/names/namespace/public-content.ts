@@ -37,8 +37,8 @@ export interface PublicContentDeps {
   readonly random: Random;
 }
 
-/** Returns the hash under which a blob is marked as a root of this kind. */
-type RootMark = (kind: ContentKind, root: BlobHash) => BlobHash;
+/** Returns the hash that marks a root of a tree or a manifest, or a file's row. No blob can have that hash. */
+type SecretMark = (kind: ContentKind | 'row', id: Uint8Array) => BlobHash;
 
 export class PublicContent {
   #marks: { readonly namespaces: string; readonly since: number; readonly reachability: Reachability } | undefined;
@@ -52,12 +52,12 @@ export class PublicContent {
   });
 
   #waitingCount = 0;
-  readonly #rootMark: RootMark;
+  readonly #secretMark: SecretMark;
 
   constructor(private readonly deps: PublicContentDeps) {
-    // A public file may have the bytes of a node that references private blobs. The secret keeps a file from having those of a mark.
+    // A public file may have the bytes of a node that references private blobs, so roots get marks of their own.
     const secret = deps.random.bytes(16);
-    this.#rootMark = (kind, root) => toHash(createHmac('sha256', secret).update(kind).update(root).digest());
+    this.#secretMark = (kind, id) => toHash(createHmac('sha256', secret).update(kind).update(id).digest());
   }
 
   /**
@@ -70,7 +70,7 @@ export class PublicContent {
       throw new CairnError('overloaded', 'too many reads of public content are waiting');
     this.#waitingCount += count;
     try {
-      return await this.#queries.add(kind === 'blob' ? blobs : blobs.map((root) => this.#rootMark(kind, root)));
+      return await this.#queries.add(kind === 'blob' ? blobs : blobs.map((root) => this.#secretMark(kind, root)));
     } finally {
       this.#waitingCount -= count;
     }
@@ -81,7 +81,7 @@ export class PublicContent {
     const opened = catalog.all.flatMap(({ namespace, isPublic }) => (isPublic ? [namespace] : []));
     const [namespaces, now] = [JSON.stringify(opened), clock.monotonic()];
     if (this.#marks?.namespaces !== namespaces || now - this.#marks.since >= publicMarksMillisecondsMax) {
-      const reachability = new Reachability({ kv, clock, kinds: publicRoots(this.deps, opened, this.#rootMark) });
+      const reachability = new Reachability({ kv, clock, kinds: publicRoots(this.deps, opened, this.#secretMark) });
       this.#marks = { namespaces, since: now, reachability };
     }
     return this.#marks.reachability;
@@ -89,7 +89,11 @@ export class PublicContent {
 }
 
 /** A file counts by its row by name, because a move changes no other row that GC reads. */
-function publicRoots({ kv, store }: PublicContentDeps, namespaces: readonly string[], rootMark: RootMark): RootKind[] {
+function publicRoots(
+  { kv, store }: PublicContentDeps,
+  namespaces: readonly string[],
+  secretMark: SecretMark,
+): RootKind[] {
   const trees = treeRoots(store);
   const publicRoot = (name: string, mark: (marks: Marks) => Promise<unknown>): Root => ({
     async mark(marks) {
@@ -102,18 +106,20 @@ function publicRoots({ kv, store }: PublicContentDeps, namespaces: readonly stri
   const treeRoot = (item: KeyValue) => {
     const { name, tree } = decodeVersion(item.value);
     return publicRoot(name, (marks) => {
-      marks.add(rootMark('tree', tree));
+      marks.add(secretMark('tree', tree));
       return trees.root(item).mark(marks);
     });
   };
-  const fileRoot = ({ value }: KeyValue) => {
+  const fileRoot = ({ value, createRevision }: KeyValue) => {
     const { name, fileId, versions, latest } = decodeFileRow(value);
     return publicRoot(name, async (marks) => {
       const markVersion = ({ manifest }: typeof latest) => {
-        marks.add(rootMark('manifest', manifest.root));
+        marks.add(secretMark('manifest', manifest.root));
         return manifestsReferrer(store, [manifest.root]).mark(marks);
       };
-      if (versions === 1) return markVersion(latest);
+      // A later change of the row adds at most its latest version. Listing all of them for each would take quadratic time.
+      const isNewRow = marks.enter(secretMark('row', Buffer.from(`${fileId} ${createRevision}`)));
+      if (versions === 1 || !isNewRow) return markVersion(latest);
       for await (const row of rowsIn(kv, prefixRange(fileKeys.versions(fileId))))
         await markVersion(decodeVersionRow(row.value));
     });

@@ -1,9 +1,12 @@
 // The limits of `PublicContent`. test/e2e/access-matrix.strangers.system.test.ts has its rule.
 
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
+import { encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { encodeNode } from '../../../src/format/tree/tree-node.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { keyText } from '../../../src/meta/keys.js';
+import { encodeFileRow, encodeVersionRow, fileKeys } from '../../../src/names/file/file-rows.js';
 import {
   PublicContent,
   publicMarksMillisecondsMax,
@@ -31,7 +34,7 @@ async function open() {
   };
   await kv.txn({ success: [{ kind: 'put', key: treeNameKeys.version('open', 1), value: encodeVersion(version) }] });
   const catalog = { all: [{ namespace: 'open', isPublic: true }] };
-  return { store, clock, content: new PublicContent({ kv, store, clock, catalog, random: systemRandom }) };
+  return { kv, store, clock, content: new PublicContent({ kv, store, clock, catalog, random: systemRandom }) };
 }
 
 it('finds the blobs below a repaired node when its marks have expired', async () => {
@@ -48,4 +51,45 @@ it('refuses a query while too many blobs wait, and admits it afterwards', async 
   await expect(content.hasAll([blob], 'blob')).rejects.toMatchObject({ code: 'overloaded' });
   await waiting;
   expect(await content.hasAll([blob], 'blob')).toBe(false);
+});
+
+/** Adds a version to the file under a name, and returns the root of its manifest. */
+async function addVersion({ kv, store }: Awaited<ReturnType<typeof open>>, name: string, version: number) {
+  const digest = digestBlob(Buffer.from(`version ${version}`));
+  const { digest: root } = await store.write(encodeLeaf([{ digest, sha256: new Uint8Array(32) }]));
+  const latest = {
+    version,
+    storedAt: 1,
+    manifest: { root: root.hash, bytes: digest.size, chunkCount: 1 },
+    attributes: { contentType: undefined, writer: undefined, s3Headers: undefined },
+  };
+  const row = { fileId: 'f_1', name, createdAt: 1, latest, versions: version, chunks: version, bytes: 0 };
+  await kv.txn({
+    success: [
+      { kind: 'put', key: fileKeys.byName(name), value: encodeFileRow(row) },
+      { kind: 'put', key: fileKeys.version('f_1', version), value: encodeVersionRow(latest) },
+    ],
+  });
+  return root.hash;
+}
+
+it('lists the versions of a file once, however many were added since the last query', async () => {
+  const opened = await open();
+  const { kv, content } = opened;
+  const roots = [await addVersion(opened, 'open/log', 1)];
+  expect(await content.hasAll(roots, 'manifest')).toBe(true);
+  for (let version = 2; version <= 50; version++) roots.push(await addVersion(opened, 'open/log', version));
+  const range = vi.spyOn(kv, 'range');
+  expect(await content.hasAll(roots, 'manifest')).toBe(true);
+  expect(range.mock.calls.filter(([{ start }]) => keyText(start).startsWith('file/version/'))).toHaveLength(1);
+});
+
+it('finds the versions that a file got while it was moved out of its public namespace', async () => {
+  const opened = await open();
+  const { kv, content } = opened;
+  expect(await content.hasAll([await addVersion(opened, 'open/log', 1)], 'manifest')).toBe(true);
+  await kv.txn({ success: [{ kind: 'delete', range: { start: fileKeys.byName('open/log') } }] });
+  const second = await addVersion(opened, 'private/log', 2);
+  await addVersion(opened, 'open/log', 3);
+  expect(await content.hasAll([second], 'manifest')).toBe(true);
 });
