@@ -77,7 +77,7 @@ export function addTokenCommand(program: Command): void {
           if (made.id !== '') log(`token ${made.id}`);
           log(describeRights(made, grants === undefined && flags.allow === undefined && !s3));
           if (made.parentId !== undefined) {
-            log(`it expires with the login or token that created it; pass --user to create an independent token`);
+            log('it expires with the login or token that created it; pass --user to create an independent token');
           }
         }
       }),

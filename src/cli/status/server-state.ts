@@ -2,7 +2,7 @@
 // caller gets only /healthz, and some requests block while there is no leader.
 
 import { sleep, systemClock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCodeHeader } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { commandLimits } from '../../base/limits/command.js';
 import type { HealthReport } from '../../base/monitoring/health.js';
@@ -11,6 +11,7 @@ import type { ListedTask } from '../../base/tasks/task-status.js';
 import { connect } from '../../client/connect.js';
 import { HttpCaller } from '../../client/files/http-caller.js';
 import { textOf } from '../../client/files/read-body.js';
+import { responseError } from '../../client/files/response-error.js';
 import type { Caller } from '../../client/services/account-client.js';
 import { addressOf } from '../../client/transport/address.js';
 import { foreignResponse } from '../../client/transport/connection-failure.js';
@@ -104,7 +105,10 @@ export async function readServerState(
   const data = <T>(path: string) => http.data<T>(get(path));
   try {
     const healthResponse = await http.call({ ...get('/healthz'), takesAnyStatus: true });
-    const readiness = parseReadiness(await textOf(healthResponse.body));
+    const body = await textOf(healthResponse.body);
+    if (healthResponse.headers[errorCodeHeader] === 'permission_denied')
+      throw responseError(healthResponse.status, body, healthResponse.address, (name) => healthResponse.headers[name]);
+    const readiness = parseReadiness(body);
     if (readiness === undefined) throw notCairn(healthResponse.status, url, healthResponse.headers.location);
     if (readiness.status === 'starting') {
       const none = new CairnError('unavailable', 'the server is starting');
