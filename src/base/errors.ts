@@ -80,6 +80,8 @@ export const errorReasons = [
   'upstream_credentials',
   /** The request comes from a web page whose origin the server does not allow. */
   'origin_refused',
+  /** A reader of public namespaces has asked by digest for something that they do not open. */
+  'not_public',
   /** A call between nodes reached another node than its recipient. */
   'wrong_node',
   /** The server cannot check the caller's credentials at present, and has not started the call. Any call may be sent again. */

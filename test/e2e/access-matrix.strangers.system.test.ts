@@ -1,8 +1,11 @@
-// The callers that nobody has let in: one without credentials on a server with one public namespace, and a visitor of a proxy in
+// The callers that the operator has not admitted: one without credentials on a server with one public namespace, and a visitor of a proxy in
 // front of a server without accounts.
 
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { createServer, get } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -262,6 +265,14 @@ describe.each([{ workers: 0 }, { workers: 2 }, { workers: 0, fastPath: false }])
       expect((await run('changes', copy)).stdout).toMatch(/^M .*a\.txt\n$/);
     });
 
+    it('fails a dry run with an invalid token, instead of taking every blob for missing', async () => {
+      const source = newDirectory();
+      await mkdir(source);
+      await writeFile(join(source, 'a.txt'), 'public');
+      const run = await runCairn(['sync', source, '--dry-run'], { server: teams.url, env: { CAIRN_TOKEN: 'wrong' } });
+      expect([run.code === 0, run.stdout]).toEqual([false, '']);
+    });
+
     it('lets an account without rights make a link to a public name, but not to a digest', async () => {
       const access = await strangers[1]![0].client.access();
       const { url } = await access.createLink({ tree: 'open/tree' }, 60);
@@ -363,6 +374,18 @@ describe('behind a proxy, without accounts', () => {
     }
     expect(admitted).toEqual([]);
     expect(await caller.get('/files/a.txt')).toBe('local');
+  });
+
+  it('cairn status names the refusal', async () => {
+    const { url } = await start({});
+    const proxy = createServer((incoming, response) => {
+      const headers = { ...incoming.headers, ...forwarded[0] };
+      get(url + incoming.url, { headers }, (reply) => reply.pipe(response.writeHead(reply.statusCode!, reply.headers)));
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void proxy.close());
+    const server = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    expect((await runCairn(['status'], { server })).stderr).toContain('refuses requests from a proxy');
   });
 
   it.each([

@@ -240,9 +240,11 @@ export function privateBlobRefusal(
   rule = 'a public namespace opens only its files, trees and keys, unless the server has --public-blobs',
 ): CairnError {
   if (isAnonymous(principal))
-    return new CairnError('unauthenticated', `this read by digest requires credentials: ${rule}`);
+    return new CairnError('unauthenticated', `this read by digest requires credentials: ${rule}`, {
+      reason: 'not_public',
+    });
   const message = `${JSON.stringify(principal.name)} lacks the "read" permission for this read by digest: ${rule}`;
-  return new CairnError('permission_denied', message, { subject: subjectOf(principal) });
+  return new CairnError('permission_denied', message, { subject: subjectOf(principal), reason: 'not_public' });
 }
 
 function refusal(principal: Principal, operation: Operation, target: string): CairnError {

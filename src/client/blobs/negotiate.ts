@@ -1,7 +1,7 @@
 // Finds out which blobs the server is missing.
 
 import type { Digest } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
+import { errorCode, errorReason } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { envelopeHeadBytes, withFlag2 } from '../../base/network/envelope.js';
 import type { Call } from '../transport/blob-connection.js';
@@ -48,8 +48,9 @@ function repeats(response: Uint8Array, query: Uint8Array): boolean {
   return response.length === query.length && response.every((byte, i) => byte === query[i]);
 }
 
+/** Whether the caller lacks the right to this lookup. False for invalid credentials, with which no other call succeeds either. */
 export function isDenied(error: unknown): boolean {
-  return ['permission_denied', 'unauthenticated'].includes(errorCode(error));
+  return errorCode(error) === 'permission_denied' || errorReason(error) === 'not_public';
 }
 
 /** Handles the failure of a lookup before an upload. A caller that may only write, or only read public names, cannot ask. */

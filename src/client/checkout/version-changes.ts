@@ -8,6 +8,7 @@ import { buildTree } from '../../format/tree/build-tree.js';
 import { diffPath } from '../../format/tree/diff-trees.js';
 import { inFolder } from '../../format/tree/folder-reader.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
+import { isDenied } from '../blobs/negotiate.js';
 import type { DirectoryClient } from '../directory-client.js';
 import type { BaseVersion } from '../sync/directory-origin.js';
 import { StatCache, statCachePath } from '../sync/stat-cache.js';
@@ -93,7 +94,7 @@ async function changesOnServer(
     return changes;
   } catch (error) {
     // The blobs of a removed version are not public any more.
-    if (['not_found', 'corrupt', 'permission_denied', 'unauthenticated'].includes(errorCode(error))) return undefined;
+    if (['not_found', 'corrupt'].includes(errorCode(error)) || isDenied(error)) return undefined;
     throw error;
   }
 }
