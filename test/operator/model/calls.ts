@@ -76,7 +76,9 @@ function afterWrite(world: World, state: State, slot: Slot, version: Version, st
   if (slot.kind.family !== 'versions') return [changed(state, slot, [version])];
   const added = underKeepRule([...versions, version], settings, startsGrace);
   if (!isEqual) return [changed(state, slot, added)];
-  const kept = underKeepRule(versions.with(-1, { ...latest, isIncomplete: version.isIncomplete }), settings);
+  // For keep rules, a complete version stays complete if an incomplete sync repeats its tree.
+  const isIncomplete = latest.isIncomplete && version.isIncomplete;
+  const kept = underKeepRule(versions.with(-1, { ...latest, isIncomplete }), settings);
   return [kept, added].map((each) => changed(state, slot, each));
 }
 
