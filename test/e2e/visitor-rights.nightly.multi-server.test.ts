@@ -34,7 +34,7 @@ describeWith('a cluster in a rolling upgrade', 'the git history', findRelease('0
     await runCairn(['user', 'add', 'root', '--role', 'admin'], { server: old, input: `${password}\n` });
     const root = connect(old, { user: 'root', password });
     onTestFinished(() => root.close());
-    const backend = await (await root.accounts()).createToken({ grants: [{ namespace: 'users', operations: [] }] });
+    const backend = await (await root.accounts()).createToken({ grants: [{ namespace: 'users' }] });
     const sign = async (url: string, target: LinkTarget) =>
       new URL((await (await at(url, backend.token).client.access()).createLink(target)).url).pathname;
     const mint = async (url: string) => {
