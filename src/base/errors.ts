@@ -80,7 +80,7 @@ export const errorReasons = [
   'upstream_credentials',
   /** The request comes from a web page whose origin the server does not allow. */
   'origin_refused',
-  /** A reader of public namespaces has asked by digest for something that they do not open. */
+  /** The caller may read only public namespaces, and they do not allow this read by digest. */
   'not_public',
   /** A call between nodes reached another node than its recipient. */
   'wrong_node',
