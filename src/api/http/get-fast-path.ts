@@ -10,6 +10,7 @@ import { callLimits } from '../../base/limits/call.js';
 import { returnBuffer, takeBuffer } from '../../base/node/buffers.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
+import { authorizeBlobs, type PublicBlobDeps } from '../auth/public-blobs.js';
 import type { FastPathGet } from '../common/get-fast-path-connections.js';
 import { shortScratchBytes } from '../flow/short-read.js';
 import { preferredCoding } from './accept-encoding.js';
@@ -28,7 +29,7 @@ import { blobContent, plainView } from './read-blob.js';
 import type { ResponseHeaders } from './response.js';
 import type { Router } from './router.js';
 
-export interface FastPathGetDeps extends GetFastPathRequestDeps {
+export interface FastPathGetDeps extends GetFastPathRequestDeps, PublicBlobDeps {
   readonly store: Pick<BlobStore, 'readNow'>;
   /** For multipart boundaries. */
   readonly random: Random;
@@ -64,14 +65,20 @@ export function serveFastPathGet(
     (principal) => {
       if (principal === undefined) return false;
       request.admitted(deps.authorizer, principal, route.need);
-      if (route.name === blobRoute && isWholeGet(request) && !principal.isPublicOnly) {
-        if ((headers['if-match'] ?? headers['if-none-match']) === undefined && serveNow(deps, request)) return true;
-        // A declined request ends the connection's fast path, which one cold blob should not. A first request is often the only
-        // one, and for a large blob, which the general handler would open again.
-        if (isFirst) return false;
-      }
-      const opening = attempt(() => route.openRange(request, ...route.parts));
-      return andThen(opening, (opened) => opened !== undefined && serveOpened(deps, request, opened));
+      const isWholeBlob = route.name === blobRoute && isWholeGet(request);
+      const serve = () => {
+        if (isWholeBlob) {
+          if ((headers['if-match'] ?? headers['if-none-match']) === undefined && serveNow(deps, request)) return true;
+          // A declined request ends the connection's fast path, which one cold blob should not. A first request is often the
+          // only one, and for a large blob, which the general handler would open again.
+          if (isFirst) return false;
+        }
+        const opening = attempt(() => route.openRange(request, ...route.parts));
+        return andThen(opening, (opened) => opened !== undefined && serveOpened(deps, request, opened));
+      };
+      if (!isWholeBlob || !principal.isPublicOnly) return serve();
+      const hash = hashOfHex(route.parts[0]!);
+      return hash !== undefined && authorizeBlobs(deps, principal, [hash]).then(serve, () => false);
     },
   );
 }

@@ -2,7 +2,8 @@
 // digest, so a reader of public namespaces may read those blobs, and no others.
 //
 // The first query marks the blobs of all public names, as GC does, and later ones apply the metadata's changes. Each result is
-// exact for a revision that is at least as new as the query.
+// exact for a revision that is at least as new as the query. Only that first query waits for a marking: the marks follow the
+// changes while nobody asks, and their replacement is built in the background.
 
 import { createHmac } from 'node:crypto';
 import { Batcher } from '../../base/async/batcher.js';
@@ -10,6 +11,7 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { ContentKind } from '../../base/held-content.js';
+import { metadataLimits } from '../../base/limits/metadata.js';
 import { isWithin } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
@@ -26,6 +28,8 @@ import type { NamespaceCatalog } from './namespace-catalog.js';
 
 /** Marking from scratch drops the marks of deleted names, and finds the blobs below a node that has been repaired. */
 export const publicMarksMillisecondsMax = 1_800_000;
+/** Without a query, the marks are dropped at this age. */
+export const idlePublicMarksMillisecondsMax = 24 * 3_600_000;
 /** Blobs in the queries that wait, as they do while the marks are built. */
 export const waitingBlobsCountMax = 262_144;
 
@@ -40,12 +44,24 @@ export interface PublicContentDeps {
 /** Returns the hash that marks a root of a tree or a manifest, or a file's row. No blob can have that hash. */
 type SecretMark = (kind: ContentKind | 'row', id: Uint8Array) => BlobHash;
 
+interface PublicMarks {
+  /** The public namespaces, as JSON. */
+  readonly namespaces: string;
+  /** When the last marking from scratch began, or one in the background ended. Undefined while one runs in the background. */
+  since: number | undefined;
+  reachability: Reachability;
+}
+
 export class PublicContent {
-  #marks: { readonly namespaces: string; readonly since: number; readonly reachability: Reachability } | undefined;
+  #marks: PublicMarks | undefined;
+  #isFollowing = false;
   readonly #queries = new Batcher<readonly BlobHash[], boolean>({
     select: (queue) => queue,
     run: async (batch) => {
-      const others = await this.#reachability().findUnreachable(batch.flatMap(({ request }) => request));
+      const blobs = batch.flatMap(({ request }) => request);
+      const others = await this.#reachability(blobs.length > 0).findUnreachable(blobs);
+      if (!this.#isFollowing) this.deps.clock.after(metadataLimits.kvHistoryMilliseconds / 2, () => this.#follow());
+      this.#isFollowing = true;
       const hidden = new Set(others.map(hashKey));
       for (const { request, resolve } of batch) resolve(!request.some((blob) => hidden.has(hashKey(blob))));
     },
@@ -76,15 +92,37 @@ export class PublicContent {
     }
   }
 
-  #reachability(): Reachability {
+  /** Applies the metadata's changes before its history loses them. After a failure, the next query tries again. */
+  #follow(): void {
+    this.#isFollowing = false;
+    if (this.#ageOf(this.#marks) >= idlePublicMarksMillisecondsMax) this.#marks = undefined;
+    else this.#queries.add([]).catch(() => {});
+  }
+
+  #ageOf(marks: PublicMarks | undefined): number {
+    return marks?.since === undefined ? 0 : this.deps.clock.monotonic() - marks.since;
+  }
+
+  #reachability(mayRenew: boolean): Reachability {
     const { kv, clock, catalog } = this.deps;
     const opened = catalog.all.flatMap(({ namespace, isPublic }) => (isPublic ? [namespace] : []));
-    const [namespaces, now] = [JSON.stringify(opened), clock.monotonic()];
-    if (this.#marks?.namespaces !== namespaces || now - this.#marks.since >= publicMarksMillisecondsMax) {
-      const reachability = new Reachability({ kv, clock, kinds: publicRoots(this.deps, opened, this.#secretMark) });
-      this.#marks = { namespaces, since: now, reachability };
-    }
+    const namespaces = JSON.stringify(opened);
+    const unmarked = () => new Reachability({ kv, clock, kinds: publicRoots(this.deps, opened, this.#secretMark) });
+    if (this.#marks?.namespaces !== namespaces)
+      this.#marks = { namespaces, since: clock.monotonic(), reachability: unmarked() };
+    else if (mayRenew && this.#ageOf(this.#marks) >= publicMarksMillisecondsMax)
+      void this.#renew(this.#marks, unmarked());
     return this.#marks.reachability;
+  }
+
+  async #renew(marks: PublicMarks, next: Reachability): Promise<void> {
+    marks.since = undefined;
+    // The old marks are still right, so they stay in use if this fails.
+    marks.reachability = await next.findUnreachable([]).then(
+      () => next,
+      () => marks.reachability,
+    );
+    marks.since = this.deps.clock.monotonic();
   }
 }
 

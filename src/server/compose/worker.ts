@@ -28,6 +28,7 @@ import { agentWrites } from '../../api/rpc/services/agent-service.js';
 import { involvesTransportToken } from '../../api/rpc/token-admission.js';
 import { tierWrites } from '../../api/tier/write-values.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
+import { formatHash, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
@@ -50,7 +51,7 @@ import type { Runtime } from '../config/runtime.js';
 import { cachedLookup, keyedBy } from '../threads/cached-lookup.js';
 import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
-import { generationOf } from '../threads/name-generations.js';
+import { generationOf, generationOfAll } from '../threads/name-generations.js';
 import { finderProxy, holderService } from '../threads/open-upload-proxy.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
 import { uploadProxy } from '../threads/upload-proxy.js';
@@ -135,6 +136,23 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     involvesTransportToken(config.transportTokens, method, header)
       ? admitInMainThread(method, header, caller, session)
       : authorizer.admit(caller, permissionOfMethod(method));
+  // Another server acknowledges its changes of shared metadata before this one learns of them.
+  const cacheBy = (read: (key: string) => number, barrier?: () => Promise<void>) => ({
+    generationOf: engineOf(config).isShared && barrier === undefined ? undefined : read,
+    barrier,
+    clock,
+  });
+  const nameBarrier = config.meta === 'raft' ? channel.coalesce(channel.proxy('names').barrier) : undefined;
+  // A change of a namespace's settings counts as one of the credentials.
+  const publicBlobs = cacheBy(() => generationOfAll(numbers.nameGenerations) + generation(), nameBarrier);
+  const isPublic = cachedLookup(
+    publicBlobs,
+    async (hex) => (await auth.arePublic([parseHash(hex)], 'blob')) || undefined,
+  );
+  const arePublic: typeof auth.arePublic = async (blobs, kind) =>
+    kind === 'blob' && blobs.length === 1
+      ? (await isPublic(formatHash(blobs[0]!))) === true
+      : auth.arePublic(blobs, kind);
   const thread = {
     ...calls,
     config,
@@ -143,7 +161,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     serving,
     keptUntil: keptUntil(clock, numbers.leases),
     admit,
-    arePublic: auth.arePublic,
+    arePublic,
     watchRevocation: authorizer.watch,
     shutdown: shutdown.signal,
   };
@@ -161,13 +179,6 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const uploads = openUploads(config, clock, finderProxy(channel.proxy('uploads')));
   channel.expose('uploads', holderService(uploads.own));
   shutdown.signal.addEventListener('abort', () => uploads.own.close());
-  // Another server acknowledges its changes of shared metadata before this one learns of them.
-  const cacheBy = (read: (key: string) => number, barrier?: () => Promise<void>) => ({
-    generationOf: engineOf(config).isShared && barrier === undefined ? undefined : read,
-    barrier,
-    clock,
-  });
-  const nameBarrier = config.meta === 'raft' ? channel.coalesce(channel.proxy('names').barrier) : undefined;
   const names = cacheBy((name) => generationOf(numbers.nameGenerations, name), nameBarrier);
   const treeVersions = keyedBy(names, (reference) => reference.split('@', 1)[0]!);
   const credentials = cacheBy(generation);

@@ -1,16 +1,22 @@
 // Counters in shared memory that void the names that workers have cached. File names, file ids and tree names share the
-// counters by their hashes, so a change voids its own name, and rarely another. The first counter voids all.
+// counters by their hashes, so a change voids its own name, and rarely another. The first counter voids all, and the last one
+// counts every change.
 
 import { nextTurn } from '../../base/clock.js';
 import { compareKeys, prefixRange, textKey } from '../../meta/keys.js';
 import type { KeyRange } from '../../meta/kv.js';
 import type { ChangedKeys } from '../../meta/kv-state.js';
 
-export const nameCountersCount = 65_537;
+export const nameCountersCount = 65_538;
 
 /** Changes whenever a row of this name or id may have changed. */
 export function generationOf(counters: Int32Array, name: string): number {
   return Atomics.load(counters, 0) + Atomics.load(counters, counterOf(name));
+}
+
+/** Changes whenever a row of any name may have changed. */
+export function generationOfAll(counters: Int32Array): number {
+  return Atomics.load(counters, 0) + Atomics.load(counters, nameCountersCount - 1);
 }
 
 /** Call this after rows of files or trees were written, whether by their services or by a direct edit of the metadata. */
@@ -19,6 +25,7 @@ export function voidNames(counters: Int32Array, written: KeyRange): void {
   if (written.end === undefined && key.startsWith('file/count/')) return;
   const name = nameOf(key, written.end);
   Atomics.add(counters, name === undefined ? 0 : counterOf(name), 1);
+  Atomics.add(counters, nameCountersCount - 1, 1);
 }
 
 /**
@@ -71,5 +78,5 @@ function nameOf(start: string, end: Uint8Array | undefined): string | undefined 
 function counterOf(name: string): number {
   let hash = 0x811c9dc5;
   for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);
-  return 1 + (((hash ^ (hash >>> 16)) >>> 0) % (nameCountersCount - 1));
+  return 1 + (((hash ^ (hash >>> 16)) >>> 0) % (nameCountersCount - 2));
 }

@@ -1,6 +1,7 @@
 // The limits of `PublicContent`. test/e2e/access-matrix.strangers.system.test.ts has its rule.
 
 import { expect, it, vi } from 'vitest';
+import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
 import { encodeNode } from '../../../src/format/tree/tree-node.js';
@@ -8,6 +9,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { keyText } from '../../../src/meta/keys.js';
 import { encodeFileRow, encodeVersionRow, fileKeys } from '../../../src/names/file/file-rows.js';
 import {
+  idlePublicMarksMillisecondsMax,
   PublicContent,
   publicMarksMillisecondsMax,
   waitingBlobsCountMax,
@@ -42,7 +44,38 @@ it('finds the blobs below a repaired node when its marks have expired', async ()
   expect(await content.hasAll([blob], 'blob')).toBe(false);
   await store.write(node);
   clock.pass(publicMarksMillisecondsMax);
+  await expect.poll(() => content.hasAll([blob], 'blob')).toBe(true);
+});
+
+it('responds from the old marks while it builds new ones', async () => {
+  const { store, clock, content } = await open();
+  await store.write(node);
   expect(await content.hasAll([blob], 'blob')).toBe(true);
+  const read = vi.spyOn(store, 'open').mockReturnValue(new Promise(() => {}));
+  clock.pass(publicMarksMillisecondsMax);
+  expect(await content.hasAll([blob], 'blob')).toBe(true);
+  await expect.poll(() => read).toHaveBeenCalledOnce();
+  expect(await content.hasAll([blob], 'blob')).toBe(true);
+});
+
+it('follows the changes while nobody asks, and stops after a day', async () => {
+  const opened = await open();
+  const { store, clock, content } = opened;
+  const timers = vi.spyOn(clock, 'after');
+  const followings = () => timers.mock.calls.filter(([delay]) => delay === metadataLimits.kvHistoryMilliseconds / 2);
+  await content.hasAll([blob], 'blob');
+  const root = await addVersion(opened, 'open/log', 1);
+  const read = vi.spyOn(store, 'open');
+  clock.pass(publicMarksMillisecondsMax);
+  followings()[0]![1]();
+  await expect.poll(followings).toHaveLength(2);
+  expect(read.mock.calls.map(([hash]) => hash)).toEqual([root]);
+
+  clock.pass(idlePublicMarksMillisecondsMax);
+  followings()[1]![1]();
+  read.mockClear();
+  expect(await content.hasAll([root], 'manifest')).toBe(true);
+  expect(read).toHaveBeenCalledTimes(2);
 });
 
 it('refuses a query while too many blobs wait, and admits it afterwards', async () => {
