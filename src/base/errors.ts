@@ -62,6 +62,8 @@ export const errorReasons = [
   'not_stored',
   /** A new version of a tree would lack more entries than its writer has allowed. */
   'too_many_removed',
+  /** A sync would publish an entry that was excluded, or drop one only because an unchanged `.cairnignore` lists it. */
+  'excluded_entry',
   /** The server's file system failed or refused an operation. */
   'disk_failed',
   /** The server's object store refused a request. */

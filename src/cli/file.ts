@@ -37,6 +37,7 @@ import { folderHelp, folderPrefix } from './folder/folder-argument.js';
 import { readablePages } from './folder/readable-pages.js';
 import { getRecursively, putRecursively, type RecursiveFlags } from './folder/recursive-commands.js';
 import { type RemoveFlags, removeFolders } from './folder/remove-folders.js';
+import { addExcludeOptions } from './sync/exclude-options.js';
 import { nameFiles } from './terminal/file-names.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
 import type { Row } from './terminal/output.js';
@@ -57,13 +58,13 @@ export function addFileCommand(program: Command): void {
   });
   const add = (name: string, help: CommandHelp) => addClientCommand(file, name, help);
   const fileHelp = 'file name or ID';
-  addReplicasOption(
+  const putCommand = addReplicasOption(
     addDeltaOption(
       add('put', {
         summary: 'upload files, or new versions of them',
         details: [
           'Above 1 MiB, sends only the chunks that the latest version lacks, if they are similar. From 16 MiB, it also skips the chunks that the server has from other files. Otherwise it resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.',
-          'With -r, stores each directory as a folder of its name. Unchanged files get no new version. Special files, empty directories and, without --follow-links, symbolic links are reported and skipped; "cairn sync" stores links, empty directories and modes too.',
+          'With -r, stores each directory as a folder of its name. Unchanged files get no new version. A file .cairnignore in any folder works like a .gitignore. Special files, empty directories and, without --follow-links, symbolic links are reported and skipped; "cairn sync" stores links, empty directories and modes too.',
         ],
         examples: [
           'cairn file put report.pdf',
@@ -79,10 +80,11 @@ export function addFileCommand(program: Command): void {
     .option('--keep-paths', 'name each file by its path instead of its base name (./a/b becomes a/b)')
     .option('--follow-links', 'with -r: store the files and directories that symbolic links lead to')
     .option('--like <file>', 'send only the chunks that this stored file lacks')
-    .option('--fail-if-exists', 'fail if the name exists, instead of adding a version; -r still skips unchanged files')
-    .action((paths: string[], flags: FileFlags, command: Command) =>
+    .option('--fail-if-exists', 'fail if the name exists, instead of adding a version; -r still skips unchanged files');
+  addExcludeOptions(putCommand, 'with -r: skip', 'each <path>').action(
+    (paths: string[], flags: FileFlags, command: Command) =>
       run(command, (client, context) => (flags.recursive ? putRecursively : put)(client, context, paths, flags)),
-    );
+  );
   addDeltaOption(
     add('get', {
       summary: 'download a file or a folder',
@@ -390,6 +392,8 @@ function checksumLine(digest: string, name: string): string {
 }
 
 async function put(client: FileClient, context: CommandContext, paths: string[], flags: FileFlags): Promise<void> {
+  if (flags.exclude !== undefined || flags.excludeFrom !== undefined)
+    throw new CairnError('invalid_argument', '--exclude and --exclude-from require -r');
   if (flags.name !== undefined && paths.length > 1) {
     throw new CairnError('invalid_argument', '--name requires exactly one file');
   }

@@ -24,7 +24,7 @@ const omittedByBoth = [
 const lettersOf = (name: string) => name.replace(/[._]/g, '').toLowerCase();
 
 it.each([
-  { path: 'sdk/go/internal/pb/pb.go', omitted: ['SetNamedTreeRequest.host', 'EditNamedTreeRequest.host'] },
+  { path: 'sdk/go/internal/pb/pb.go', omitted: ['EditNamedTreeRequest.host'] },
   { path: 'sdk/python/src/cairn/formats/pb.py', omitted: [] },
 ])('$path has every field of a version that its client does not omit', ({ path, omitted }) => {
   const used = readProjectFile(path)

@@ -32,7 +32,7 @@ func checkIgnore(lines []string, directory string, tree []Entry, use localUse) e
 		literals = slices.DeleteFunc(literals, func(name string) bool {
 			return ignored.match(name, isRealDirectory(filepath.Join(directory, name)))
 		})
-		if len(literals)+len(intended) == 0 {
+		if len(literals) == 0 && intended.isEmpty() {
 			continue
 		}
 		own := compilePatterns([]string{line})

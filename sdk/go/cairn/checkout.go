@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,7 +28,8 @@ type CheckoutOptions struct {
 	Overwrite bool
 	// Delete removes the paths that the tree lacks, once all of the tree has been written.
 	Delete bool
-	// DeleteExcluded also allows removing what the syncs of the tree and of Previous left out.
+	// DeleteExcluded also allows removing what the syncs of the tree and of Previous left out, and what a .cairnignore
+	// of the tree or the directory lists.
 	DeleteExcluded bool
 	// Exclude reports whether to leave a path and everything below it untouched. Paths are relative, with slashes.
 	Exclude func(path string) bool
@@ -81,6 +83,13 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 	} else if options.Path != "" && entries[0].Path == options.Path && entries[0].Kind != EmptyDirectory {
 		return invalid("%q is not a folder of the tree", options.Path)
 	}
+	stored := ignoreFiles(func(string) *patterns { return nil })
+	obeysIgnoreFiles := (options.Delete || options.Overwrite) && !options.DeleteExcluded
+	if obeysIgnoreFiles {
+		if stored, err = s.readStoredIgnoreFiles(ctx, tree.Hash, options.Path, entries, false); err != nil {
+			return err
+		}
+	}
 	entries, outwardLinks := belowFolder(entries, options.Path)
 	for _, entry := range entries {
 		_, err := filepath.Localize(entry.Path)
@@ -109,12 +118,32 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 		}
 		target.previous, _ = belowFolder(previous, options.Path)
 	}
+	local := newLocalIgnoreFiles(directory)
 	if !options.DeleteExcluded {
+		byTree := withParents(func(name string, isDirectory bool) (bool, bool) {
+			return stored.decide(path.Join(options.Path, name), isDirectory)
+		})
 		target.omitted = []matcher{
+			byTree,
 			tree.Omissions().matcher().below(options.Path),
 			s.recent.find(options.Previous).Omissions().matcher().below(options.Path),
 		}
-		target.excludedByVersion = tree.Omissions().exclusions().matcher().below(options.Path)
+		byVersion := tree.Omissions().exclusions().matcher().below(options.Path)
+		target.excludedByVersion = func(name string, isDirectory bool) bool {
+			return byVersion(name, isDirectory) || byTree(name, isDirectory)
+		}
+	}
+	if obeysIgnoreFiles {
+		// Read the local files that a write may replace.
+		for _, entry := range entries {
+			if path.Base(entry.Path) == ignoreFileName {
+				local.decide(entry.Path, false)
+			}
+		}
+		if local.err != nil {
+			return local.err
+		}
+		target.omitted = append(target.omitted, withParents(local.decide))
 	}
 	var kept Omissions
 	for _, name := range outwardLinks {
@@ -124,7 +153,7 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 			kept.Paths = append(kept.Paths, name)
 		}
 	}
-	target.omitted = append(target.omitted, kept.matcher())
+	target.omitted = append(target.omitted, kept.matcher(), isStateDirectory)
 	if tree.Omissions().Incomplete {
 		target.warn("this version is incomplete: its sync could not store every entry intact")
 	}
@@ -152,9 +181,11 @@ func (s *Store) CheckoutVersion(ctx context.Context, tree Tree, directory string
 	case len(target.conflicts) > 0:
 		return &ConflictError{Paths: target.conflicts}
 	case options.Delete:
-		return target.prune(ctx, ".", childrenByDirectory(entries))
+		if err := target.prune(ctx, ".", childrenByDirectory(entries)); err != nil {
+			return err
+		}
 	}
-	return nil
+	return local.err
 }
 
 // belowFolder takes the entries at and below a folder. It returns those below it with relative paths, and apart from

@@ -3,6 +3,7 @@ package cairn
 import (
 	"cmp"
 	"context"
+	"os"
 	"unicode/utf8"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
@@ -70,7 +71,10 @@ func (s *Store) edit(
 func (s *Store) setName(
 	ctx context.Context, name string, tree Hash, omissions wire.Message, options VersionOptions,
 ) (NewVersion, error) {
+	// The server takes a tree without a host for a rollback or a copy, and does not check what it adds.
+	host, _ := os.Hostname()
 	request := wire.Message{}.Text(pb.SetNamedTreeRequestName, name).Bytes(pb.SetNamedTreeRequestTree, tree[:]).
+		Text(pb.SetNamedTreeRequestHost, cmp.Or(host, "unknown")).
 		Bytes(pb.SetNamedTreeRequestOmissions, omissions).Text(pb.SetNamedTreeRequestMessage, options.Message).
 		IntIfSet(pb.SetNamedTreeRequestExpectedVersion, options.ExpectedVersion)
 	response, err := s.unary(ctx, "cairn.v1.TreeService/SetNamedTree", request)

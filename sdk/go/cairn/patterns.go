@@ -7,10 +7,17 @@ import (
 	"strings"
 )
 
-// patterns are the rules of a .gitignore file at the root of a directory.
-type patterns []pattern
+// patterns are the rules of a .gitignore file at the root of a directory. Those without a wildcard are looked up, so
+// their number does not matter.
+type patterns struct {
+	// literals are by name, or by path with a leading slash.
+	literals  map[string][]pattern
+	wildcards []pattern
+}
 
 type pattern struct {
+	// position counts from 1.
+	position                   int
 	expression                 *regexp.Regexp
 	isNegated, isDirectoryOnly bool
 }
@@ -32,25 +39,52 @@ func rulesOf(lines []string) (rules []string) {
 }
 
 // compilePatterns skips malformed patterns, which match nothing in Git either.
-func compilePatterns(lines []string) (compiled patterns) {
-	for _, line := range rulesOf(lines) {
-		line, isNegated := strings.CutPrefix(line, "!")
-		if strings.HasPrefix(line, "./") {
+func compilePatterns(lines []string) patterns {
+	compiled := patterns{literals: map[string][]pattern{}}
+	for i, line := range rulesOf(lines) {
+		line, isNegated := strings.CutPrefix(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"), "!")
+		if strings.HasPrefix(line, "./") && strings.TrimRight(line, " ") != "./" {
 			line = "/" + strings.TrimLeft(line[1:], "/")
 		}
-		tokens := globToken.FindAllString(line, -1)
-		for len(tokens) > 0 && strings.Contains(" \r\n", tokens[len(tokens)-1]) {
+		tokens := splitGlob(line)
+		for len(tokens) > 0 && tokens[len(tokens)-1] == " " {
 			tokens = tokens[:len(tokens)-1]
 		}
-		isDirectoryOnly := len(tokens) > 0 && tokens[len(tokens)-1] == "/"
-		if isDirectoryOnly {
+		rule := pattern{position: i + 1, isNegated: isNegated, isDirectoryOnly: len(tokens) > 0 && tokens[len(tokens)-1] == "/"}
+		if rule.isDirectoryOnly {
 			tokens = tokens[:len(tokens)-1]
 		}
-		if expression, err := regexp.Compile(translateGlob(tokens)); err == nil && !slices.Contains(tokens, "[") {
-			compiled = append(compiled, pattern{expression, isNegated, isDirectoryOnly})
+		if slices.Contains(tokens, "[") || slices.Contains(tokens, `\`) {
+			continue
+		}
+		if key, isLiteral := literalKey(tokens); isLiteral {
+			compiled.literals[key] = append(compiled.literals[key], rule)
+		} else if rule.expression, _ = regexp.Compile(translateGlob(tokens)); rule.expression != nil {
+			compiled.wildcards = append(compiled.wildcards, rule)
 		}
 	}
 	return compiled
+}
+
+func splitGlob(line string) []string {
+	if !strings.ContainsAny(line, `\[*`) {
+		return strings.Split(line, "")
+	}
+	return globToken.FindAllString(line, -1)
+}
+
+func literalKey(tokens []string) (key string, isLiteral bool) {
+	var text strings.Builder
+	if slices.Contains(tokens, "/") && tokens[0] != "/" {
+		text.WriteByte('/')
+	}
+	for _, token := range tokens {
+		if strings.ContainsAny(token[:1], "*?[") {
+			return "", false
+		}
+		text.WriteString(strings.TrimPrefix(token, `\`))
+	}
+	return text.String(), true
 }
 
 func translateGlob(tokens []string) string {
@@ -63,7 +97,7 @@ func translateGlob(tokens []string) string {
 	}
 	for i := 0; i < len(tokens); i++ {
 		token := tokens[i]
-		switch isGlobstar := token == "**" && (i == 0 || tokens[i-1] == "/"); {
+		switch isGlobstar := strings.HasPrefix(token, "**") && (i == 0 || tokens[i-1] == "/"); {
 		case isGlobstar && i == len(tokens)-1:
 			expression.WriteString(".+")
 		case isGlobstar && tokens[i+1] == "/":
@@ -103,21 +137,50 @@ func quoteToken(token string) string {
 	return regexp.QuoteMeta(token)
 }
 
-// match reports whether the path, or a directory above it, is excluded. For each, the last matching pattern decides.
-func (p patterns) match(name string, isDirectory bool) bool {
-	if len(p) == 0 || name == "." {
-		return false
+// decider reports whether a pattern matches the path itself, and whether that excludes it.
+type decider func(name string, isDirectory bool) (isExcluded, isMatched bool)
+
+// withParents also excludes everything below an excluded directory. It decides from the top down.
+func withParents(decide decider) matcher {
+	return func(name string, isDirectory bool) bool {
+		for end := range len(name) {
+			if name[end] == '/' {
+				if isExcluded, _ := decide(name[:end], true); isExcluded {
+					return true
+				}
+			}
+		}
+		if name == "." {
+			return false
+		}
+		isExcluded, _ := decide(name, isDirectory)
+		return isExcluded
 	}
-	isExcluded, _ := p.decide(name, isDirectory)
-	return isExcluded || p.match(path.Dir(name), true)
 }
+
+// match reports whether the path, or a directory above it, is excluded.
+func (p patterns) match(name string, isDirectory bool) bool {
+	return !p.isEmpty() && withParents(p.decide)(name, isDirectory)
+}
+
+func (p patterns) isEmpty() bool { return len(p.literals)+len(p.wildcards) == 0 }
 
 // decide applies the last pattern that matches the path itself.
 func (p patterns) decide(name string, isDirectory bool) (isExcluded, isMatched bool) {
-	for _, rule := range slices.Backward(p) {
-		if (isDirectory || !rule.isDirectoryOnly) && rule.expression.MatchString(name) {
-			return !rule.isNegated, true
+	var last pattern
+	applies := func(rule pattern) bool { return rule.position > last.position && (isDirectory || !rule.isDirectoryOnly) }
+	for _, key := range [...]string{path.Base(name), "/" + name} {
+		for _, rule := range p.literals[key] {
+			if applies(rule) {
+				last = rule
+			}
 		}
 	}
-	return false, false
+	for _, rule := range slices.Backward(p.wildcards) {
+		if applies(rule) && rule.expression.MatchString(name) {
+			last = rule
+			break
+		}
+	}
+	return last.position > 0 && !last.isNegated, last.position > 0
 }

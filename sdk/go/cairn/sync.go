@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path"
 	"path/filepath"
 	"regexp"
 	"sync"
@@ -25,7 +26,7 @@ type SyncOptions struct {
 	Like Hash
 	// Exclude reports whether to leave out a path and everything below it. Paths are relative, with slashes.
 	Exclude func(path string) bool
-	// Ignore leaves out what matches these .gitignore patterns. They follow those of the directory's .cairnignore.
+	// Ignore leaves out what matches these .gitignore patterns. They win over the .cairnignore files.
 	Ignore []string
 	// Into is the folder of the latest version that the directory replaces. The rest of that version stays.
 	// Into and the options below require Name.
@@ -36,8 +37,9 @@ type SyncOptions struct {
 }
 
 // Sync stores a directory as a tree, and uploads only what the server lacks. It fails on an entry that it cannot read
-// or that a tree cannot represent, such as a socket or a link that leads outside. A named version records what was
-// left out, up to 16 KiB of patterns and paths.
+// or that a tree cannot represent, such as a socket or a link that leads outside. It obeys the .cairnignore of every
+// folder. A named version records what Ignore and Exclude left out, up to 16 KiB. A sync that would add what the patterns
+// of the latest version excluded is CodeFailedPrecondition, unless a pattern such as "!/.env" includes it.
 func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions) (Tree, error) {
 	version, err := s.sync(ctx, directory, options, false)
 	return version.Tree, err
@@ -63,31 +65,50 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 	if err := checkIgnore(options.Ignore, directory, nil, sendsLocal); err != nil {
 		return NewVersion{}, err
 	}
-	lines, err := readOwnIgnoreFile(directory)
+	local := newLocalIgnoreFiles(directory)
+	if err := local.refuseExcludedDirectory(); err != nil {
+		return NewVersion{}, err
+	}
+	latest, err := s.findReplaced(ctx, options.Name, options.Into)
 	if err != nil {
 		return NewVersion{}, err
 	}
-	stored, err := s.readStoredIgnoreFile(ctx, options.Name, options.Into)
-	if err != nil {
-		return NewVersion{}, err
-	}
-	// The caller's patterns come last, so that they win.
-	lines = append(lines, options.Ignore...)
 	var excluded []string
-	ignored, ignoredAbove := compilePatterns(lines), matcher(stored.match).below(options.Into)
+	given := compilePatterns(options.Ignore)
 	entries, err := scanDirectory(ctx, directory, options.Into, func(name string, isDirectory bool) bool {
+		if isStateDirectory(name, isDirectory) {
+			return true
+		}
 		if options.Exclude != nil && options.Exclude(name) {
 			excluded = append(excluded, name)
 			return true
 		}
-		isIgnored, isMatched := ignored.decide(name, isDirectory)
-		return isIgnored || unfinished.MatchString(name) || !isMatched && ignoredAbove(name, isDirectory)
+		isIgnored, isMatched := given.decide(name, isDirectory)
+		if !isMatched {
+			isIgnored, isMatched = local.decide(name, isDirectory)
+		}
+		if !isMatched {
+			isIgnored, _ = latest.above.decide(path.Join(options.Into, name), isDirectory)
+		}
+		return isIgnored || unfinished.MatchString(name)
 	})
-	if err != nil {
+	if err = cmp.Or(local.err, err); err != nil {
 		return NewVersion{}, err
 	}
 	root, nodes := buildTree(entries)
-	earlier, files := s.earlierEntries(ctx, root.node.Hash, options), map[Digest]source{}
+	// If a base for deltas cannot be read, whole files are sent, and only the server checks the exclusions.
+	var earlier []Entry
+	if latest.Hash != (Hash{}) && latest.Hash != root.node.Hash {
+		if earlier, err = s.readPath(ctx, latest.Hash, scope(options.Into)); err == nil {
+			if err := s.refuseExposed(ctx, latest, earlier, entries, local, options); err != nil {
+				return NewVersion{}, err
+			}
+		}
+	}
+	if options.Like != (Hash{}) && options.Like != root.node.Hash && options.Like != latest.Hash {
+		earlier, _ = s.readPath(ctx, options.Like, scope(options.Into))
+	}
+	files := map[Digest]source{}
 	for _, entry := range entries {
 		if entry.Kind == File {
 			location := filepath.Join(directory, entry.Path[len(options.Into):])
@@ -119,7 +140,7 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 		}
 		return NewVersion{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
 	}
-	omissions := encodeOmissions(lines, excluded)
+	omissions := encodeOmissions(options.Ignore, excluded)
 	if !isEdit {
 		return s.setName(ctx, options.Name, root.node.Hash, omissions, version)
 	}
@@ -142,20 +163,6 @@ func (s *Store) refuseEvicted(ctx context.Context, tree Hash) error {
 		return bridge.NamedError("no_space", "the cache evicted part of the tree during the sync: enlarge the cache, or sync less")
 	}
 	return err
-}
-
-// earlierEntries returns the bases for deltas. If they cannot be read, whole files are sent.
-func (s *Store) earlierEntries(ctx context.Context, current Hash, options SyncOptions) []Entry {
-	like := options.Like
-	if like == (Hash{}) && options.Name != "" {
-		latest, _ := s.FindTree(ctx, options.Name)
-		like = latest.Hash
-	}
-	if like == (Hash{}) || like == current {
-		return nil
-	}
-	entries, _ := s.readPath(ctx, like, scope(options.Into))
-	return entries
 }
 
 // hold protects the collectable blobs that later calls touch from GC, until ctx ends. Losing the hold is safe, because

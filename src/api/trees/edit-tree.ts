@@ -19,6 +19,7 @@ import { checkPath } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import type { NewNamedTree, TreeNames } from '../../names/tree/tree-names.js';
+import { refuseExcluded } from './refuse-excluded.js';
 import { refuseIncomplete, type TreeCheckDeps } from './refuse-incomplete.js';
 import { callNodes, storingNodes } from './tree-nodes.js';
 
@@ -48,7 +49,7 @@ export interface EditedTree extends RemovedEntries {
   readonly hasDroppedOmissions: boolean;
 }
 
-/** Throws `failed_precondition` if a blob is missing, the version is not the expected one, or too many entries would go. */
+/** Throws `failed_precondition` if a blob is missing, the version is not the expected one, too many entries would go, or one is excluded. */
 export async function editTree(deps: EditTreeDeps, edit: TreeEdit): Promise<EditedTree> {
   const { path, source, removals, signal, ...version } = edit;
   checkEditedPaths(edit);
@@ -68,6 +69,8 @@ export async function editTree(deps: EditTreeDeps, edit: TreeEdit): Promise<Edit
           path === ''
             ? { omissions: edit.omissions, hasDroppedOmissions: false }
             : withFolderOmissions(latest?.omissions, path, edit.omissions);
+        const next = { tree, path, patterns: edit.omissions?.patterns ?? [], mayRead: removals !== undefined };
+        if (source !== undefined) await refuseExcluded(deps.store, latest, next, signal);
         const removed =
           latest && removals ? await checkRemovals(read, latest.tree, tree, removals.countMax) : nothingRemoved;
         const isAdded = addsEqual || latest === undefined || !hashesEqual(latest.tree, tree);

@@ -1,8 +1,8 @@
 // Stores a folder of files as the next version of a named tree, or as one folder of it. A tree references each content as one blob. A file of
 // one chunk is that blob already; for a longer one the server creates a blob that shares the file's chunks.
 //
-// The folder is scanned three times: to refuse it before any work, to create the missing blobs, and to build the tree.
-// Only the last scan reads one revision of the metadata, because the second may outlast its history.
+// The folder is scanned four times: to find its ignore files, to refuse it before any work, to create the missing blobs, and
+// to build the tree. Only the last scan reads one revision of the metadata, because the third may outlast its history.
 
 import { concurrently } from '../../base/async/concurrently.js';
 import { type Digest, hashKey } from '../../base/digest.js';
@@ -19,6 +19,7 @@ import { folderNotFound } from '../../names/file/folder-files.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { type ConversionDeps, chunkLengths } from './conversion-deps.js';
 import { type EditedTree, editTree, type TreeEdit } from './edit-tree.js';
+import { type IncludedFiles, includedFiles } from './included-files.js';
 import { storingNodes } from './tree-nodes.js';
 
 export interface FolderSnapshot extends Omit<TreeEdit, 'source' | 'host' | 'omissions'> {
@@ -32,17 +33,21 @@ export interface FolderSnapshot extends Omit<TreeEdit, 'source' | 'host' | 'omis
 export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapshot): Promise<EditedTree> {
   const { prefix, ...edit } = request;
   const { signal } = edit;
-  await checkSnapshot(deps, request);
+  checkArguments(request);
+  const included = await includedFiles(deps, request);
+  await checkFiles(deps, request, included);
   const endHold = deps.beginHold();
   try {
-    for await (const page of deps.files.scan({ prefix, signal })) {
+    for await (const page of included(deps.files.scan({ prefix, signal }))) {
       await storeContents(
         deps,
         page.filter(({ chunkCount }) => chunkCount > 1),
         signal,
       );
     }
-    const { digest, itemCount } = await storingNodes(deps.store, (sink) => buildTree(itemsOf(deps, request), sink));
+    const { digest, itemCount } = await storingNodes(deps.store, (sink) =>
+      buildTree(itemsOf(deps, request, included), sink),
+    );
     if (itemCount === 0) throw folderNotFound(prefix);
     return await editTree(deps, { host: '', source: { tree: digest.hash, path: '' }, ...edit });
   } finally {
@@ -50,17 +55,21 @@ export async function snapshotFolder(deps: ConversionDeps, request: FolderSnapsh
   }
 }
 
-async function checkSnapshot(
-  { files, treeNames }: ConversionDeps,
-  { prefix, name, path, message, signal }: FolderSnapshot,
-): Promise<void> {
+function checkArguments({ prefix, name, path, message }: FolderSnapshot): void {
   checkFolder('prefix', prefix);
   checkTreeName(name);
   if (path !== '') checkPath(path);
   checkMessage(message);
+}
+
+async function checkFiles(
+  { files, treeNames }: ConversionDeps,
+  { prefix, name, signal }: FolderSnapshot,
+  included: IncludedFiles,
+): Promise<void> {
   const paths = new FolderPaths(prefix);
   let bytes = 0;
-  for await (const page of treeFiles(files.scan({ prefix, signal }))) {
+  for await (const page of treeFiles(included(files.scan({ prefix, signal })))) {
     for (const { file, placedAs } of page) {
       paths.pathOf(file.name, placedAs);
       if (file.size > protocolLimits.blobBytesMax) {
@@ -80,8 +89,12 @@ async function* treeFiles(pages: AsyncIterable<FileInfo[]>): AsyncGenerator<Plac
     yield page.filter(({ isFolderMarker }) => !isFolderMarker);
 }
 
-async function* itemsOf(deps: ConversionDeps, { prefix, signal }: FolderSnapshot): AsyncGenerator<FileItem> {
-  for await (const page of treeFiles(deps.files.scan({ prefix, signal, isAtomic: true }))) {
+async function* itemsOf(
+  deps: ConversionDeps,
+  { prefix, signal }: FolderSnapshot,
+  included: IncludedFiles,
+): AsyncGenerator<FileItem> {
+  for await (const page of treeFiles(included(deps.files.scan({ prefix, signal, isAtomic: true })))) {
     const digests = await storeContents(
       deps,
       page.map(({ file }) => file),

@@ -1,11 +1,13 @@
 // cairn file put -r: stores each regular file below a directory, unless its latest version has the same content. By
-// default it follows no symbolic link inside the directory. It deletes nothing.
+// default it follows no symbolic link inside the directory. It skips what is excluded, as a sync does, and deletes nothing.
 
 import { isUtf8 } from 'node:buffer';
 import { lstatSync, readdirSync, type Stats, statSync } from 'node:fs';
 import { inBatches } from '../../base/async/in-batches.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
+import { isStateDirectory } from '../../base/names/ignore-files.js';
+import type { IsExcluded } from '../../base/names/ignore-patterns.js';
 import type { UploadFileOptions } from '../../client/files/basic-file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import { unreadable } from '../../client/local/file-chunks.js';
@@ -32,12 +34,17 @@ export async function putFolder(
   directory: string,
   prefix: string,
   options: PutOptions,
-  followsLinks = false,
+  { isExcluded, followsLinks }: { readonly isExcluded: IsExcluded; readonly followsLinks: boolean | undefined },
 ): Promise<void> {
   const stored = await storedFiles(transfer, prefix);
   const followLink = linkFollower(directory);
   const follow = followsLinks ? (name: string) => followLink(name.slice(prefix.length)).stats : undefined;
-  for await (const found of inBatches(walk(transfer, directory, prefix, follow), callLimits.batchFilesCountMax)) {
+  const skips: IsExcluded = (name, isDirectory) =>
+    isStateDirectory(name, isDirectory) || isExcluded(name.slice(prefix.length), isDirectory);
+  for await (const found of inBatches(
+    walk(transfer, directory, prefix, follow, skips),
+    callLimits.batchFilesCountMax,
+  )) {
     const pairs = found.map((file): LocalFile & FilePair => ({
       ...file,
       localSize: file.stats.size,
@@ -68,12 +75,13 @@ async function storedFiles({ client, context }: FolderTransfer, prefix: string):
   return stored;
 }
 
-/** `follow` takes the name that a link would be stored under. */
+/** `follow` and `skips` take the name that an entry would be stored under. */
 function* walk(
   transfer: FolderTransfer,
   directory: string,
   prefix: string,
   follow: ((name: string) => Stats) | undefined,
+  skips: IsExcluded,
 ): Generator<LocalFile> {
   const entries = tryReading(transfer, directory, () => readdirSync(directory, 'buffer'));
   if (entries?.length === 0) transfer.skip(directory, 'an empty directory');
@@ -82,16 +90,27 @@ function* walk(
     const [path, name] = [`${directory.replace(/\/$/, '')}/${entry}`, `${prefix}${entry}`];
     if (isUnfinished(name)) continue;
     if (!isUtf8(entry)) {
+      if (skips(name, false) || skips(name, true)) continue;
       transfer.fail(path, new CairnError('invalid_argument', 'its name is not UTF-8'));
       continue;
     }
     const own = tryReading(transfer, path, () => lstatSync(path));
     const isLink = own?.isSymbolicLink() === true;
+    if (own === undefined || skips(name, isLink && follow ? isDirectory(path) : own.isDirectory())) continue;
     const stats = isLink && follow ? tryReading(transfer, path, () => follow(name)) : own;
     if (stats?.isFile()) yield { path, name, stats, isLink };
-    else if (stats?.isDirectory()) yield* walk(transfer, path, `${name}/`, follow);
+    else if (stats?.isDirectory()) yield* walk(transfer, path, `${name}/`, follow, skips);
     else if (stats?.isSymbolicLink()) transfer.skip(path, 'a symbolic link; --follow-links stores what it leads to');
     else if (stats) transfer.skip(path, 'not a regular file');
+  }
+}
+
+function isDirectory(link: string): boolean {
+  try {
+    return statSync(link).isDirectory();
+  } catch {
+    // Following the link reports why.
+    return false;
   }
 }
 

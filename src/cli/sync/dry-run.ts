@@ -1,6 +1,6 @@
 // cairn sync --dry-run: says what the sync would upload and remove, and fails where it would be refused.
 
-import { warnBefore } from '../../client/sync/named-sync.js';
+import { checkBefore } from '../../client/sync/named-sync.js';
 import { type PreviewDeps, previewSync } from '../../client/sync/preview-sync.js';
 import { findRemoved, findReplaced, warnOfLostWork } from '../../client/sync/replaced-version.js';
 import { nothingRemoved, refuseRemovals } from '../../format/tree/removed-entries.js';
@@ -11,7 +11,7 @@ import { count, formatBytes, formatPath } from '../terminal/format.js';
 export async function dryRun(context: CommandContext, deps: PreviewDeps, name: string | undefined): Promise<void> {
   const { json, output, log } = context;
   const latest = name === undefined ? undefined : (await findReplaced(deps, name)).latest;
-  await warnBefore(deps, latest);
+  await checkBefore(deps, latest);
   if (latest !== undefined) await warnOfLostWork(deps, latest);
   let [uploads, uploadBytes] = [0, 0];
   const { files, tree, nodes } = await previewSync({ ...deps, asParts: name !== undefined }, (path, bytes) => {

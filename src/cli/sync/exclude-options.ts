@@ -1,6 +1,7 @@
 // The flags that give exclude patterns.
 
 import type { Command } from 'commander';
+import { patternLines } from '../../base/names/ignore-patterns.js';
 import { Excludes } from '../../client/sync/sync-excludes.js';
 import { openText, readLines } from '../terminal/read-lines.js';
 
@@ -24,7 +25,10 @@ export function addExcludeOptions(command: Command, effect: string, top = '<dire
 /** Undefined if nothing is excluded. Patterns from files come first, because later patterns win. */
 export async function readExcludes({ exclude = [], excludeFrom = [] }: ExcludeFlags): Promise<Excludes | undefined> {
   if (exclude.length === 0 && excludeFrom.length === 0) return undefined;
-  const patterns: string[] = [];
-  for (const file of excludeFrom) for await (const { text } of readLines(openText(file))) patterns.push(text);
-  return new Excludes([...patterns, ...exclude]);
+  const lists: string[][] = [];
+  for (const file of excludeFrom) {
+    const lines = await Array.fromAsync(readLines(openText(file), { keepsEnds: true }), ({ text }) => text);
+    lists.push(patternLines(lines.join('')));
+  }
+  return new Excludes([...lists.flat(), ...exclude]);
 }

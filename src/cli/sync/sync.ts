@@ -9,6 +9,7 @@ import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
 import { folderArgument } from '../../client/arguments.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
+import { refuseExposed } from '../../client/sync/exposed-paths.js';
 import { withIgnoreFiles } from '../../client/sync/ignore-file.js';
 import { syncWithName } from '../../client/sync/named-sync.js';
 import { realDirectory } from '../../client/sync/real-directory.js';
@@ -55,7 +56,7 @@ export function addSyncCommand(program: Command): void {
     details: [
       'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete. So is a version with a file that a program rewrote during the sync.',
       'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory. The bytes that the summary calls saved are traffic, not space on the server.',
-      'The patterns of a file .cairnignore at the top of the directory always apply.',
+      'A file .cairnignore in any folder works like a .gitignore. The command fails if it would add an entry that the latest version or the last sync of the directory excluded; --exclude "!PATH" publishes it.',
       'Without --into, a new version has only what the directory has. The command names the paths that it removes, and warns if the directory is a partial checkout, or if the name has moved since. To cache dependencies or a build directory, use "cairn cache save".',
     ],
     examples: [
@@ -154,7 +155,14 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     } else if (flags.watch) {
       const { keepInSync } = await import('./sync-watch.js');
       const { clock, signal, log } = context;
-      const isExcluded = (file: string, isDirectory: boolean) => excludes?.isExcluded(file, isDirectory) ?? false;
+      const isExcluded = (file: string, isDirectory: boolean) => {
+        try {
+          return excludes?.isExcluded(file, isDirectory) ?? false;
+        } catch {
+          // The next run reports the unusable ignore file.
+          return false;
+        }
+      };
       const restless = new RestlessFiles(clock);
       const isResting = (file: string, absolute: string) => restless.isResting(file, absolute);
       const onChanged = (file: string) => {
@@ -221,6 +229,7 @@ async function syncOnce(
       expect: (bytes: number) => progress.expect(bytes),
       advance: (bytes: number) => progress.advance(bytes),
     };
+    if (name === undefined && last === undefined) await refuseExposed(deps, undefined);
     const {
       result,
       named,

@@ -29,6 +29,8 @@ export interface Line {
 export interface LineOptions {
   /** The line terminator, which is optional after the last line. */
   readonly separator?: '\n' | '\0';
+  /** Leaves each line as it is, with its terminator. A carriage return then ends no line. */
+  readonly keepsEnds?: boolean;
   /** Called for a line that cannot be read, which is then skipped. Without it, the error is thrown. */
   readonly onUnreadable?: (error: CairnError) => void;
 }
@@ -55,14 +57,14 @@ async function* bytesOf(path: string): AsyncGenerator<Uint8Array> {
 /** Lines in order, including empty ones. Throws `invalid_argument` for what is not text. */
 export async function* readLines(
   { name, bytes }: TextInput,
-  { separator = '\n', onUnreadable }: LineOptions = {},
+  { separator = '\n', keepsEnds = false, onUnreadable }: LineOptions = {},
 ): AsyncGenerator<Line> {
   let number = 0;
-  for await (const line of cut(inUtf8(name, bytes), separator)) {
+  for await (const line of cut(inUtf8(name, bytes), separator, keepsEnds)) {
     number += 1;
-    const problem = problemOf(line, separator);
+    const problem = problemOf(keepsEnds && line.at(-1) === 10 ? line.subarray(0, -1) : line, separator);
     if (problem === undefined) {
-      const [first, ...more] = separator === '\n' ? withoutReturns(line.toString()) : [line.toString()];
+      const [first, ...more] = separator === '\n' && !keepsEnds ? withoutReturns(line.toString()) : [line.toString()];
       yield { number, text: first! };
       for (const text of more) yield { number: ++number, text };
       continue;
@@ -118,14 +120,18 @@ function escaped(line: Buffer): string {
  * Splits on the separator. A piece longer than `textLineBytesMax` is yielded truncated, still over the limit, and ends
  * the input.
  */
-async function* cut(input: AsyncIterable<Uint8Array>, separator: '\n' | '\0'): AsyncGenerator<Buffer> {
+async function* cut(
+  input: AsyncIterable<Uint8Array>,
+  separator: '\n' | '\0',
+  keepsEnds: boolean,
+): AsyncGenerator<Buffer> {
   const end = separator.charCodeAt(0);
   let begun: Uint8Array[] = [];
   let begunBytes = 0;
   for await (const piece of input) {
     let start = 0;
     for (let at = piece.indexOf(end); at >= 0; at = piece.indexOf(end, start)) {
-      yield Buffer.concat([...begun, piece.subarray(start, at)]);
+      yield Buffer.concat([...begun, piece.subarray(start, keepsEnds ? at + 1 : at)]);
       begun = [];
       begunBytes = 0;
       start = at + 1;

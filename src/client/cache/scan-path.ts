@@ -2,6 +2,7 @@
 
 import { type BigIntStats, lstatSync, readdirSync, readlinkSync } from 'node:fs';
 import { yieldTurn } from '../../base/async/interruptible.js';
+import { isStateDirectory } from '../../base/names/ignore-files.js';
 import { type EntryRoot, memberKinds } from '../../format/entry/entry-index.js';
 import { unreadable } from '../local/file-chunks.js';
 import { isUnfinished } from '../local/temporary-name.js';
@@ -71,6 +72,10 @@ export async function scanPath(given: EntryPath, { isExcluded, signal, onWarning
     if (stats === undefined) throw new Error('it does not exist');
     if (depth > 0 && isExcluded?.(fromBytePath(path.slice(top.length + 1)), stats.isDirectory())) return;
     if (name === recoveryDirectory && stats.isDirectory()) return;
+    if (isStateDirectory(path, stats.isDirectory())) {
+      if (depth === 0) throw new Error("it has a working copy's state, which is never stored");
+      return;
+    }
     const member = describe(path, depth, stats);
     if (member === undefined) {
       if (depth === 0) throw new Error('it is not a file, directory or link');

@@ -17,7 +17,10 @@ interface SavedList {
   onWarning(message: string): void;
 }
 
-/** Throws `invalid_argument` if a pattern is a saved path, or the name of one that a wildcard has listed. Warns of other names. */
+/**
+ * Throws `invalid_argument` if a pattern is a saved path, the name of a saved file, or that of a directory that a wildcard has
+ * listed. Warns of other directories: in `node_modules ~/.cache --exclude .cache`, the pattern means those inside.
+ */
 export async function refuseUnobeyed(
   excludes: Excludes,
   { rules, paths, base, signal, onWarning }: SavedList,
@@ -30,7 +33,9 @@ export async function refuseUnobeyed(
     if (isDirectory && !hasOtherPaths) continue;
     const matches = (pattern: string, path: string) => new Excludes([pattern]).isExcluded(path, isDirectory);
     const isNamed = !isDirectory && excludes.isExcluded(basename(real), false);
-    for (const pattern of isNamed ? excludes.patterns : excludes.unmatched) {
+    const isSpelled = (pattern: string) => resolve(base, pattern) === absolute;
+    const suspects = isNamed ? excludes.patterns : [...excludes.unmatched, ...excludes.patterns.filter(isSpelled)];
+    for (const pattern of suspects) {
       const hasDirectory = /\/./.test(pattern.replace(/^\*\*\//, ''));
       const isPath = hasDirectory && matches(withRealParents(resolve(base, expandHome(pattern))), real.slice(1));
       if (!isPath && !matches(pattern, basename(real))) continue;
@@ -38,7 +43,7 @@ export async function refuseUnobeyed(
       const remedy = `to leave that path out, add ${JSON.stringify(`!${name}`)} to the paths`;
       const isFromWildcard =
         !positions.has(absolute) || expansionWith(absolute, positions, base).some((each) => !matches(pattern, each));
-      if (isPath || isFromWildcard)
+      if (isPath || isNamed || isSpelled(pattern) || isFromWildcard)
         throw wrongArgument('exclude', `${problem}, so it would not exclude ${name}: ${remedy}`);
       onWarning(`${problem}, so ${name} is saved: ${remedy}`);
     }

@@ -30,7 +30,7 @@ import { EntryWorkers } from './entry-workers.js';
 import { incompleteWarnings } from './incomplete-warnings.js';
 import type { ValidTree } from './open-valid-tree.js';
 import { changeAttributes, placeSymlink, removeTemporary } from './place-entry.js';
-import { PreservedEntries } from './preserved-entries.js';
+import { PreservedEntries, readIgnoredEntries } from './preserved-entries.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
 import { TrustedFiles } from './trusted-files.js';
@@ -145,6 +145,9 @@ async function writeTree(
       flags.deleteExcluded ? undefined : omissions,
       folder,
       flags.dryRun === true,
+      (isDestructive || flags.update) && !flags.deleteExcluded
+        ? await readIgnoredEntries({ client, signal, directory }, { tree, folder, reader })
+        : undefined,
     );
     const record = new CheckoutRecord({ client, signal, directory, tree, folder, items, onWarning });
     const deps = { client, signal, directory, tree, reader, record, excludes };

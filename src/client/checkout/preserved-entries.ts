@@ -1,13 +1,49 @@
-// The entries that a checkout must neither delete nor replace: those that it excludes itself, and those that the
-// version or the directory's last sync left out.
+// The entries that a checkout must neither delete nor replace: those that it excludes itself, those that the
+// version or the directory's last sync left out, and those that an ignore file of the tree or the directory lists.
 
+import type { BlobHash } from '../../base/digest.js';
+import { ignoreFiles, isIgnoreFile, isStateDirectory } from '../../base/names/ignore-files.js';
+import { folderOf, foldersAbove, type IgnorePatterns, withParents } from '../../base/names/ignore-patterns.js';
 import { exclusionsOf, type TreeOmissions } from '../../base/names/tree-omissions.js';
+import { storedIgnoreFiles } from '../../format/tree/excluded-entries.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import { blobSource, localIgnoreFiles } from '../sync/ignore-file.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
+import type { SyncDeps } from '../sync/sync-run.js';
 import { isAtOrBelow } from './checkout-record.js';
+import type { ValidTree } from './open-valid-tree.js';
 import { childrenOf, type Extra } from './tree-walk.js';
 
 type Omitted = Pick<TreeOmissions, 'patterns' | 'paths'> | undefined;
 type Matcher = (path: string, isDirectory: boolean) => boolean;
+
+/** What the ignore files exclude, by paths relative to the directory. */
+export interface IgnoredEntries {
+  readonly byTree: Matcher;
+  readonly byDirectory: Matcher;
+}
+
+/** Call before the first write, which may replace an ignore file. Throws if one is unusable. */
+export async function readIgnoredEntries(
+  deps: Pick<SyncDeps, 'client' | 'signal' | 'directory'>,
+  { tree, folder, reader }: { readonly tree: BlobHash; readonly folder: string; readonly reader: ValidTree },
+): Promise<IgnoredEntries> {
+  const top = folder === '' ? '' : `${folder}/`;
+  const fetch = storedIgnoreFiles(await TreeReader.open(reader.nodes, tree), blobSource(deps));
+  const { decide: local } = localIgnoreFiles(deps.directory);
+  const stored = new Map<string, IgnorePatterns | undefined>();
+  if (folder !== '') for (const above of foldersAbove(folder)) stored.set(above, await fetch(above));
+  for await (const { path, kind } of reader.items()) {
+    if (kind === 'directory' || !isIgnoreFile(path)) continue;
+    stored.set(top + folderOf(path), await fetch(top + folderOf(path)));
+    local(path, false);
+  }
+  const decide = ignoreFiles((each) => stored.get(each));
+  return {
+    byTree: withParents((path, isDirectory) => decide(top + path, isDirectory)),
+    byDirectory: withParents(local),
+  };
+}
 
 export class PreservedEntries {
   /** One matcher for each list, so that a negated pattern in one does not override another. */
@@ -17,12 +53,19 @@ export class PreservedEntries {
   readonly #isDryRun: boolean;
 
   /** The version's omissions are relative to the whole tree, of which the directory is `folder`. */
-  constructor(local: readonly Omitted[], ofVersion: TreeOmissions | undefined, folder: string, isDryRun: boolean) {
+  constructor(
+    local: readonly Omitted[],
+    ofVersion: TreeOmissions | undefined,
+    folder: string,
+    isDryRun: boolean,
+    ignored: IgnoredEntries | undefined,
+  ) {
     const inFolder = (matches: Matcher): Matcher =>
       folder === '' ? matches : (path, isDirectory) => matches(`${folder}/${path}`, isDirectory);
     this.#local = local.flatMap(matchersOf);
-    this.#all = [...this.#local, ...matchersOf(ofVersion).map(inFolder)];
-    this.#excludedByVersion = matchersOf(ofVersion && exclusionsOf(ofVersion)).map(inFolder);
+    const [byTree, byDirectory] = ignored === undefined ? [[], []] : [[ignored.byTree], [ignored.byDirectory]];
+    this.#all = [isStateDirectory, ...this.#local, ...matchersOf(ofVersion).map(inFolder), ...byTree, ...byDirectory];
+    this.#excludedByVersion = [...matchersOf(ofVersion && exclusionsOf(ofVersion)).map(inFolder), ...byTree];
     this.#isDryRun = isDryRun;
   }
 
@@ -48,7 +91,7 @@ export class PreservedEntries {
   /** Whether the entry is preserved or has a preserved descendant. Throws file system errors. */
   isAtOrBelow(entry: Extra): boolean {
     if (this.has(entry)) return true;
-    if (this.#all.length === 0 || entry.kind !== 'directory') return false;
+    if (entry.kind !== 'directory') return false;
     for (const child of childrenOf(entry, !this.#isDryRun)) if (this.isAtOrBelow(child)) return true;
     return false;
   }

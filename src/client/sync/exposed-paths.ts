@@ -1,41 +1,79 @@
-// Warns of entries that a sync is about to publish, although the version before, or the directory's last sync, excluded them.
+// Refuses a sync before it sends an entry that the latest version, or the directory's last sync, excluded. Applying the
+// earlier patterns instead would leave entries out unnoticed. The server repeats the check for the version.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
-import type { TreeOmissions } from '../../base/names/tree-omissions.js';
+import type { FetchIgnoreFile } from '../../base/names/ignore-files.js';
 import { formatPath } from '../../base/text/escape-controls.js';
+import {
+  ExclusionChange,
+  exposureRefusal,
+  folderRefusal,
+  isDamage,
+  patternsIn,
+  storedIgnoreFiles,
+  unlessUnusable,
+} from '../../format/tree/excluded-entries.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import { treeSource } from '../blobs/tree-source.js';
+import type { NamedTree } from '../services/named-tree-client.js';
+import { blobSource, readIgnoreFile } from './ignore-file.js';
 import { readSavedOmissions } from './saved-omissions.js';
-import { Excludes } from './sync-excludes.js';
 import type { SyncDeps } from './sync-run.js';
 import { walk } from './walk.js';
 
-const shownCountMax = 10;
 const entriesPerTurn = 1000;
 
-/** Walks the directory only if the sync lacks one of the earlier patterns. */
-export async function warnOfExposed(
-  deps: Pick<SyncDeps, 'directory' | 'excludes' | 'followsLinks' | 'into' | 'signal' | 'onWarning'>,
-  version: TreeOmissions | undefined,
-): Promise<void> {
-  const { directory, excludes, followsLinks, into, signal, onWarning } = deps;
-  const now = new Set(excludes?.patterns);
-  const matcherOf = (patterns: readonly string[] = []) =>
-    patterns.every((pattern) => now.has(pattern)) ? undefined : new Excludes([], patterns);
-  const [ofVersion, ofDirectory] = [matcherOf(version?.patterns), matcherOf(savedPatterns(directory))];
+type Deps = Pick<SyncDeps, 'client' | 'directory' | 'excludes' | 'followsLinks' | 'into' | 'signal'>;
+
+/**
+ * Throws `failed_precondition`. `latest` is undefined if the sync has no version to compare with. It walks the directory only
+ * if the sync lacks an earlier pattern, or the ignore file that the version has at the directory's top.
+ */
+export async function refuseExposed(deps: Deps, latest: NamedTree | undefined): Promise<void> {
+  const { directory, excludes, followsLinks, into = '', signal } = deps;
+  const top = into === '' ? '' : `${into}/`;
+  const reader = latest && (await TreeReader.open(treeSource(deps.client, signal), latest.tree).catch(unlessDamaged));
+  const stored: FetchIgnoreFile = reader
+    ? unlessUnusable(storedIgnoreFiles(reader, blobSource(deps)))
+    : async () => undefined;
+  const own: FetchIgnoreFile = async (folder) =>
+    folder.startsWith(top) ? readIgnoreFile(`${directory}/${folder.slice(top.length)}`) : undefined;
+  const patterns = excludes?.patterns ?? [];
+  const now = new Set(patterns);
+  const isDropped = (earlier: readonly string[]) => earlier.some((pattern) => !now.has(pattern));
+  const changeFrom = (folder: string, earlier: readonly string[]) =>
+    new ExclusionChange(
+      { patterns: patternsIn(folder, earlier), files: stored },
+      { patterns: patternsIn(into, patterns), files: own },
+    );
+  const [saved, recorded] = [savedPatterns(directory), latest?.omissions?.patterns ?? []];
+  const isVersionAtRisk = isDropped(recorded) || ((await own(top)) === undefined && (await stored(top)) !== undefined);
+  const ofVersion = isVersionAtRisk ? changeFrom('', recorded) : undefined;
+  const ofDirectory = isDropped(saved) ? changeFrom(into, saved) : undefined;
   if (ofVersion === undefined && ofDirectory === undefined) return;
-  const top = into === undefined ? '' : `${into}/`;
-  const exposed = new Set<string>();
-  const isExcluded = (path: string, isDirectory: boolean) => {
-    if (excludes?.isExcluded(path, isDirectory)) return true;
-    if (ofVersion?.isExcluded(top + path, isDirectory) || ofDirectory?.isExcluded(path, isDirectory)) exposed.add(path);
-    return exposed.has(path);
-  };
   let count = 0;
-  for (const _ of walk(directory, { isExcluded, followsLinks, onProblem() {}, onWarning() {} }))
+  for (const entry of walk(directory, {
+    isExcluded: excludes?.isExcluded,
+    followsLinks,
+    onProblem() {},
+    onWarning() {},
+  })) {
     if (++count % entriesPerTurn === 0) await yieldTurn(signal);
-  const advice = 'add it to .cairnignore to keep it out';
-  for (const path of [...exposed].slice(0, shownCountMax))
-    onWarning(path, `${formatPath(path)} was excluded before, and this sync publishes it; ${advice}`);
-  if (exposed.size > shownCountMax) onWarning(directory, `${exposed.size - shownCountMax} more were excluded before`);
+    const [path, isDirectory] = [top + entry.path, entry.kind === 'directory'];
+    let exposed = await ofVersion?.exposed(path, isDirectory);
+    if (exposed !== undefined && (await reader?.find(path).catch(unlessDamaged)) === undefined) {
+      if (exposed.length < top.length) throw folderRefusal(latest!.name, into);
+      throw exposureRefusal(exposed.slice(top.length), formatPath(`${latest!.name}@${latest!.version}`));
+    }
+    exposed = await ofDirectory?.exposed(path, isDirectory);
+    if (exposed !== undefined) throw exposureRefusal(exposed.slice(top.length), "this directory's last sync");
+  }
+}
+
+/** A sync must be able to replace a damaged version. */
+function unlessDamaged(error: unknown): undefined {
+  if (!isDamage(error)) throw error;
+  return undefined;
 }
 
 function savedPatterns(directory: string): readonly string[] {

@@ -18,7 +18,7 @@ import type { EditedTree, NamedTree } from '../services/named-tree-client.js';
 import { joinHold } from '../services/shared-holds.js';
 import { directoryBytes } from './directory-bytes.js';
 import { saveSyncOrigin } from './directory-origin.js';
-import { warnOfExposed } from './exposed-paths.js';
+import { refuseExposed } from './exposed-paths.js';
 import type { PreviewDeps } from './preview-sync.js';
 import { findRemoved, findReplaced, warnOfLostWork, warnOfOtherPart } from './replaced-version.js';
 import { unfinishedIn } from './rewritten-file.js';
@@ -56,7 +56,7 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
     // With `ifUnmoved`, a version that has changed another folder only makes the sync try again.
     if (latest?.version === before?.version || into === undefined) unchangedRoundsCount++;
     before = latest;
-    if (round === 1 && last === undefined) await warnBefore(deps, latest);
+    if (round === 1 && last === undefined) await checkBefore(deps, latest);
     const release = await holdParts(client, signal);
     let isNaming = false;
     try {
@@ -77,7 +77,7 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
     } catch (error) {
       // The root itself may be what is missing.
       const isIncomplete = isNaming && ['failed_precondition', 'not_found'].includes(errorCode(error));
-      const mayHelp = isIncomplete && errorReason(error) !== 'too_many_removed';
+      const mayHelp = isIncomplete && !['too_many_removed', 'excluded_entry'].includes(errorReason(error) ?? '');
       if (!mayHelp || unchangedRoundsCount >= clientLimits.syncRoundsCountMax || round === contendedRoundsCountMax)
         throw error;
     } finally {
@@ -99,10 +99,10 @@ async function bytesBeside({ client, signal, into }: SyncDeps, name: string): Pr
   return (await orFallBack(measure(), signal)) ?? 0;
 }
 
-/** The warnings that a user can still act on. `latest` is undefined if the sync has no version to compare with. */
-export async function warnBefore(deps: PreviewDeps, latest: NamedTree | undefined): Promise<void> {
+/** The warnings and refusals that precede an upload. `latest` is undefined if the sync has no version to compare with. */
+export async function checkBefore(deps: PreviewDeps, latest: NamedTree | undefined): Promise<void> {
   if (latest !== undefined) warnOfOtherPart(deps, latest);
-  await warnOfExposed(deps, latest?.omissions);
+  await refuseExposed(deps, latest);
 }
 
 function relativeTo(folder: string | undefined, paths: ReadonlySet<string>): ReadonlySet<string> {

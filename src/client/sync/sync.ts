@@ -13,6 +13,7 @@ import {
   wrongArgument,
 } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
+import { refuseExposed } from './exposed-paths.js';
 import { withIgnoreFiles } from './ignore-file.js';
 import { syncWithName } from './named-sync.js';
 import { realDirectory } from './real-directory.js';
@@ -131,7 +132,10 @@ function versionOptions(options: SyncOptions): Pick<SyncDeps, 'ifUnmoved' | 'int
 }
 
 async function run(deps: SyncDeps, name: string | undefined): Promise<SyncedTree> {
-  if (name === undefined) return { ...(await syncDirectory(deps)), ...nothingRemoved, version: undefined };
+  if (name === undefined) {
+    await refuseExposed(deps, undefined);
+    return { ...(await syncDirectory(deps)), ...nothingRemoved, version: undefined };
+  }
   const { result, named } = await syncWithName(deps, stringArgument(name, 'name'), undefined);
   return { ...result, tree: named?.tree ?? result.tree, version: named?.version };
 }

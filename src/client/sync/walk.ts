@@ -1,10 +1,11 @@
 // Walks a directory in tree order, that is, by the bytes of the paths. By default links are recorded but not followed.
 // Files are not opened. Entries that a tree cannot contain are reported and skipped. Uses synchronous calls, because a
-// round trip through the thread pool takes several times as long as reading a directory.
+// round trip through the thread pool takes several times as long as reading a directory. It never enters a `.cairn`.
 
 import { isUtf8 } from 'node:buffer';
 import { type Dirent, readdirSync, readlinkSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
+import { isStateDirectory } from '../../base/names/ignore-files.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import { unreadable } from '../local/file-chunks.js';
 import { type FollowLink, linkFollower } from '../local/follow-link.js';
@@ -145,7 +146,8 @@ class Walk {
 
   #belongs(parent: string, entry: Listed): boolean {
     const { isExcluded } = this.options;
-    if (isUnfinished(entry.name) || isExcluded?.(join(parent, entry.name), entry.isDirectory())) return false;
+    if (isUnfinished(entry.name) || isStateDirectory(entry.name, entry.isDirectory())) return false;
+    if (isExcluded?.(join(parent, entry.name), entry.isDirectory())) return false;
     if (entry.isFile() || entry.isDirectory() || entry.isSymbolicLink()) return true;
     const path = join(parent, entry.name);
     this.options.onProblem(path, new CairnError('failed_precondition', `${path} is ${kindOf(entry)}, left out`));

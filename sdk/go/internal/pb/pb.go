@@ -133,6 +133,7 @@ const PromoteResponseResultMissing = 1
 const ReadRangesRequestRangeLength = 2
 const ReadRangesRequestRangeStart = 1
 const SetNamedTreeRequestExpectedVersion = 4
+const SetNamedTreeRequestHost = 3
 const SetNamedTreeRequestMessage = 7
 const SetNamedTreeRequestName = 1
 const SetNamedTreeRequestOmissions = 5

@@ -20,13 +20,11 @@ from .links import Link, create_link
 from .rpc import Listing, paged
 from .trees.checkout import check_out
 from .trees.checkout_plan import CheckoutOptions
-from .trees.ignore_file import read_stored
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
 from .trees.new_version import Naming, NewVersion, remove_path
 from .trees.path_history import iter_changing_versions
 from .trees.patterns import Patterns
 from .trees.reader import TreeReader
-from .trees.scan import scan
 from .trees.sync import SyncResult, store_tree
 
 _BLOBS = Listing(
@@ -104,7 +102,8 @@ class ContentClient:
 
         A large file is sent as its changes since the tree `like`, which defaults to `name`. `exclude` gets each
         relative path, and skips it by returning True. `ignore` skips what matches these .gitignore patterns. `times`
-        records modification times. The patterns of the directory's `.cairnignore` apply too.
+        records modification times. The `.cairnignore` of every folder applies too. The sync fails if it would add what
+        the patterns of the latest version excluded, unless a pattern such as `!/.env` includes it.
 
         With `into`, the directory replaces only that folder of the latest version. `message` says why the version exists.
         The sync fails unless `expected_version` is the latest one, where 0 requires a new name, or if it would remove
@@ -116,12 +115,9 @@ class ContentClient:
             raise wrong_argument("name", "is required with into, message, expected_version and max_removed")
         if exclude is not None and not callable(exclude):
             raise wrong_argument("exclude", "must be a function of the path; for patterns, use `ignore`")
-        patterns = Patterns(ignore)
-        above = await read_stored(self._calls, naming.name, folder) if naming and folder else None
-        entries, omissions = await self._calls.wire.offload(
-            lambda: scan(Path(directory), exclude, patterns, times, above)
+        return await store_tree(
+            self._calls, Path(directory), naming, like=like, exclude=exclude, ignore=Patterns(ignore), times=times
         )
-        return await store_tree(self._calls, Path(directory), entries, omissions, naming, like)
 
     async def remove_path(
         self,
@@ -156,7 +152,8 @@ class ContentClient:
         but a directory with contents only together with `delete`.
 
         `delete` removes the paths that the tree lacks, once all of it has been written. What the sync of either named
-        version left out stays, unless `delete_excluded` is set. What matches a pattern in `ignore` is never touched.
+        version left out stays, and so does what a `.cairnignore` lists, unless `delete_excluded` is set. What matches a
+        pattern in `ignore` is never touched.
 
         With `path`, the directory gets only that folder of the tree, without the links that lead out of it.
         """

@@ -20,12 +20,13 @@ import type {
 } from '../../../gen/cairn/v1/tree_service_pb.js';
 import type { NamedTree } from '../../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
-import { type DataOperation, namespacesOf } from '../../auth/grants.js';
+import { allows, type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName } from '../../auth/principal.js';
 import type { PublicBlobDeps } from '../../auth/public-blobs.js';
 import { editorOf, visibleEdit, visibleVersion } from '../../auth/tree-access.js';
 import { visibleWriter, writerOf } from '../../auth/writers.js';
 import { type EditTreeDeps, editTree } from '../../trees/edit-tree.js';
+import { refuseExcluded } from '../../trees/refuse-excluded.js';
 import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { principalOf } from '../call/call-state.js';
@@ -99,10 +100,18 @@ async function setNamedTree(
   const tree = toHash(request.tree);
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(deps.store, signal), tree);
   const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);
-  return names.set(
-    { name, tree, host, itemCount, fileBytes, omissions, writer, message, isRestored, expectedVersion: expected },
-    () => refuseIncomplete(deps, tree, signal),
+  const mayRead = allows(principalOf(context), 'read', name);
+  const next = { tree, path: '', patterns: omissions?.patterns ?? [], mayRead };
+  const { named } = await names.edit(
+    { name, host, omissions, writer, message, isRestored, expectedVersion: expected, addsEqual: false },
+    async (latest) => {
+      // A tree that comes from no host is a rollback or a copy.
+      if (host !== '' && !isRestored) await refuseExcluded(deps.store, latest, next, signal);
+      const checkBlobs = () => refuseIncomplete(deps, tree, signal);
+      return { version: { tree, itemCount, fileBytes, omissions }, checkBlobs };
+    },
   );
+  return named;
 }
 
 async function editNamedTree(

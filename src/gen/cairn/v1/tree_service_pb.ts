@@ -374,7 +374,7 @@ export const NamedTreeSchema: GenMessage<NamedTree> = /*@__PURE__*/
  */
 export type TreeOmissions = Message<"cairn.v1.TreeOmissions"> & {
   /**
-   * Exclude patterns, as in a .gitignore file at the root of the tree.
+   * The caller's exclude patterns, as in a .gitignore file at the root of the tree.
    *
    * @generated from field: repeated string patterns = 1;
    */
@@ -428,7 +428,8 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
   tree: Uint8Array;
 
   /**
-   * The host that the tree comes from. Optional and informational.
+   * The host whose directory the tree comes from. Empty for a rollback or a copy. With a host, and unless `is_restored`
+   * is set, the call fails with the reason `excluded_entry` if it adds a path that the latest version excludes.
    *
    * @generated from field: string host = 3;
    */
@@ -511,7 +512,7 @@ export type EditNamedTreeRequest = Message<"cairn.v1.EditNamedTreeRequest"> & {
   remove: boolean;
 
   /**
-   * As in SetNamedTreeRequest.
+   * As in SetNamedTreeRequest, but the added paths are checked without a host too.
    *
    * @generated from field: string host = 6;
    */

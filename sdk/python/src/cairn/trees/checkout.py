@@ -9,7 +9,9 @@ from collections.abc import Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from pathlib import Path
+from posixpath import join
 
 from ..batching import in_batches
 from ..blobs.lookup import find_missing, is_cache
@@ -23,6 +25,7 @@ from ..limits import BATCH_ITEM_BYTES_MAX, TRANSFERS_MAX
 from .check_ignore import check_ignore
 from .checkout_plan import CheckoutOptions, CheckoutPlan
 from .destination import Destination, Write
+from .ignore_file import find_above, read_stored
 from .names import resolve_tree
 from .omissions import NO_OMISSIONS, Omissions
 from .read_hold import ReadHold
@@ -41,6 +44,10 @@ async def check_out(
             entries, outward_links = await _read_folder(reader, options.folder)
             if options.folder and not entries:
                 await _require_folder(reader, tree, options.folder)
+            stored = None
+            if (options.delete or options.force) and not options.delete_excluded:
+                inside = (replace(entry, path=join(options.folder, entry.path)) for entry in entries)
+                stored = await read_stored(calls, chain(await find_above(reader, options.folder), inside))
         except CairnError as error:
             if error.reason == "content_lost" and await _is_evictable(calls, tree):
                 raise _evicted(tree) from error
@@ -56,6 +63,8 @@ async def check_out(
         )
         destination = Destination(directory, options.force)
         plan = CheckoutPlan(destination, options, earlier, omissions, earlier_omissions, outward_links)
+        if stored is not None:
+            await calls.wire.offload(lambda: plan.obey_ignore_files(stored, entries))
         await calls.wire.offload(lambda: plan.compare(entries))
         await hold.renew()
         if plan.writes and await _is_evictable(calls, tree) and await _lacks_content(calls, plan.writes):

@@ -2,17 +2,18 @@
 
 import logging
 import os
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from posixpath import basename, dirname, join
 from stat import S_ISDIR
 
 from ..errors import FileAlreadyExists
 from ..formats.tree_entry import TreeEntry
 from .destination import Destination, Write, temporary_name
+from .ignore_file import IGNORE_FILE_NAME, LocalIgnoreFiles, decide_by_files, is_state_directory
 from .omissions import Omissions, matcher_of
-from .patterns import Patterns
+from .patterns import Patterns, with_parents
 
 
 @dataclass(frozen=True)
@@ -42,17 +43,31 @@ class CheckoutPlan:
         self._options = options
         self._previous = {entry.path: entry for entry in previous}
         omitted = () if options.delete_excluded else (omissions, previous_omissions)
-        self._preserved = [options.ignore.match, *(matcher_of(each, options.folder) for each in omitted)]
+        self._preserved: list[Callable[[str, bool], bool]] = [is_state_directory, options.ignore.match]
+        self._preserved += (matcher_of(each, options.folder) for each in omitted)
         # The directory may have such a link from the sync that has stored it.
         if links := tuple(path for path in outward_links if path not in self._previous):
             self._preserved.append(matcher_of(Omissions(paths=links)))
         # The paths of an incomplete version are those that its sync could not store.
         excluded = replace(omissions, paths=()) if omissions.incomplete else omissions
-        self._is_excluded_by_version = matcher_of(excluded, options.folder)
+        self._excluded_by_version = [matcher_of(excluded, options.folder)]
         self._entries: list[TreeEntry] = []
         # For each directory of the tree: where it is written, and the paths of its children.
         self._locations = {"": ""}
         self._children: dict[str, set[str]] = {"": set()}
+
+    def obey_ignore_files(self, stored: dict[str, Patterns], entries: Iterable[TreeEntry]) -> None:
+        """Preserves what the tree's files list, and what the directory's do before a write replaces them."""
+        local = LocalIgnoreFiles(self._destination.root)
+        for entry in entries:
+            if basename(entry.path) == IGNORE_FILE_NAME:
+                local.in_folder(dirname(entry.path))
+
+        def by_tree(path: str, is_directory: bool) -> bool | None:
+            return decide_by_files(stored.get, join(self._options.folder, path), is_directory)
+
+        self._preserved += [partial(with_parents, by_tree), partial(with_parents, local.decide)]
+        self._excluded_by_version.append(partial(with_parents, by_tree))
 
     def compare(self, entries: Iterable[TreeEntry]) -> None:
         """Fills `writes`, or raises `FileAlreadyExists`. Changes nothing."""
@@ -139,7 +154,8 @@ class CheckoutPlan:
 
     def _warn_of_withdrawn(self, path: str, is_directory: bool) -> None:
         """Names a preserved entry of the previous tree, since its exclusion may withdraw a secret."""
-        if not self._is_excluded_by_version(path, is_directory) or self._options.ignore.match(path, is_directory):
+        is_excluded = any(match(path, is_directory) for match in self._excluded_by_version)
+        if not is_excluded or self._options.ignore.match(path, is_directory):
             return
         if path in self._previous or (is_directory and path in self._previous_directories):
             logging.getLogger(__name__).warning(

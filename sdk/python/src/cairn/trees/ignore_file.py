@@ -1,53 +1,133 @@
-"""The file `.cairnignore` at the top of a directory or a tree. One that cannot be read fails the sync."""
+"""
+The `.cairnignore` files of a directory or a tree. Each applies below its folder, and the deepest one that matches a path
+decides, as in Git. Unlike in Git, they cannot exclude an ignore file: a checkout needs it to know what to preserve.
+"""
 
-import re
+import os
 import stat
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
+from posixpath import basename, dirname, join
 
-from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blob
 from ..calls import Calls
-from ..errors import FileNotFound, InvalidParameter, PermissionDenied, error_of_name, referenced_content
+from ..errors import CairnError, InvalidParameter, error_of_name, referenced_content, with_reason
+from ..formats.digest import Digest
+from ..formats.tree_entry import TreeEntry
 from ..limits import IGNORE_FILE_BYTES_MAX
-from .names import root_of
-from .patterns import Patterns
+from .patterns import Patterns, with_parents
 from .reader import TreeReader
 
-_FILE_NAME = ".cairnignore"
+IGNORE_FILE_NAME = ".cairnignore"
+_STATE_DIRECTORY_NAME = ".cairn"
+"""It marks the top of a working copy. Nothing publishes it, whatever the patterns say."""
+
+type IgnoreFiles = Callable[[str], Patterns | None]
+"""Returns the patterns of a folder's file, if it has one. The top is the empty folder."""
 
 
-def read_own(directory: Path) -> list[str]:
-    path = directory / _FILE_NAME
+def is_state_directory(path: str, is_directory: bool) -> bool:
+    return is_directory and basename(path) == _STATE_DIRECTORY_NAME
+
+
+def decide_by_files(files: IgnoreFiles, path: str, is_directory: bool) -> bool | None:
+    """Whether the files exclude the path itself. None if no pattern matches."""
+    for folder in _folders_above(path):
+        patterns = files(folder)
+        if patterns is not None and (is_directory or basename(path) != IGNORE_FILE_NAME):
+            decision = patterns.decide(path[len(folder) + 1 :] if folder else path, is_directory)
+            if decision is not None:
+                return decision
+    return None
+
+
+class LocalIgnoreFiles:
+    """Those of a directory, and of its parents up to the top of the working copy. Each is read once, when it is needed."""
+
+    def __init__(self, directory: Path) -> None:
+        real = Path(os.path.realpath(directory))
+        self._top = next((each for each in (real, *real.parents) if _is_top(each)), real)
+        self._own = "/".join(real.relative_to(self._top).parts)
+        self._files: dict[str, Patterns | None] = {}
+
+    def decide(self, path: str, is_directory: bool) -> bool | None:
+        """The path is relative to the directory."""
+        return decide_by_files(self._read, join(self._own, path), is_directory)
+
+    def in_folder(self, folder: str) -> Patterns | None:
+        """The folder is relative to the directory."""
+        return self._read(join(self._own, folder).rstrip("/"))
+
+    def refuse_excluded_directory(self) -> None:
+        def decide(path: str, is_directory: bool) -> bool | None:
+            return is_state_directory(path, is_directory) or decide_by_files(self._read, path, is_directory)
+
+        if with_parents(decide, self._own, True):
+            raise exclusion_error(
+                f"the working copy {str(self._top)!r} excludes {self._own!r}: change its {IGNORE_FILE_NAME}, "
+                f"or make the directory a working copy of its own by creating {_STATE_DIRECTORY_NAME}/ in it"
+            )
+
+    def _read(self, folder: str) -> Patterns | None:
+        if folder not in self._files:
+            self._files[folder] = _read_local(self._top / folder / IGNORE_FILE_NAME)
+        return self._files[folder]
+
+
+async def find_above(reader: TreeReader, folder: str) -> list[TreeEntry]:
+    """The entries with the name of an ignore file in the folders above this one."""
+    found = [await reader.find(join(above, IGNORE_FILE_NAME)) for above in _folders_above(folder)]
+    return [entry for entry in found if entry is not None]
+
+
+async def read_stored(calls: Calls, entries: Iterable[TreeEntry], *, is_lenient: bool = False) -> dict[str, Patterns]:
+    """The files among the entries, by folder. If lenient, one that is lost or is no list of patterns counts as none."""
+    files: dict[str, Patterns] = {}
+    parsed: dict[Digest, Patterns] = {}
+    for entry in entries:
+        if entry.digest is None or basename(entry.path) != IGNORE_FILE_NAME:
+            continue
+        try:
+            if entry.digest not in parsed:
+                shown = f"the stored {entry.path!r}"
+                _refuse_large(shown, entry.digest.size)
+                with referenced_content():
+                    parsed[entry.digest] = _parse(shown, await read_blob(calls, entry.digest, 0, None))
+            files[dirname(entry.path)] = parsed[entry.digest]
+        except CairnError as error:
+            is_unusable = error.reason == "content_lost" or error.error_code in ("too_large", "invalid_argument")
+            if not (is_lenient and is_unusable):
+                raise
+    return files
+
+
+def exclusion_error(message: str) -> CairnError:
+    return with_reason(error_of_name("failed_precondition", message), "excluded_entry")
+
+
+def _folders_above(path: str) -> Iterator[str]:
+    """From the deepest one up."""
+    while path:
+        path = path.rpartition("/")[0]
+        yield path
+
+
+def _is_top(directory: Path) -> bool:
+    state = directory / _STATE_DIRECTORY_NAME
+    return os.path.isdir(state) and not os.path.islink(state)
+
+
+def _read_local(path: Path) -> Patterns | None:
+    """Follows a link, as to a .gitignore."""
     try:
         status = path.stat()
-    except FileNotFoundError:
-        return []
+    except FileNotFoundError, NotADirectoryError:
+        return None
     if not stat.S_ISREG(status.st_mode):
         raise InvalidParameter(f"{str(path)!r} is not a file")
     _refuse_large(repr(str(path)), status.st_size)
-    lines = _lines_of(repr(str(path)), path.read_bytes())
-    # A pattern such as `.*` must not keep the file from the team.
-    return [*lines, f"!/{_FILE_NAME}"] if Patterns(lines).match(_FILE_NAME, False) else lines
-
-
-async def read_stored(calls: Calls, name: str, folder: str) -> Callable[[str, bool], bool] | None:
-    """What the file of the name's latest version excludes below a folder. A caller that may only write gets None."""
-    try:
-        root = await root_of(calls, name)
-    except FileNotFound, PermissionDenied:
-        return None
-    entry = await TreeReader(NodeCache(calls), root, is_named=True).find(_FILE_NAME)
-    if entry is None or entry.digest is None:
-        return None
-    shown = f"the {_FILE_NAME} of {name}"
-    _refuse_large(shown, entry.digest.size)
-    with referenced_content():
-        patterns = Patterns(_lines_of(shown, await read_blob(calls, entry.digest, 0, None)))
-    if patterns.match(folder, True):
-        raise error_of_name("failed_precondition", f"{shown} excludes {folder!r}")
-    return lambda path, is_directory: patterns.match(f"{folder}/{path}", is_directory)
+    return _parse(repr(str(path)), path.read_bytes())
 
 
 def _refuse_large(shown: str, size: int) -> None:
@@ -55,8 +135,9 @@ def _refuse_large(shown: str, size: int) -> None:
         raise error_of_name("too_large", f"{shown} has more than {IGNORE_FILE_BYTES_MAX} bytes")
 
 
-def _lines_of(shown: str, data: bytes) -> list[str]:
+def _parse(shown: str, data: bytes) -> Patterns:
     with suppress(UnicodeDecodeError):
         if b"\0" not in data:
-            return re.split(r"[\r\n]", data.decode())
-    raise InvalidParameter(f"{shown} is not UTF-8 text: save it as UTF-8")
+            # Only line feeds end a line, since a name may have a carriage return. Without any, carriage returns do.
+            return Patterns(data.decode().split("\n" if b"\n" in data else "\r"))
+    raise error_of_name("invalid_argument", f"{shown} is not UTF-8 text: save it as UTF-8")

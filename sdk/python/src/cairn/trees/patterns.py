@@ -1,7 +1,7 @@
 """Exclude patterns, with the semantics of a .gitignore file at the root of the directory."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -9,6 +9,7 @@ from ..arguments import check_text, wrong_argument
 
 # An escaped character, a bracket expression, a run of stars, or any other character.
 _GLOB_TOKEN = re.compile(r"(?s)\\.|\[[!^]?\]?(?:\[:[a-z]+:\]|\\.|[^\]\\])*\]|\*+|.")
+_SPECIAL = re.compile(r"[*?[\\]")
 _BRACKET_TOKEN = re.compile(r"(?s)\[:[a-z]+:\]|\\?.")
 _BRACKET_SYNTAX = {
     "-": "-",
@@ -28,55 +29,85 @@ _BRACKET_SYNTAX = {
 
 
 class _Rule(NamedTuple):
-    expression: re.Pattern[str]
+    position: int
     is_negated: bool
     is_directory_only: bool
 
 
 class Patterns:
+    """Those without a wildcard are looked up, so their number does not matter."""
+
     def __init__(self, lines: Iterable[str]) -> None:
         if isinstance(lines, (str, bytes)) or not isinstance(lines, Iterable):
             raise wrong_argument("ignore", "must be a list of patterns, such as ['.git', '*.log']")
         # An editor may have put a byte order mark before the first line of a file.
         texts = (check_text(line, "ignore").removeprefix("\ufeff") for line in lines if line)
         self.lines = tuple(text for text in texts if text.strip() and text[0] != "#")
-        self._rules: list[_Rule] = []
-        for line in reversed(self.lines):
+        # By name, or by path with a leading slash.
+        self._literals: dict[str, list[_Rule]] = {}
+        self._wildcards: list[tuple[_Rule, re.Pattern[str]]] = []
+        for position, line in enumerate(self.lines):
             # A malformed pattern matches nothing, as in Git.
             with suppress(re.error):
-                self._rules.append(_compile(line))
+                self._add(position, line)
 
     def match(self, path: str, is_directory: bool) -> bool:
         """Whether the path, or a directory above it, is excluded. For each, the last matching pattern decides."""
-        while path and self._rules:
-            if self.decide(path, is_directory):
-                return True
-            path, is_directory = path.rpartition("/")[0], True
-        return False
+        return bool(self.lines) and with_parents(self.decide, path, is_directory)
 
     def decide(self, path: str, is_directory: bool) -> bool | None:
         """Whether the last pattern that matches the path itself excludes it. None if there is none."""
-        for rule in self._rules:
-            if (is_directory or not rule.is_directory_only) and rule.expression.fullmatch(path):
-                return not rule.is_negated
-        return None
+        literals = (*self._literals.get(path.rpartition("/")[2], ()), *self._literals.get(f"/{path}", ()))
+        found = [rule for rule in literals if is_directory or not rule.is_directory_only]
+        for rule, expression in reversed(self._wildcards):
+            if (is_directory or not rule.is_directory_only) and expression.fullmatch(path):
+                found.append(rule)
+                break
+        return not max(found).is_negated if found else None
+
+    def _add(self, position: int, line: str) -> None:
+        text = line.removesuffix("\n").removesuffix("\r").removeprefix("!")
+        if _SPECIAL.search(text):
+            tokens = _GLOB_TOKEN.findall(text)
+            while tokens[-1] == " ":
+                tokens.pop()
+            glob = "".join(tokens)
+        else:
+            tokens, glob = [], text.rstrip(" ")
+        rule = _Rule(position, line[0] == "!", glob.endswith("/"))
+        glob = glob.removesuffix("/")
+        if glob.startswith("./"):
+            glob = "/" + glob[1:].lstrip("/")
+        if "\\" in tokens:
+            raise re.error("trailing backslash")
+        if any(token[0] in "*?[" for token in tokens):
+            self._wildcards.append((rule, _compile(glob)))
+            return
+        literal = re.sub(r"(?s)\\(.)", r"\1", glob) if tokens else glob
+        self._literals.setdefault(f"/{literal.removeprefix('/')}" if "/" in literal else literal, []).append(rule)
 
 
-def _compile(line: str) -> _Rule:
-    tokens = _GLOB_TOKEN.findall(re.sub(r"^\./+", "/", line.removeprefix("!")))
-    while tokens and tokens[-1] in " \r\n":
-        tokens.pop()
-    is_directory_only = tokens[-1:] == ["/"]
+def with_parents(decide: Callable[[str, bool], bool | None], path: str, is_directory: bool) -> bool:
+    """Whether the path, or a directory above it, is excluded. Decides from the top down."""
+    end = path.find("/")
+    while end >= 0:
+        if decide(path[:end], True):
+            return True
+        end = path.find("/", end + 1)
+    return bool(path and decide(path, is_directory))
+
+
+def _compile(glob: str) -> re.Pattern[str]:
     names: list[list[str]] = [[]]
-    for token in tokens[:-1] if is_directory_only else tokens:
+    for token in _GLOB_TOKEN.findall(glob):
         if token == "/":
             names.append([])
         else:
-            names[-1].append(token)
+            names[-1].append("**" if token.startswith("**") else token)
     *parents, last = [["**"], *names] if len(names) == 1 else names[0 if names[0] else 1 :]
     expression = "".join("(?:.*/)?" if name == ["**"] else "".join(map(_translate, name)) + "/" for name in parents)
     expression += ".+" if last == ["**"] else "".join(map(_translate, last))
-    return _Rule(re.compile(expression, re.DOTALL), line[0] == "!", is_directory_only)
+    return re.compile(expression, re.DOTALL)
 
 
 def _translate(token: str) -> str:

@@ -13,7 +13,7 @@ from ..formats.digest import Digest
 from ..formats.tree_entry import TreeEntry
 from ..limits import PIECE_BYTES, TREE_TIME_MS_MAX, TREE_TIME_MS_MIN
 from .check_ignore import check_ignore
-from .ignore_file import read_own
+from .ignore_file import LocalIgnoreFiles, is_state_directory
 from .omissions import Omissions
 from .patterns import Patterns
 
@@ -26,16 +26,18 @@ def scan(
     exclude: Callable[[str], bool] | None,
     ignore: Patterns,
     times: bool,
-    above: Callable[[str, bool], bool] | None,
+    local: LocalIgnoreFiles,
+    above: Callable[[str, bool], bool | None] | None,
 ) -> tuple[list[TreeEntry], Omissions]:
     """Returns the entries sorted by path, and what was left out. `above` decides where no pattern matches."""
     check_ignore(ignore, root, (), "sent")
-    # The caller's patterns come last, so that they win.
-    ignore = Patterns([*read_own(root), *ignore.lines])
+    local.refuse_excluded_directory()
 
     def is_ignored(path: str, is_directory: bool) -> bool:
         decision = ignore.decide(path, is_directory)
-        return above(path, is_directory) if decision is None and above else bool(decision)
+        if decision is None:
+            decision = local.decide(path, is_directory)
+        return bool(above(path, is_directory) if decision is None and above else decision)
 
     entries, excluded = [], []
     pending = [""]
@@ -43,10 +45,12 @@ def scan(
         prefix = pending.pop()
         paths = []
         for child in list(os.scandir(root / prefix)):
-            path = prefix + child.name
+            path, is_directory = prefix + child.name, child.is_dir(follow_symlinks=False)
+            if is_state_directory(path, is_directory):
+                continue
             if exclude is not None and exclude(path):
                 excluded.append(path)
-            elif not _UNFINISHED.search(path) and not is_ignored(path, child.is_dir(follow_symlinks=False)):
+            elif not _UNFINISHED.search(path) and not is_ignored(path, is_directory):
                 paths.append(path)
         if prefix and not paths:
             entries.append(TreeEntry(prefix[:-1]))

@@ -5,7 +5,7 @@ The blobs of a named tree are collectable, and a hold protects them until the na
 trees, so a lost hold costs another round, and never data.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -16,16 +16,19 @@ from ..blobs.write import put_missing
 from ..calls import Calls
 from ..errors import CairnError, FileNotFound, PermissionDenied, StorageError, error_of_name
 from ..formats import pb
-from ..formats.digest import Digest
+from ..formats.digest import Digest, hash_of
 from ..formats.protobuf import field
 from ..formats.tree_entry import TreeEntry
 from ..formats.tree_nodes import build_tree
 from ..limits import SYNC_ROUNDS_MAX
 from ..rpc import hold, unary
+from .ignore_file import LocalIgnoreFiles
 from .names import root_of
 from .new_version import Naming, NewVersion, replace_path
-from .omissions import Omissions
+from .patterns import Patterns
 from .reader import TreeReader
+from .replaced_version import find_replaced
+from .scan import scan
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -44,11 +47,17 @@ class SyncResult(Digest):
 async def store_tree(
     calls: Calls,
     directory: Path,
-    entries: Sequence[TreeEntry],
-    omissions: Omissions,
     naming: Naming | None,
+    *,
     like: Digest | str | None,
+    exclude: Callable[[str], bool] | None,
+    ignore: Patterns,
+    times: bool,
 ) -> SyncResult:
+    latest = await find_replaced(calls, naming.name, naming.path) if naming else None
+    local = await calls.wire.offload(lambda: LocalIgnoreFiles(directory))
+    above = latest.decide_above if latest and latest.above else None
+    entries, omissions = await calls.wire.offload(lambda: scan(directory, exclude, ignore, times, local, above))
     sources: dict[Digest, bytes | Path] = {entry.digest: directory / entry.path for entry in entries if entry.digest}
     folder = naming.path if naming else ""
     if folder:
@@ -56,8 +65,13 @@ async def store_tree(
         entries = [replace(entry, path=f"{folder}/{entry.path}") for entry in entries] or [TreeEntry(folder)]
     root, nodes = await calls.wire.offload(lambda: build_tree(entries))
     sources.update(nodes)
-    earlier = like or (naming.name if naming else None)
-    bases = {} if earlier is None else await _find_bases(calls, entries, earlier, folder)
+    earlier = await latest.entries() if latest and hash_of(latest.named.tree) != root.hash else None
+    if latest and earlier is not None:
+        await latest.refuse_exposed(calls, earlier, entries, local, ignore)
+    large = {entry.path: entry.digest for entry in entries if entry.digest and not is_small(entry.digest)}
+    if like:
+        earlier = await _read_like(calls, like, folder, needs_entries=bool(large))
+    bases = {large[each.path]: each.digest.hash for each in earlier or () if each.digest and each.path in large}
     # The root goes last, so that an interrupted sync leaves no incomplete tree.
     stages = (sources, {root: sources.pop(root)})
     if naming is None:
@@ -77,7 +91,8 @@ async def store_tree(
                 break
             except CairnError as error:
                 rounds += 1
-                if error.status not in (404, 412) or error.reason == "too_many_removed" or rounds == SYNC_ROUNDS_MAX:
+                is_final = error.reason in ("too_many_removed", "excluded_entry") or rounds == SYNC_ROUNDS_MAX
+                if error.status not in (404, 412) or is_final:
                     raise
     # A caller that may only write learns nothing of the whole tree, and keeps the digest of its own part.
     if folder and named.entry_count:
@@ -97,16 +112,10 @@ async def _refuse_evicted(calls: Calls, root: Digest) -> None:
     raise error_of_name("no_space", message)
 
 
-async def _find_bases(
-    calls: Calls, entries: Sequence[TreeEntry], earlier: Digest | str, folder: str
-) -> dict[Digest, bytes]:
-    """Pairs each large file with the file at the same path of an earlier tree, as far as that can be read."""
-    large = {entry.path: entry.digest for entry in entries if entry.digest and not is_small(entry.digest)}
-    bases = {}
+async def _read_like(calls: Calls, like: Digest | str, folder: str, *, needs_entries: bool) -> list[TreeEntry]:
+    """The bases for deltas. If they cannot be read, whole files are sent."""
     with suppress(FileNotFound, PermissionDenied, StorageError):
-        reader = TreeReader(NodeCache(calls), await root_of(calls, earlier))
-        if large:
-            async for entry in reader.entries(folder):
-                if entry.digest and entry.path in large:
-                    bases[large[entry.path]] = entry.digest.hash
-    return bases
+        reader = TreeReader(NodeCache(calls), await root_of(calls, like))
+        if needs_entries:
+            return [entry async for entry in reader.entries(folder)]
+    return []
