@@ -189,15 +189,14 @@ describe('a mistake', () => {
     expect(await sync('--max-removed', '2')).toMatchObject({ code: 0, stderr: expect.stringContaining('careful@2') });
   });
 
-  it('is named before a sync publishes what was excluded', async () => {
+  it('fails a dry run that would publish what was excluded', async () => {
     const directory = await publish('exposed', { '.env': 'key', a: '' }, ['.env']);
     for (const each of [directory, await jobWith({ '.env': '' })])
-      expect((await cairn('sync', each, '--name', 'exposed', '--dry-run')).stderr).toContain(
-        '.env was excluded before',
-      );
-    expect((await cairn('sync', directory, '--name', 'exposed', '--exclude', '.e*')).stderr).not.toContain(
-      'excluded before',
-    );
+      expect(await cairn('sync', each, '--name', 'exposed', '--dry-run')).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining('.env was excluded from exposed@1'),
+      });
+    expect(await cairn('sync', directory, '--name', 'exposed', '--exclude', '.e*')).toMatchObject({ code: 0 });
   });
 
   it('stays a partial checkout after a copy under another name', async () => {

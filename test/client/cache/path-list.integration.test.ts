@@ -184,7 +184,7 @@ it.each([
 it.each([
   ['a ~/.cache', '.cache', 2],
   ['a ~/.cache', '**/.cache/', 2],
-  ['a 1.lock', '*.lock', 2],
+  ['a 1.lock', '*.lock', 'invalid_argument'],
   ['.tox .venv', '.*', 2],
   ['1.lock a', '*.lock', 'invalid_argument'],
   ['~/c/key.toml ~/c/own.toml', 'key.toml', 'invalid_argument'],

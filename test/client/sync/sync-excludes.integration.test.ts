@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readExcludes } from '../../../src/cli/sync/exclude-options.js';
-import { Excludes, excludeCachePathsCountMax } from '../../../src/client/sync/sync-excludes.js';
+import type { Excludes } from '../../../src/client/sync/sync-excludes.js';
 
 const patterns = [
   '# a comment',
@@ -91,9 +91,9 @@ describe('readExcludes', () => {
   });
 
   it('treats ./ as the root', async () => {
-    const excludes = await readExcludes({ exclude: ['./top', './/build/', 'd', '!./d'] });
+    const excludes = await readExcludes({ exclude: ['./top', './/build/', 'd', '!./d', './absent'] });
     expect(excluded(excludes)).toEqual(['top', 'build/']);
-    expect(excludes!.unmatched).toEqual(['d', '!./d']);
+    expect(excludes!.unmatched).toEqual(['./absent']);
   });
 
   it('tracks unmatched patterns', async () => {
@@ -102,11 +102,4 @@ describe('readExcludes', () => {
     expect(excluded(excludes)).toEqual(['x.log', 'd/x.log', 'q1.c']);
     expect(excludes!.unmatched).toEqual(['!absent', 'site/top', 'Top', '!']);
   });
-});
-
-it('keeps its patterns when it drops the cached paths', () => {
-  const excludes = new Excludes(['*.o', '!main.o', 'unused']);
-  for (let i = 0; i < excludeCachePathsCountMax; i++) excludes.isExcluded('a.o', false);
-  expect(['b.o', 'main.o', 'b.c'].map((path) => excludes.isExcluded(path, false))).toEqual([true, false, false]);
-  expect(excludes.unmatched).toEqual(['unused']);
 });

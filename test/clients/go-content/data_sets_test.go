@@ -148,12 +148,12 @@ func TestIgnoreFiles(t *testing.T) {
 	}
 }
 
-func TestAVersionRecordsTheIgnoreFileWhichMustBeText(t *testing.T) {
+func TestAVersionDoesNotCopyTheIgnoreFileWhichMustBeText(t *testing.T) {
 	sync := func(text string) (cairn.Tree, error) {
 		options := cairn.SyncOptions{Name: t.Name(), Ignore: []string{"b"}}
 		return connect(t).Sync(ctx, directoryOf(t, texts{".cairnignore": text}), options)
 	}
-	equal(t, must(sync("# own\n.env\n")).Omissions().Patterns, []string{".env", "b"})
+	equal(t, must(sync("# own\n.env\n")).Omissions().Patterns, []string{"b"})
 	equal(t, cairn.CodeOf(errorOf(sync("caf\xe9"))), cairn.CodeInvalidArgument)
 	equal(t, cairn.CodeOf(errorOf(sync(strings.Repeat("\n", 1<<20+1)))), cairn.CodeTooLarge)
 }

@@ -110,9 +110,9 @@ def test_ignore_files(client, tmp_path, case):
         assert [entry.path.removeprefix("f/") for entry in entries] == case["stored"]
 
 
-def test_a_version_records_the_ignore_file_which_must_be_text(client, tmp_path):
+def test_a_version_does_not_copy_the_ignore_file_which_must_be_text(client, tmp_path):
     named = client.sync(write(tmp_path, {".cairnignore": b"# own\n.env\n"}), name="recorded", ignore=["b"]).named
-    assert named.omissions.patterns == (".env", "b")
+    assert named.omissions.patterns == ("b",)
     refusal("invalid_argument", client.sync, write(tmp_path, {".cairnignore": b"caf\xe9"}))
     refusal("too_large", client.sync, write(tmp_path, {".cairnignore": b"\n" * (2**20 + 1)}))
 
