@@ -329,7 +329,7 @@ export class BackupRepository {
   /** Finds the newest snapshot, or the one selected by a number or a date (`at`). Throws `not_found`. */
   async find(at?: string): Promise<NamedTree> {
     try {
-      return await this.#names.find(at === undefined ? backupName : `${backupName}@${at}`);
+      return await this.#names.find(at === undefined ? backupName : `${backupName}@${at}`, 'older');
     } catch (cause) {
       if (errorCode(cause) !== 'not_found') throw cause;
       const which = at === undefined ? '' : ` at ${at}: \`cairn backup REPOSITORY --list\` lists them`;

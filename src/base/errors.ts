@@ -60,6 +60,8 @@ export const errorReasons = [
   'content_lost',
   /** The version of the tree is incomplete, and its sync could not store this path. HTTP responds with 410. */
   'not_stored',
+  /** The tree, or the version that a number or a date refers to, was removed. HTTP responds with 410. */
+  'version_removed',
   /** A new version of a tree would lack more entries than its writer has allowed. */
   'too_many_removed',
   /** A sync would publish an entry that was excluded, or drop one only because an unchanged `.cairnignore` lists it. */

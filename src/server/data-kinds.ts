@@ -17,6 +17,7 @@ import { pinRoots } from '../names/pin/pin-roots.js';
 import { decodePin, pinKeys } from '../names/pin/pin-rows.js';
 import { streamRoots } from '../names/stream/stream-roots.js';
 import { decodeStream, streamKeys } from '../names/stream/stream-rows.js';
+import { deletedNamesPrefix } from '../names/tree/deleted-names.js';
 import { decodeTreeName } from '../names/tree/tree-name-rows.js';
 import { treeRoots } from '../names/tree/tree-roots.js';
 import { claimRoots, claimsPrefix, decodeClaim } from '../savings/claim-rows.js';
@@ -79,6 +80,7 @@ const tree: DataKind = {
   name: 'tree',
   evictable: false,
   prefixes: ['tree/'],
+  incidentalPrefixes: [deletedNamesPrefix],
   roots: ({ store }) => [treeRoots(store)],
   list: listRows('tree/name/', ({ value }) => decodeTreeName(value).latest.name),
 };

@@ -45,8 +45,8 @@ async function request(server: Endpoint, path: string, init: RequestInit, expect
 }
 
 async function get(server: Endpoint, path: string): Promise<Uint8Array | undefined> {
-  const { status, body } = await request(server, path, {}, [404]);
-  return status === 404 ? undefined : body;
+  const { status, body } = await request(server, path, {}, [404, 410]);
+  return status >= 400 ? undefined : body;
 }
 
 async function put(server: Endpoint, path: string, body: Uint8Array): Promise<string> {

@@ -88,7 +88,7 @@ it('sees each change of a file or a tree', async () => {
   await ann.http(`DELETE ${api}`);
   expect(await reads()).toEqual([404, 'one', 404, 'one']);
   await trees.delete(name);
-  expect(await reads()).toEqual([404, 404, 404, 404]);
+  expect(await reads()).toEqual([404, 410, 404, 410]);
 });
 
 it('sees a direct change of the metadata', async () => {

@@ -11,7 +11,7 @@
 
 import { unescape as decodeLeniently } from 'node:querystring';
 import { hashHex, parseHash } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import type { FileInfo } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
@@ -109,7 +109,7 @@ async function admit(
   return { target, caching: { ...linkHeaders, 'cache-control': `private, max-age=${seconds}, immutable` } };
 }
 
-/** Throws `not_found` if it was deleted. A name that is used again has the same version numbers, so the hash must match too. */
+/** Throws `not_found` if it was deleted. A restore can bring version numbers back, so the hash must match too. */
 async function findLinkedTree(
   { treeNames }: LinkRoutesDeps,
   { principal }: ContentRequest,
@@ -118,10 +118,14 @@ async function findLinkedTree(
   const { name, version } = target;
   if (name === undefined) return undefined;
   authorizeName(principal, 'read', name);
-  const found = await treeNames.find(`${name}@${version}`);
-  const { tree } = found;
-  if (target.kind === 'tree' ? hashHex(tree) === target.hash : treeStampOf(tree) === target.treeStamp) return found;
-  throw new CairnError('not_found', "the link's tree was deleted");
+  // The link's holder must not learn of other versions, which the error names.
+  const found = await treeNames.find(`${name}@${version}`).catch((error: unknown) => {
+    if (errorCode(error) !== 'not_found') throw error;
+  });
+  const isLinked = ({ tree }: NamedTree) =>
+    target.kind === 'tree' ? hashHex(tree) === target.hash : treeStampOf(tree) === target.treeStamp;
+  if (found && isLinked(found)) return found;
+  throw new CairnError('not_found', "the link's tree was deleted", { reason: 'version_removed' });
 }
 
 async function read(

@@ -28,7 +28,7 @@ export interface TreesBucketDeps extends ReadBlobDeps {
 
 const pinPattern = /\/\/@(([1-9]\d{0,14})\.[0-9a-f]{16})$/;
 
-/** A version's number can return if its name is deleted and stored again. */
+/** A version's number can return after a restore, or if the counter of its deleted name was forgotten. */
 const pinOf = ({ version, tree }: FoundTree) => `${version}.${hashHex(tree).slice(0, 16)}`;
 
 export async function listTrees(

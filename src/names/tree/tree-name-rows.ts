@@ -11,7 +11,7 @@ import { keySegment, segmentRanges } from './tree-reference.js';
 /** One version of a named tree. */
 export interface NamedTree {
   readonly name: string;
-  /** Starts at 1. Numbers are not reused while the name exists. */
+  /** Starts at 1. Numbers are not reused, also after the name was deleted. */
   readonly version: number;
   readonly tree: BlobHash;
   /** Milliseconds since the Unix epoch; see `nextVersionTime`. */
@@ -32,6 +32,10 @@ export interface NamedTree {
   readonly isRestored?: boolean | undefined;
   /** A complete sync gave this tree, before an incomplete one gave it again. */
   readonly wasComplete?: boolean | undefined;
+  /** The `storedAt` of the version with the next number. It is recorded before that version is removed. */
+  readonly replacedAt?: number | undefined;
+  /** Set if this version has replaced one that a removal had made the latest again, at the time `since`. */
+  readonly follows?: { readonly version: number; readonly since: number } | undefined;
 }
 
 export interface TreeNameRow {
@@ -75,6 +79,8 @@ interface VersionJson {
   readonly editBy?: unknown;
   readonly restored?: true | undefined;
   readonly wasComplete?: true | undefined;
+  readonly replaced?: number | undefined;
+  readonly follows?: NamedTree['follows'];
 }
 
 interface NameJson {
@@ -97,6 +103,8 @@ function versionJson({
   isEdit,
   isRestored,
   wasComplete,
+  replacedAt,
+  follows,
 }: NamedTree): VersionJson {
   return {
     name,
@@ -110,6 +118,8 @@ function versionJson({
     message: message || undefined,
     restored: isRestored || undefined,
     wasComplete: wasComplete || undefined,
+    replaced: replacedAt,
+    follows,
     ...omissionsProperty(omissions),
   };
 }
@@ -128,6 +138,8 @@ function versionOf({
   editBy,
   restored,
   wasComplete,
+  replaced,
+  follows,
 }: VersionJson): NamedTree {
   return {
     name,
@@ -142,6 +154,8 @@ function versionOf({
     isEdit: editBy !== undefined || undefined,
     isRestored: restored,
     wasComplete,
+    replacedAt: replaced,
+    follows,
     ...omissionsProperty(omissions),
   };
 }

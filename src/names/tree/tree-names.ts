@@ -33,6 +33,7 @@ import type { KeyRange, KeyValue, KvStore, Operation } from '../../meta/kv.js';
 import { type ListedRows, namespaceRanges, readRows, rowsIn, withinRanges } from '../../meta/within-ranges.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
+import { readDeletedName, recordDeletedName } from './deleted-names.js';
 import {
   decodeTreeName,
   decodeVersion,
@@ -43,8 +44,15 @@ import {
   type TreeNameRow,
   treeNameKeys,
 } from './tree-name-rows.js';
-import { checkHost, checkTreeName, parseRemovedReference, parseTreeReference } from './tree-reference.js';
+import {
+  checkHost,
+  checkTreeName,
+  parseRemovedReference,
+  parseTreeReference,
+  type TreeReference,
+} from './tree-reference.js';
 import { treesReferrer } from './tree-roots.js';
+import { findNeighbors, followsOf, isInGap, type Neighbors, removedVersion } from './version-gaps.js';
 
 export interface TreeNamesDeps {
   readonly store: Pick<BlobStore, 'open'>;
@@ -55,7 +63,8 @@ export interface TreeNamesDeps {
   readonly rules: WriteRules;
 }
 
-export interface NewNamedTree extends Omit<NamedTree, 'version' | 'storedAt' | 'wasComplete'> {
+export interface NewNamedTree
+  extends Omit<NamedTree, 'version' | 'storedAt' | 'wasComplete' | 'replacedAt' | 'follows'> {
   /** Throws `failed_precondition` unless this is the newest version's number. 0 requires that the name is new. */
   readonly expectedVersion?: number | undefined;
 }
@@ -81,13 +90,13 @@ interface Removal {
   readonly removed: readonly RemovedVersion[];
 }
 
-const resolvedDatesCountMax = 256;
+const resolvedReferencesCountMax = 256;
 
 export class TreeNames {
   readonly #batches: PruneBatches<NamedTree>;
   readonly #edits = new NameLocks();
-  /** A query engine reads thousands of ranges below one date. */
-  readonly #byDate = boundedMap<string, Promise<NamedTree | undefined>>(resolvedDatesCountMax);
+  /** A query engine reads thousands of ranges below one date, or below one removed number. */
+  readonly #neighbors = boundedMap<string, Promise<Neighbors>>(resolvedReferencesCountMax);
 
   constructor(private readonly deps: TreeNamesDeps) {
     this.#batches = new PruneBatches(deps.clock);
@@ -175,12 +184,14 @@ export class TreeNames {
     const { clock, rules } = this.deps;
     const { name, tree, omissions } = added;
     const row = found && decodeTreeName(found.value);
+    const deleted = row ? undefined : await readDeletedName(this.deps.kv, name);
     const commit = (latest: NamedTree, last: number, namedAt: number | undefined) =>
       writer.txn({
-        compares: [unchanged(treeNameKeys.name(name), found)],
+        compares: [unchanged(treeNameKeys.name(name), found), ...(deleted ? [deleted.compare] : [])],
         success: [
           { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last, namedAt }) },
           { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
+          ...(deleted?.forget ?? []),
         ],
       });
     if (row !== undefined && !addsEqual && hashesEqual(row.latest.tree, tree)) {
@@ -191,42 +202,46 @@ export class TreeNames {
       return (await commit(amended, row.last, row.namedAt)).succeeded ? amended : undefined;
     }
     if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
-    const version = (row?.last ?? 0) + 1;
-    const latest = { ...added, version, storedAt: nextVersionTime(agreedTime(clock).now, row?.latest.storedAt) };
+    const version = (row ?? deleted)!.last + 1;
+    const storedAt = nextVersionTime(agreedTime(clock).now, row?.latest.storedAt);
+    const latest = { ...added, version, storedAt, follows: row && followsOf(row) };
     const namedAt = row && nameTimeOfNew(latest.storedAt, latestOf(row));
     const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version, namedAt));
     return succeeded ? latest : undefined;
   }
 
-  /** Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`. */
-  async find(text: string): Promise<FoundTree> {
-    const { name, version, before } = parseTreeReference(text);
+  /**
+   * Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`, with the reason `version_removed` if the reference
+   * may have resolved earlier. With `older`, a date whose version was removed gives the one before.
+   */
+  async find(text: string, inGap?: 'older'): Promise<FoundTree> {
+    const reference = parseTreeReference(text);
+    const { name, version, before } = reference;
     const { row, item: nameItem } = await this.#read(name);
     if (version !== undefined) {
       const item = await this.deps.kv.get(treeNameKeys.version(name, version));
-      if (item === undefined) throw noVersion(name, `version ${version}`);
-      return decodeVersion(item.value);
+      if (item !== undefined) return decodeVersion(item.value);
+      if (version > row.last) throw noVersion(name, `version ${version}`);
+      throw removedVersion(`${text} was removed`, await this.#neighborsOf(reference, nameItem));
     }
     if (before === undefined) return latestOf(row);
-    // Every change of a version rewrites the name's row.
-    const key = `${nameItem.revision} ${before} ${name}`;
-    const finding = this.#byDate.get(key) ?? this.#newestBefore(name, before);
-    this.#byDate.set(key, finding);
-    const found = await finding.catch((error: unknown) => {
-      this.#byDate.delete(key);
-      throw error;
-    });
-    if (found !== undefined) return found.version === row.latest.version ? latestOf(row) : found;
-    throw noVersion(name, `version on or before ${text.slice(name.length + 1)}`);
+    const neighbors = await this.#neighborsOf(reference, nameItem);
+    const [{ older }, day] = [neighbors, text.slice(name.length + 1)];
+    if (inGap !== 'older' && isInGap(neighbors, row, before))
+      throw removedVersion(`the version of ${name} on ${day} was removed${older ? '' : ', if it had one'}`, neighbors);
+    if (older === undefined) throw noVersion(name, `version on or before ${day}`);
+    return older.version === row.latest.version ? latestOf(row) : older;
   }
 
-  /** Scans all versions: stopping at the first match would let one backdated version hide all earlier ones. */
-  async #newestBefore(name: string, before: number): Promise<NamedTree | undefined> {
-    let found: NamedTree | undefined;
-    for await (const each of this.#versions(name)) {
-      if (each.storedAt < before && (found === undefined || each.storedAt > found.storedAt)) found = each;
-    }
-    return found;
+  #neighborsOf(reference: TreeReference, nameItem: KeyValue): Promise<Neighbors> {
+    // Adding or removing a version rewrites the name's row.
+    const key = JSON.stringify([nameItem.revision, reference]);
+    const finding = this.#neighbors.get(key) ?? findNeighbors(this.#versions(reference.name), reference);
+    this.#neighbors.set(key, finding);
+    return finding.catch((error: unknown) => {
+      this.#neighbors.delete(key);
+      throw error;
+    });
   }
 
   /** Lists the newest version of each name, sorted by the bytes of the name. */
@@ -279,7 +294,8 @@ export class TreeNames {
     checkKeepRule(rule);
     return untilCommitted(this.deps, async () => {
       const { item } = await this.#read(name);
-      const remove = (pruned: readonly NamedTree[]) => {
+      const remove = async (pruned: readonly NamedTree[]) => {
+        await this.#recordReplaced(pruned);
         const deletions = pruned.map(({ version }) => {
           return { kind: 'delete', range: { start: treeNameKeys.version(name, version) } } as const;
         });
@@ -317,6 +333,7 @@ export class TreeNames {
       success: [
         { kind: 'delete', range: { start: treeNameKeys.name(name) } },
         { kind: 'delete', range },
+        ...(await recordDeletedName(kv, name, last)),
       ],
       removed: await this.#removedIn(range),
     };
@@ -324,22 +341,40 @@ export class TreeNames {
 
   async #oneOf(row: TreeNameRow, version: number): Promise<Removal> {
     const { name } = row.latest;
-    const [newest, second] = await this.versions(name, { limit: 2 });
     const key = treeNameKeys.version(name, version);
     const item = await this.deps.kv.get(key);
     if (item === undefined) throw noVersion(name, `version ${version}`);
+    const removed = [decodeVersion(item.value)];
+    await this.#recordReplaced(removed);
+    const [newest, second] = await this.versions(name, { limit: 2 });
     const left = newest?.version === version ? second : newest;
     const namedAt = left === newest ? row.namedAt : nextNameTime(agreedTime(this.deps.clock).now, latestOf(row));
     const nameKey = treeNameKeys.name(name);
-    return {
-      success: [
-        { kind: 'delete', range: { start: key } },
-        left === undefined
-          ? { kind: 'delete', range: { start: nameKey } }
-          : { kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last: row.last, namedAt }) },
-      ],
-      removed: [decodeVersion(item.value)],
+    const ofName: Operation[] =
+      left === undefined
+        ? [{ kind: 'delete', range: { start: nameKey } }, ...(await recordDeletedName(this.deps.kv, name, row.last))]
+        : [{ kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last: row.last, namedAt }) }];
+    return { success: [{ kind: 'delete', range: { start: key } }, ...ofName], removed };
+  }
+
+  /**
+   * Copies the time of each version that is about to be removed into its predecessor, if that stays. These rows would not
+   * fit into the removal's transaction, and are true without it.
+   */
+  async #recordReplaced(removed: readonly NamedTree[]): Promise<void> {
+    const { kv } = this.deps;
+    const numbers = new Set(removed.map(({ version }) => version));
+    const record = async ({ name, version, storedAt }: NamedTree) => {
+      const item = await kv.get(treeNameKeys.version(name, version - 1));
+      if (item === undefined) return;
+      const older = decodeVersion(item.value);
+      // A time in the wrong order comes from a wrong clock.
+      if (older.replacedAt !== undefined || storedAt < older.storedAt) return;
+      const value = encodeVersion({ ...older, replacedAt: storedAt });
+      // A concurrent removal of that row must not be undone.
+      await kv.txn({ compares: [unchanged(item.key, item)], success: [{ kind: 'put', key: item.key, value }] });
     };
+    await Promise.all(removed.filter(({ version }) => !numbers.has(version - 1)).map(record));
   }
 
   /** Returns the new revision, or undefined if the name has changed. */
@@ -372,8 +407,10 @@ export class TreeNames {
 
   async #read(name: string): Promise<{ readonly item: KeyValue; readonly row: TreeNameRow }> {
     const item = await this.deps.kv.get(treeNameKeys.name(name));
-    if (item === undefined) throw new CairnError('not_found', `tree ${JSON.stringify(name)} not found`);
-    return { item, row: decodeTreeName(item.value) };
+    if (item !== undefined) return { item, row: decodeTreeName(item.value) };
+    const message = `tree ${JSON.stringify(name)} not found`;
+    const { last } = await readDeletedName(this.deps.kv, name);
+    throw last > 0 ? removedVersion(`${message}: it was deleted`) : new CairnError('not_found', message);
   }
 
   #versions(name: string): AsyncGenerator<NamedTree> {

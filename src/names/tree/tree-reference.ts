@@ -19,7 +19,7 @@ export interface TreeReference {
   readonly before?: number;
 }
 
-const dayMilliseconds = 24 * 3600 * 1000;
+export const dayMilliseconds = 24 * 3600 * 1000;
 
 /** Throws `invalid_argument` for an invalid name, or if `@` is followed by neither a number nor a date. */
 export function parseTreeReference(text: string): TreeReference {

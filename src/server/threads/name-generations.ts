@@ -22,7 +22,8 @@ export function generationOfAll(counters: Int32Array): number {
 /** Call this after rows of files or trees were written, whether by their services or by a direct edit of the metadata. */
 export function voidNames(counters: Int32Array, written: KeyRange): void {
   const key = Buffer.from(written.start).toString();
-  if (written.end === undefined && key.startsWith('file/count/')) return;
+  // No cached result depends on these rows.
+  if (written.end === undefined && /^(?:file\/count|tree\/deleted)\//.test(key)) return;
   const name = nameOf(key, written.end);
   Atomics.add(counters, name === undefined ? 0 : counterOf(name), 1);
   Atomics.add(counters, nameCountersCount - 1, 1);

@@ -145,7 +145,7 @@ it('ends with its named tree, although another name keeps the blobs', async () =
   const trees = ann.rpc(TreeService);
   await trees.setNamedTree({ name: 'web/copy', tree: digestBlob(treeNode).hash });
   await trees.deleteNamedTree({ name: 'web/site' });
-  expect(await reads()).toEqual([content, content, 404]);
+  expect(await reads()).toEqual([content, content, 410]);
 });
 
 const site = { 'docs/a b.html': 'page', 'docs/secret.txt': 'secret', latest: { link: 'docs' } };
@@ -207,9 +207,9 @@ it("links a tree's file only for a reader of the tree, and while that right and 
   const trees = await own.root.client.namedTrees();
   await trees.set('other', (await trees.find('web/pages')).tree);
   await trees.delete('web/pages');
-  await expect.poll(() => statuses(ofReader)).toEqual([404, 404]);
+  await expect.poll(() => statuses(ofReader)).toEqual([410, 410]);
   await trees.set('web/pages', await uploadTree(own.root.client, { a: 'another tree' }));
-  expect(await statuses(ofReader)).toEqual([404, 404]);
+  expect(await statuses(ofReader)).toEqual([410, 410]);
 });
 
 it('uploads exactly one blob', async () => {

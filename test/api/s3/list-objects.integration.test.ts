@@ -201,7 +201,7 @@ describe('a listing of trees', () => {
       expect([...folders, ...objects].join()).toMatch(/^[^,]*@latest\/b\/[^,]*,[^,]*@latest\/c 1$/);
     });
 
-    it('fails if that version is removed, also if its number returns', async () => {
+    it('fails if that version is removed, also if its name returns', async () => {
       const trees = await teams.root.client.namedTrees();
       const [first, second] = [pages(), pages()];
       await Promise.all([first.next(), second.next()]);

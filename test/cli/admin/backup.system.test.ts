@@ -117,7 +117,7 @@ it('restores single names into a running server', async () => {
   await printed('pin', 'rm', 'release');
   await printed('gc');
   expect(pin).toContain('release');
-  expect(await printed('restore', place!, 'docs', 'film')).toBe('tree\tdocs\t1\nfile\tfilm\t1');
+  expect(await printed('restore', place!, 'docs', 'film')).toBe('tree\tdocs\t2\nfile\tfilm\t1');
   expect((await printed('trees', 'docs')).split('\t').at(-1)).toBe(tree.split('\t').at(-1));
   expect(JSON.parse(await printed('trees', 'docs', '--json')).omissions.patterns).toEqual(['.env']);
   const output = join(work, 'film-again');

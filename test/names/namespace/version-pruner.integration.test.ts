@@ -43,7 +43,7 @@ it('says what a rule removes, needs confirmation, and then prunes old and new ve
   expect([refused.code === 0, (await cairn('namespace ls')).stdout]).toEqual([false, '']);
 
   expect((await cairn('namespace set a --keep-last 2 --yes')).stdout).toBe('a\tkeeps last 2\n');
-  await expect.poll(async () => (await fetch(`${server.url}/trees/@a%2Fsite@1/1`)).status).toBe(404);
+  await expect.poll(async () => (await fetch(`${server.url}/trees/@a%2Fsite@1/1`)).status).toBe(410);
   expect((await fetch(`${server.url}/trees/@a%2Fsite@2/1`)).status).toBe(200);
   expect([await versionsOf('a/x'), await versionsOf('a/deep/y'), await versionsOf('ab')]).toEqual([
     '4,3',

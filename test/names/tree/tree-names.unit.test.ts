@@ -1,16 +1,20 @@
 // Named trees over in-memory metadata, with a fake clock.
 
-import { expect, it, vi } from 'vitest';
+import { hash } from 'node:crypto';
+import { describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { metadataLimits } from '../../../src/base/limits/metadata.js';
 import { noWriteRules } from '../../../src/base/names/namespace.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { textKey } from '../../../src/meta/keys.js';
+import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
+import { deletedNamesPerShardCountMax } from '../../../src/names/tree/deleted-names.js';
+import { treeNameKeys } from '../../../src/names/tree/tree-name-rows.js';
 import { type NewNamedTree, TreeNames } from '../../../src/names/tree/tree-names.js';
 import { MemoryRowDb } from '../../support/metadata/memory-row-db.js';
+import { itRandom } from '../../support/simulation/it-random.js';
 import { MemoryStore } from '../../support/stores/memory-store.js';
 import { noWriteHooks } from '../../support/stores/no-hooks.js';
 import { withoutDeletions } from '../../support/stores/without-deletions.js';
@@ -41,6 +45,13 @@ async function begin(at = '2026-01-05T10:00:00Z') {
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
   const names = new Names({ ...noWriteHooks, store, retention: withoutDeletions(kv), kv, clock, random: systemRandom });
   return { clock, kv, names };
+}
+
+/** By the second segment of their keys. */
+async function countRows(kv: LevelKv): Promise<Record<string, number>> {
+  const { items } = await kv.range(prefixRange(textKey('tree/')));
+  const groups = Object.groupBy(items, ({ key }) => Buffer.from(key).toString().split('/')[1]!);
+  return Object.fromEntries(Object.entries(groups).map(([kind, rows]) => [kind, rows!.length]));
 }
 
 it('finds versions by number and by day', async () => {
@@ -201,7 +212,7 @@ it('removes a name with its last version, or with all of them', async () => {
   await names.set(added('bb', 'c'));
   await names.remove('b');
   expect((await names.list({ limit: 100 })).map(({ name }) => name)).toEqual(['bb']);
-  expect(await kv.count({ start: textKey('tree/'), end: textKey('tree0') })).toBe(2);
+  expect(await countRows(kv)).toEqual({ name: 1, version: 1, deleted: 2 });
   await expect(names.remove('b')).rejects.toMatchObject({ code: 'not_found' });
 });
 
@@ -215,7 +226,7 @@ it('removes a name with more versions than fit in one transaction', async () => 
   await kv.txn({ success: [{ kind: 'put', key: textKey('tree/name/docs'), value: textKey(JSON.stringify(row)) }] });
   await names.set(added('docs', 'b'));
   await names.remove('docs');
-  expect(await kv.count({ start: textKey('tree/'), end: textKey('tree0') })).toBe(0);
+  expect(await countRows(kv)).toEqual({ deleted: 1 });
 });
 
 it('prunes versions by rule without changing lookups by date', async () => {
@@ -226,7 +237,7 @@ it('prunes versions by rule without changing lookups by date', async () => {
   }
   await names.set(added('other', 'a'));
   const days = ['2026-01-05', '2026-01-06', '2026-01-07'];
-  const found = () => Promise.all(days.map((each) => names.find(`docs@${each}`)));
+  const found = () => Promise.all(days.map(async (each) => (await names.find(`docs@${each}`)).tree));
   const before = await found();
   const rule = { last: 1, daily: 3 };
   const pruned = await names.prune('docs', rule, { isDryRun: true });
@@ -288,4 +299,129 @@ it('changes the omissions of a version only if the caller gives some, and the na
   });
   expect(await writeOnce.set(complete)).toMatchObject({ omissions });
   expect(await names.set(complete)).toMatchObject({ version: 1, omissions: { ...omissions, incomplete: false } });
+});
+
+describe('a reference', () => {
+  /** Stores a version of `ds` at noon of each day. */
+  async function history(...days: string[]) {
+    const { clock, kv, names } = await begin('2031-01-01T00:00:00Z');
+    const goTo = (date: string) => clock.advance(Date.parse(`2031-${date}T12:00:00Z`) - clock.now());
+    let count = 0;
+    const store = async (date: string) => {
+      goTo(date);
+      await names.set(added('ds', `${++count}`));
+    };
+    for (const date of days) await store(date);
+    /** The version's number, or else the error's reason or code. */
+    const outcome = (which: string | number) =>
+      names.find(`ds@${typeof which === 'number' ? which : `2031-${which}`}`).then(
+        ({ version }) => version,
+        (error) => error.reason ?? error.code,
+      );
+    const outcomes = (...all: (string | number)[]) => Promise.all(all.map(outcome));
+    return { clock, kv, names, goTo, store, outcomes };
+  }
+  const gone = 'version_removed';
+
+  it('fails in the gap that a prune has left, and names the neighbors', async () => {
+    const { names, outcomes } = await history('01-20', '02-10', '02-25');
+    await names.prune('ds', { monthly: 12 });
+    expect(await outcomes('01-19', '01-20', '01-31', '02-09')).toEqual(['not_found', 1, 1, 1]);
+    expect(await outcomes('02-10', '02-24', '02-25', '02-28')).toEqual([gone, gone, 3, 3]);
+    expect(await outcomes(1, 2, 3, 4)).toEqual([1, gone, 3, 'not_found']);
+    for (const text of ['ds@2', 'ds@2031-02-15'])
+      await expect(names.find(text)).rejects.toThrow('removed; ds@1 (2031-01-20) and ds@3 (2031-02-25) exist');
+    expect((await names.find('ds@2031-02-15', 'older')).version).toBe(1);
+    await names.remove('ds@1');
+    expect(await outcomes('01-20', 1)).toEqual([gone, gone]);
+  });
+
+  it('resolves on each day under a daily rule, also without a version of its own', async () => {
+    const { names, outcomes } = await history('01-02', '01-02', '01-05', '01-05', '01-06', '01-06');
+    await names.prune('ds', { daily: 30 });
+    expect(await outcomes('01-02', '01-03', '01-04', '01-05', '01-06', '01-07')).toEqual([2, 2, 2, 4, 6, 6]);
+  });
+
+  it('resolves only on the day of the version in a gap that has no time', async () => {
+    const { kv, names, outcomes } = await history('01-02', '01-05', '01-08', '01-11');
+    await kv.txn({ success: [{ kind: 'delete', range: { start: treeNameKeys.version('ds', 2) } }] });
+    await names.remove('ds@3');
+    expect(await outcomes('01-02', '01-03', '01-06', '01-09', '01-11')).toEqual([1, gone, gone, gone, 4]);
+  });
+
+  it('gives a version again from the day on which the removal of a later one made it the latest', async () => {
+    const { names, goTo, store, outcomes } = await history('01-02', '01-05');
+    goTo('01-08');
+    await names.remove('ds@2');
+    const days = ['01-04', '01-05', '01-07', '01-08', '01-10'];
+    expect(await outcomes(...days)).toEqual([1, gone, gone, 1, 1]);
+    await store('01-11');
+    expect(await outcomes(...days, '01-11')).toEqual([1, gone, gone, 1, 1, 3]);
+  });
+
+  it.each(['ds', 'ds@1'])('is not used again after the removal of %s has deleted the name', async (text) => {
+    const { kv, names, store, outcomes } = await history('01-02');
+    await names.remove(text);
+    expect([await names.count(), await outcomes(1, '01-02')]).toEqual([0, [gone, gone]]);
+    await store('01-05');
+    expect(await outcomes(1, 2, '01-02', '01-05')).toEqual([gone, 2, gone, 2]);
+    expect(await countRows(kv)).toEqual({ name: 1, version: 1 });
+    await names.remove('ds');
+    expect((await names.set({ ...added('ds', 'new'), expectedVersion: 0 })).version).toBe(3);
+  });
+
+  it('is not used again by a write during which the name was created and deleted', async () => {
+    const { clock, kv } = await history();
+    const open = (rules = noWriteRules) =>
+      new Names({ store, retention: withoutDeletions(kv), kv, clock, random: systemRandom, rules });
+    const charge = vi.fn(noWriteRules.charge).mockImplementationOnce(async (_name, _bytes, commit) => {
+      await open().set(added('ds', 'other'));
+      await open().remove('ds');
+      return commit();
+    });
+    const setting = open({ ...noWriteRules, charge: charge as typeof noWriteRules.charge }).set(added('ds', 'mine'));
+    const timer = setInterval(() => clock.advance(1000), 1);
+    expect((await setting.finally(() => clearInterval(timer))).version).toBe(2);
+  });
+
+  it('keeps a limited number of counters, and forgets the oldest', async () => {
+    const { kv, names } = await begin();
+    const shard: string[] = [];
+    for (let at = 0; shard.length <= deletedNamesPerShardCountMax; at++)
+      if (hash('sha256', `n${at}`).startsWith('000')) shard.push(`n${at}`);
+    for (const name of shard) {
+      await names.set(added(name, 'a'));
+      await names.remove(name);
+    }
+    expect(await countRows(kv)).toEqual({ deleted: deletedNamesPerShardCountMax });
+    expect((await names.set(added(shard[0]!, 'b'))).version).toBe(1);
+    expect((await names.set(added(shard[1]!, 'b'))).version).toBe(2);
+  });
+
+  itRandom('never changes its content once its day has ended', 10, async (random) => {
+    const { clock, names } = await history();
+    clock.advance(day / 8);
+    const seen = new Map<string, unknown>();
+    for (let step = 0; step < 40; step++) {
+      const latest = (await names.find('ds').catch(() => undefined))?.version;
+      if (latest === undefined || random.chance(0.6)) await names.set(added('ds', `${step}`));
+      else if (random.chance(0.3)) await names.prune('ds', random.pick([{ last: 3 }, { daily: 3 }, { weekly: 9 }]));
+      else if (random.chance(0.1)) await names.remove('ds');
+      else await names.remove(`ds@${Math.max(1, latest - random.below(4))}`).catch(() => {});
+      const current = await names.find('ds').catch(() => undefined);
+      if (current) seen.set(`ds@${current.version}`, seen.get(`ds@${current.version}`) ?? current.tree);
+      for (let quarters = random.between(1, 8); quarters > 0; quarters--) {
+        const today = () => `ds@${new Date(clock.now()).toISOString().slice(0, 10)}`;
+        const text = today();
+        clock.advance(day / 4);
+        if (today() === text) continue;
+        seen.set(text, current?.tree);
+        expect((await names.find(text).catch(() => undefined))?.tree, text).toEqual(current?.tree);
+      }
+      for (const [text, tree] of seen) {
+        const found = await names.find(text).catch(() => undefined);
+        if (found) expect(found.tree, text).toEqual(tree);
+      }
+    }
+  });
 });
