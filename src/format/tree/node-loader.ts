@@ -24,7 +24,11 @@ export class NodeLoader {
   /** Keyed by hex hash. */
   readonly #cache = boundedMap<string, LoadedNode>(treeNodesCachedCountMax);
 
-  constructor(private readonly source: NodeSource) {}
+  /** `onDecoded` gets each node that is read from the source. */
+  constructor(
+    private readonly source: NodeSource,
+    private readonly onDecoded?: (hash: BlobHash, node: TreeNode) => void,
+  ) {}
 
   /** Throws `not_found` if the blob is missing, and `invalid_argument` if it is not a tree node. */
   async root(hash: BlobHash): Promise<LoadedNode> {
@@ -60,6 +64,7 @@ export class NodeLoader {
       const bytes = await this.source(hash);
       if (bytes === undefined) return undefined;
       const node = decodeNode(bytes);
+      this.onDecoded?.(hash, node);
       loaded = { node, digest: toDigest(hash, bytes.length), ...sums(node) };
       this.#cache.set(hex, loaded);
     }

@@ -4,6 +4,7 @@ import { type BlobHash, type Digest, digestKey } from '../../base/digest.js';
 import { NodeLoader } from './node-loader.js';
 import type { NodeSource } from './node-source.js';
 import { isPart, TreeCursor } from './tree-cursor.js';
+import type { TreeNode } from './tree-node.js';
 import { TreeOrder } from './tree-order.js';
 
 /** Digests per batch that `treeBlobs` yields. */
@@ -21,14 +22,15 @@ export interface TreeBlobs {
 /**
  * Yields all blobs of a tree, in batches of at most `treeBlobsBatchCountMax`. A blob may appear in several batches.
  * Skips each subtree below the root for which `enters` returns false. Throws `not_found` if the root is missing, and
- * `invalid_argument` if the tree is malformed.
+ * `invalid_argument` if the tree is malformed. `onDecoded` gets each node that is read.
  */
 export async function* treeBlobs(
   source: NodeSource,
   root: BlobHash,
   enters: (node: BlobHash) => boolean = () => true,
+  onDecoded?: (hash: BlobHash, node: TreeNode) => void,
 ): AsyncGenerator<TreeBlobs> {
-  const loader = new NodeLoader(source);
+  const loader = new NodeLoader(source, onDecoded);
   const loaded = await loader.root(root);
   const cursor = new TreeCursor(loader, loaded);
   const order = new TreeOrder();

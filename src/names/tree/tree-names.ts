@@ -1,5 +1,5 @@
 // Named, versioned trees. Changes use optimistic concurrency: each is one transaction, conditional on the name's row,
-// and is retried on conflict. Removing a version releases its blobs to the collector.
+// and is retried on conflict. A removed version releases to the collector the blobs that its successor lacks.
 
 import { NameLocks } from '../../base/async/name-locks.js';
 import { agreedTime, type Clock } from '../../base/clock.js';
@@ -51,7 +51,7 @@ import {
   parseTreeReference,
   type TreeReference,
 } from './tree-reference.js';
-import { treesReferrer } from './tree-roots.js';
+import { type ReleasedTree, releasedTrees } from './tree-roots.js';
 import { findNeighbors, followsOf, isInGap, type Neighbors, removedVersion } from './version-gaps.js';
 
 export interface TreeNamesDeps {
@@ -83,7 +83,7 @@ export interface ListNamesOptions extends Within {
   readonly limit: number;
 }
 
-type RemovedVersion = Pick<NamedTree, 'tree' | 'fileBytes'>;
+type RemovedVersion = ReleasedTree & Pick<NamedTree, 'fileBytes'>;
 
 interface Removal {
   readonly success: readonly Operation[];
@@ -293,7 +293,7 @@ export class TreeNames {
     checkTreeName(name);
     checkKeepRule(rule);
     return untilCommitted(this.deps, async () => {
-      const { item } = await this.#read(name);
+      const { item, row } = await this.#read(name);
       const remove = async (pruned: readonly NamedTree[]) => {
         await this.#recordReplaced(pruned);
         const deletions = pruned.map(({ version }) => {
@@ -301,7 +301,7 @@ export class TreeNames {
         });
         // Rewrite the unchanged row to advance its revision, so that concurrent changes conflict.
         const again = { kind: 'put', key: item.key, value: item.value } as const;
-        return this.#commit(name, item, [again, ...deletions], pruned);
+        return this.#commit(name, item, [again, ...deletions], await this.#withHeirs(pruned, row.latest));
       };
       return this.#batches.prune({ id: name, revision: item.revision, remove, ...this.history(name) }, rule, options);
     });
@@ -354,7 +354,25 @@ export class TreeNames {
       left === undefined
         ? [{ kind: 'delete', range: { start: nameKey } }, ...(await recordDeletedName(this.deps.kv, name, row.last))]
         : [{ kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last: row.last, namedAt }) }];
-    return { success: [{ kind: 'delete', range: { start: key } }, ...ofName], removed };
+    return {
+      success: [{ kind: 'delete', range: { start: key } }, ...ofName],
+      removed: await this.#withHeirs(removed, left),
+    };
+  }
+
+  /** A version's heir is the one with the next number, or else the `latest` that stays. */
+  #withHeirs(removed: readonly NamedTree[], latest: NamedTree | undefined): Promise<RemovedVersion[]> {
+    const byNumber = new Map(removed.map((each) => [each.version, each]));
+    const find = async (name: string, version: number) => {
+      const item = await this.deps.kv.get(treeNameKeys.version(name, version));
+      return item && decodeVersion(item.value);
+    };
+    return Promise.all(
+      removed.map(async ({ name, version, tree, fileBytes }) => {
+        const heir = byNumber.get(version + 1) ?? (await find(name, version + 1)) ?? latest;
+        return { tree, fileBytes, heir: heir?.tree };
+      }),
+    );
   }
 
   /**
@@ -393,10 +411,9 @@ export class TreeNames {
 
   #release(name: string, removed: readonly RemovedVersion[]): void {
     const { store, retention, rules } = this.deps;
-    const trees = removed.map(({ tree }) => tree);
     const bytes = removed.reduce((sum, { fileBytes }) => sum + rowCost(fileBytes), 0);
     rules.onFreed?.(name, bytes);
-    if (trees.length > 0) retention.release(treesReferrer(store, trees));
+    if (removed.length > 0) retention.release(releasedTrees(store, removed));
   }
 
   async #removedIn(range: KeyRange): Promise<RemovedVersion[]> {

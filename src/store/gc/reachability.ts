@@ -2,8 +2,9 @@
 // else reads all roots and marks their blobs in memory, by root group. Later queries only apply the metadata's changes.
 //
 // Marks are never removed individually. When a group loses a root, its marks may be stale, so a query that depends on
-// them marks the group again from scratch, or drops it if the changes have deleted all its roots. Each result is exact for
-// one revision of the metadata. Queries must not overlap.
+// them marks the group again from scratch, or drops it if the changes have deleted all its roots. For trees, that also
+// records a graph of the nodes, which later queries use instead. Each result is exact for one revision of the metadata.
+// Queries must not overlap.
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest, hashKey } from '../../base/digest.js';
@@ -109,9 +110,12 @@ export class Reachability {
     return unreachable;
   }
 
-  /** Marks the groups again until one of them references the blob. */
+  /** Checks the groups until one of them references the blob. Marks those again that have no graph. */
   async #isStillMarked(blob: BlobHash, groups: readonly number[], revision: number, pause?: Pause): Promise<boolean> {
     for (const group of groups) {
+      const graph = this.#marked.graphOf(group);
+      if (graph?.reaches(blob)) return true;
+      if (graph !== undefined) continue;
       const search = new Search([blob]);
       await this.#markAgain(group, revision, { search, pause });
       if (search.reachable.size > 0) return true;
@@ -144,10 +148,13 @@ export class Reachability {
     return this.#marked.staleGroups();
   }
 
-  /** A query that drops the marks of these groups' deleted roots, which otherwise stay until a query depends on them. */
+  /** A query that drops the marks of these groups' deleted roots, unless they are few and a graph tells them apart. */
   async refresh(groups: readonly number[]): Promise<void> {
     const revision = await this.#bringUpToDate();
-    for (const group of groups) if (this.#marked.hasLostRoot(group)) await this.#markAgain(group, revision, {});
+    for (const group of groups) {
+      if (this.#marked.hasLostRoot(group) && this.#marked.graphOf(group) === undefined)
+        await this.#markAgain(group, revision, {});
+    }
   }
 
   /** Saves the marks as of the last query, if they are complete. Must not overlap with a query. */
@@ -304,7 +311,7 @@ export class Reachability {
       group = this.#marked.begin(found.kind, found.prefix);
       this.#marked.keep(group);
     }
-    await this.#marked.mark(group, found.kind.root(item));
+    await this.#marked.mark(group, item);
   }
 
   #recordLostRoot(key: Uint8Array, discounts: boolean): void {
@@ -312,6 +319,7 @@ export class Reachability {
     const group = found && this.#marked.find(found.prefix);
     if (group === undefined) return;
     this.#marked.recordLostRoot(group);
+    this.#marked.recordDeleted(group, key);
     if (discounts) this.#marked.discountRoot(group);
   }
 
@@ -326,16 +334,16 @@ export class Reachability {
       return this.#marked.drop(old);
     }
     const [kind, prefix] = [this.#marked.kindOf(old), this.#marked.prefixOf(old)];
-    const group = this.#marked.begin(kind, prefix);
+    const group = this.#marked.beginWithGraph(kind, prefix);
     let isEmpty = true;
     try {
       for await (const items of rootRows(this.deps.kv, prefix, { revision, pause })) {
         // One group's prefix may begin with another's.
-        const roots = items.filter(({ key }) => kind.groupOf(keyText(key)) === prefix).map((item) => kind.root(item));
+        const roots = items.filter(({ key }) => kind.groupOf(keyText(key)) === prefix);
         isEmpty &&= roots.length === 0;
         await Promise.all(
-          roots.map((root) =>
-            this.#marked.mark(group, root, (blob) => search?.record(blob, root), this.deps.areSomeDeleted),
+          roots.map((item) =>
+            this.#marked.mark(group, item, (blob, root) => search?.record(blob, root), this.deps.areSomeDeleted),
           ),
         );
       }

@@ -11,6 +11,8 @@ export interface RootKind {
   /** The key prefix of the root's group. Groups must be small, because a delete may have to read a whole group. */
   groupOf(key: string): string;
   root(item: KeyValue): Root;
+  /** Set if each root is one node with all that it reaches. Its `mark` must then pass each node that it reads to `link`. */
+  nodeOf?(item: KeyValue): BlobHash;
   /** The user-visible name that owns the root. Absent for roots that have none. */
   holder?(item: KeyValue): Holder;
 }
@@ -50,4 +52,6 @@ export interface Marks {
   enter(node: BlobHash): boolean;
   /** `size` is passed if it is known without a lookup in the store. */
   add(blob: BlobHash, size?: number): void;
+  /** Takes all references of a node. See `RootKind.nodeOf`. */
+  readonly link?: ((node: BlobHash, children: readonly BlobHash[], blobs: readonly BlobHash[]) => void) | undefined;
 }

@@ -1,7 +1,7 @@
 // Trees of collectable blobs: GC promptly deletes exactly the blobs that only removed versions referenced.
 
-import { expect, it } from 'vitest';
-import type { BlobHash } from '../../../src/base/digest.js';
+import { describe, expect, it, vi } from 'vitest';
+import { type BlobHash, hashKey } from '../../../src/base/digest.js';
 import { buildTree } from '../../../src/format/tree/build-tree.js';
 import type { FileItem } from '../../../src/format/tree/tree-item.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -137,3 +137,88 @@ itRandom(
     expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
   },
 );
+
+describe('a pruned version', () => {
+  /** A name whose versions each differ from the one before in a few files. Blobs are freed only by incremental runs. */
+  async function editedTree(filesCount: number) {
+    const clock = new ManualClock();
+    const machine = await openRetained({ clock });
+    const contents = Array.from({ length: filesCount }, (_, index) => `content ${index}`);
+    const versions = new Map<number, BlobHash[]>();
+    const edit = async (changes: Readonly<Record<number, string>> = {}) => {
+      const hashes = await sync(machine, 'data', Object.assign(contents, changes));
+      versions.set((await machine.names.find('data')).version, hashes);
+    };
+    /** Waits until the store has exactly the blobs of the versions that are left. */
+    const expectCollected = async () => {
+      const left = await machine.names.versions('data', { limit: 100 });
+      const wanted = [...new Set(left.flatMap(({ version }) => versions.get(version)!).map(hashKey))].sort();
+      const countAfterDelay = async () => {
+        clock.advance(gcDelayMilliseconds);
+        return (await machine.plain.usage()).blobs;
+      };
+      await expect.poll(countAfterDelay, { interval: 1, timeout: 20_000 }).toBeLessThanOrEqual(wanted.length);
+      expect((await machine.plain.list({ limit: 100_000 })).map(({ hash }) => hashKey(hash)).sort()).toEqual(wanted);
+    };
+    await edit();
+    return { ...machine, contents, versions, edit, expectCollected };
+  }
+
+  it('makes GC read only the nodes that have changed', async () => {
+    const { names, plain, reachability, store, edit, expectCollected } = await editedTree(3000);
+    const opening = vi.spyOn(plain, 'open');
+    const readsCounts: number[] = [];
+    for (let step = 0; step < 5; step++) {
+      await edit({ [500 * step]: `edit ${step}` });
+      opening.mockClear();
+      await names.prune('data', { last: 1 });
+      await expectCollected();
+      for (const groups of reachability.staleGroups()) await store.runExclusive(() => reachability.refresh(groups));
+      readsCounts.push(opening.mock.calls.length);
+    }
+    // The first run marks the tree, and the second one records its graph. The tree has about 100 nodes, in three levels.
+    expect(readsCounts[1]).toBeGreaterThan(80);
+    expect(Math.max(...readsCounts.slice(2))).toBeLessThanOrEqual(12);
+  });
+
+  it('keeps a node that a file of another version has as its content, but not the files of that node', async () => {
+    const { names, plain, store, holds, versions, edit, expectCollected } = await editedTree(300);
+    for (const step of [1, 2, 3]) {
+      await edit({ 7: `edit ${step}` });
+      await names.prune('data', { last: 1 });
+      await expectCollected();
+    }
+    const [oldRoot, oldFile] = [versions.get(4)!.at(-1)!, versions.get(4)![7]!];
+    await edit({ 7: 'last edit' });
+    const digest = (await plain.stat([oldRoot]))[0]!;
+    const item = { kind: 'file', path: 'copy', executable: false, readonly: false } as const;
+    const release = holds.begin();
+    const { digest: root } = await buildTree(
+      [{ ...item, digest: { hash: oldRoot, size: digest.size } as FileItem['digest'] }],
+      async (_digest, node) => void (await store.write(node.slice(), { collectable: true })),
+    );
+    await names.set({ name: 'data', tree: root.hash, host: '', itemCount: 1, fileBytes: 0 }, async () => {});
+    release();
+    versions.set(6, [root.hash, oldRoot]);
+    await names.remove('data@4');
+    await expectCollected();
+    expect((await plain.stat([oldRoot, oldFile])).map(Boolean)).toEqual([true, false]);
+  });
+
+  itRandom('frees exactly the blobs that no other version or path has', 3, async (random) => {
+    const { names, contents, edit, expectCollected } = await editedTree(300);
+    const formerContents: string[] = [];
+    for (let step = 0; step < 30; step++) {
+      for (let count = random.between(1, 3); count > 0; count--) {
+        const at = random.below(contents.length + 1) % random.pick([8, contents.length + 1]);
+        formerContents.push(contents[at] ?? 'first');
+        await edit({ [at]: random.pick([`edit ${step}`, random.pick(contents), random.pick(formerContents)]) });
+      }
+      const left = await names.versions('data', { limit: 100 });
+      if (left.length > 1 && random.chance(0.5)) await names.remove(`data@${random.pick(left).version}`);
+      else await names.prune('data', { last: random.between(1, 4) });
+      if (random.chance(0.7)) await expectCollected();
+    }
+    await expectCollected();
+  });
+});

@@ -144,6 +144,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
     kv,
     store,
     collector,
+    reachability,
     holds,
     storage,
     saveMarks: () => store.runExclusive(() => reachability.save()),
