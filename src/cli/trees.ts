@@ -11,7 +11,7 @@ import { commandName } from '../base/node/command-name.js';
 import { folderArgument } from '../client/arguments.js';
 import { treeSource } from '../client/blobs/tree-source.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
-import { changingVersions } from '../format/tree/path-history.js';
+import { changingVersions, type PathChange } from '../format/tree/path-history.js';
 import { checkTreeName, parseRemovedReference } from '../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, withContext } from './command/command-context.js';
 import { defaultListing } from './command/default-listing.js';
@@ -32,7 +32,7 @@ export function addTreesCommand(program: Command): void {
   const trees = addCommand(program, 'trees', {
     summary: 'manage named trees and their versions',
     details: [
-      'Every command that takes a tree also takes a name: docs is the latest version, docs@3 is version 3, and docs@2026-01-05 is the version that was latest at the end of that day (UTC). "cairn sync DIRECTORY --name docs" stores the next version.',
+      'Every command that takes a tree also takes a name: docs is the latest version, docs@3 is version 3, and docs@2026-01-05 is the version that was latest at the end of that day (UTC). A number or a date fails once its version is removed. "cairn sync DIRECTORY --name docs" stores the next version.',
     ],
     examples: ['cairn trees', 'cairn trees set live site@3'],
   });
@@ -62,7 +62,7 @@ export function addTreesCommand(program: Command): void {
   addClientCommand(trees, 'log', {
     summary: 'show who changed a tree or one of its paths, when and why',
     details: [
-      'Prints "name@version<tab>time<tab>writer<tab>message", newest first. With a path, it prints only the versions that differ there from the next older one that still exists.',
+      'Prints "name@version<tab>time<tab>writer<tab>message", newest first. With a path, it prints only the versions that differ there from the next older one that still exists. If versions between them were removed, the line says "at or before this version" in place of a writer and a message.',
     ],
     examples: ['cairn trees log sales', 'cairn trees log sales 2026/01'],
   })
@@ -143,7 +143,7 @@ async function log(
 ): Promise<void> {
   const { client, signal, json, output } = context;
   const all = names.versions(name, { signal });
-  const versions =
+  const versions: AsyncIterable<PathChange<NamedTree>> =
     path === undefined ? all : changingVersions(treeSource(client, signal), all, folderArgument(path, 'the path'));
   let isFound = false;
   for await (const version of versions) {
@@ -154,7 +154,7 @@ async function log(
       output.row({
         ...row,
         ...writerColumn({ writer: true }, version.writer),
-        MESSAGE: formatPath(version.message ?? ''),
+        MESSAGE: version.atOrBefore ? '(at or before this version)' : formatPath(version.message ?? ''),
       });
     await output.ready();
   }

@@ -271,6 +271,21 @@ describe('the history', () => {
     expect(await cairn('trees', 'set', 'why', 'why@2', '--message', 'é'.repeat(2049))).toMatchObject({ code: 2 });
   });
 
+  it('blames nobody for a change whose previous version is gone', async () => {
+    for (const [at, into] of ['a', 'b', 'a', 'c', 'a'].entries())
+      await client.sync(await jobWith({ file: `${at}` }), { name: 'blame', into, message: `Job ${into}` });
+    await cairn('trees', 'rm', 'blame@1', 'blame@3');
+    const log = async (...flags: string[]) =>
+      (await cairn('trees', 'log', 'blame', 'a', ...flags)).stdout.trim().split('\n');
+    expect((await log()).map((line) => line.split('\t').toSpliced(1, 1))).toEqual([
+      ['blame@5', expect.stringContaining('root'), 'Job a'],
+      ['blame@4', '-', '(at or before this version)'],
+      ['blame@2', '-', '(at or before this version)'],
+    ]);
+    const { atOrBefore, host, writer, message } = JSON.parse((await log('--json'))[1]!);
+    expect([atOrBefore, host, writer, message]).toEqual([true, '', undefined, undefined]);
+  });
+
   it('keeps a message in a backup', async () => {
     await client.sync(await jobWith({ a: '' }), { name: 'saved', message: 'For the paper' });
     const repository = join(work, 'backup');
@@ -287,7 +302,7 @@ describe('the history', () => {
     expect(await (await to.client().namedTrees()).find('moved')).toMatchObject({ message: 'Why' });
   });
 
-  it('warns if a date may have meant a version that is removed', async () => {
+  it('fails for a date whose version is removed', async () => {
     onTestFinished(() => void vi.useRealTimers());
     const [today, day] = [Date.now(), 24 * 3600 * 1000];
     for (const [a, daysAgo] of [
@@ -301,7 +316,11 @@ describe('the history', () => {
     const cat = () => cairn('cat', `dated@${formatTime(today - day).slice(0, 10)}`, 'a');
     expect(await cat()).toMatchObject({ stdout: '2', stderr: '' });
     await cairn('trees', 'rm', 'dated@2');
-    expect(await cat()).toMatchObject({ stdout: '1', stderr: expect.stringContaining('version 2 is removed') });
+    expect(await cat()).toMatchObject({
+      code: 3,
+      stdout: '',
+      stderr: expect.stringMatching(/dated@1 .* and dated@3 /),
+    });
   });
 
   it('says that a pin is no tag', async () => {

@@ -18,6 +18,9 @@ type Tree struct {
 	StoredAt              time.Time
 	// Message says why a version exists.
 	Message string
+	// AtOrBefore is set by PathVersions if the version before was removed, and may have made the change. Message is then
+	// empty.
+	AtOrBefore bool
 	// omissions stay encoded, so that trees can be compared with ==.
 	omissions string
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // PathVersions iterates over the versions of a named tree that have changed a file or folder, newest first. The oldest
-// version counts if it has the path. An error ends the iteration.
+// version counts if it has the path. See Tree.AtOrBefore for removed versions. An error ends the iteration.
 func (s *Store) PathVersions(ctx context.Context, name, path string) iter.Seq2[Tree, error] {
 	return func(yield func(Tree, error) bool) {
 		if err := checkPath(path); err != nil {
@@ -16,11 +16,14 @@ func (s *Store) PathVersions(ctx context.Context, name, path string) iter.Seq2[T
 		var newer Tree
 		var newerRows []row
 		// compare reports whether to go on.
-		compare := func(olderRows []row) bool {
+		compare := func(olderVersion int, olderRows []row) bool {
 			isChanged, err := s.differ(ctx, scope(path), [2][]row{newerRows, olderRows})
 			if err != nil {
 				yield(Tree{}, err)
 				return false
+			}
+			if newer.Version != olderVersion+1 {
+				newer.AtOrBefore, newer.Message = true, ""
 			}
 			return !isChanged || yield(newer, nil)
 		}
@@ -33,12 +36,12 @@ func (s *Store) PathVersions(ctx context.Context, name, path string) iter.Seq2[T
 				yield(Tree{}, err)
 				return
 			}
-			if newer.Version != 0 && !compare(rows) {
+			if newer.Version != 0 && !compare(older.Version, rows) {
 				return
 			}
 			newer, newerRows = older, rows
 		}
-		compare(nil)
+		compare(0, nil)
 	}
 }
 

@@ -195,6 +195,7 @@ export const chinese: Texts = {
     excluded: '已排除',
     incomplete: '不完整，缺少',
     changedWhileRead: '同步期间被改写',
+    atOrBefore: '在此版本或更早的版本中更改',
     onlyChanging: '只显示更改了此路径的版本',
     versions: '版本',
     changes: '变更',

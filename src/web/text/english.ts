@@ -203,6 +203,7 @@ export const english = {
     excluded: 'Excluded',
     incomplete: 'Incomplete, without',
     changedWhileRead: 'Rewritten during the sync',
+    atOrBefore: 'Changed at or before this version',
     onlyChanging: 'Only versions that changed this path',
     versions: 'Versions',
     changes: 'Changes',

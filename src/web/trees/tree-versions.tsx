@@ -5,7 +5,7 @@ import { hashesEqual } from '../../base/digest.js';
 import { describeWriter } from '../../base/names/writer.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
-import { changingVersions } from '../../format/tree/path-history.js';
+import { changingVersions, type PathChange } from '../../format/tree/path-history.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import { Versions } from '../components/versions.js';
 import { blobContent } from '../content/content.js';
@@ -30,7 +30,7 @@ export function TreeVersions({ named, path, file }: TreeVersionsProps) {
   const { name } = named;
   const [showsChanging, setShowsChanging] = useState(false);
   const changedPath = showsChanging ? path : '';
-  const list = useList(
+  const list = useList<PathChange<NamedTree>>(
     async function* (signal) {
       const all = (await blobs.namedTrees()).versions(name, { signal });
       yield* changedPath === '' ? all : changingVersions(treeSource(blobs, signal), all, changedPath);
@@ -49,8 +49,8 @@ export function TreeVersions({ named, path, file }: TreeVersionsProps) {
           </label>
         )
       }
-      versionOf={({ version, storedAt, writer, message }) => ({
-        writer: writer && describeWriter(writer),
+      versionOf={({ version, storedAt, writer, message, atOrBefore }) => ({
+        writer: atOrBefore ? texts.trees.atOrBefore : writer && describeWriter(writer),
         message,
         number: version,
         time: storedAt,

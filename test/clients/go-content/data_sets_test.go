@@ -116,6 +116,25 @@ func TestHistoryOfAPath(t *testing.T) {
 	}
 }
 
+func TestHistoryBlamesNobodyAfterAGap(t *testing.T) {
+	f, name := connect(t), t.Name()
+	for i, into := range []string{"a", "b", "a", "c", "a"} {
+		job := t.TempDir()
+		check(os.WriteFile(filepath.Join(job, "file"), fmt.Append(nil, i), 0o644))
+		options := cairn.SyncOptions{Name: name, Into: into}
+		options.Message = into
+		must(f.Sync(ctx, job, options))
+	}
+	for _, version := range []int{1, 3} {
+		requestAsAdmin(t, "POST", "/cairn.v1.TreeService/DeleteNamedTree", fmt.Appendf(nil, `{"name":"%s@%d"}`, name, version))
+	}
+	var got []string
+	for _, version := range collect(f.PathVersions(ctx, name, "a")) {
+		got = append(got, fmt.Sprintf("%d %t %s", version.Version, version.AtOrBefore, version.Message))
+	}
+	equal(t, strings.Join(got, ","), "5 false a,4 true ,2 true ")
+}
+
 func TestIgnoreFiles(t *testing.T) {
 	var cases struct {
 		IgnoreFiles []struct {

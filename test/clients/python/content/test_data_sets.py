@@ -94,6 +94,15 @@ def test_the_history_of_a_path(client, tmp_path):
     } == expected
 
 
+def test_the_history_blames_nobody_after_a_gap(client, server, tmp_path):
+    for i, into in enumerate("abaca"):
+        client.sync(write(tmp_path, {"file": b"%d" % i}), name="blame", into=into, message=into)
+    server.remove_tree("blame@1")
+    server.remove_tree("blame@3")
+    changes = [(each.version, each.at_or_before, each.message) for each in client.iter_tree_versions("blame", "a")]
+    assert changes == [(5, False, "a"), (4, True, ""), (2, True, "")]
+
+
 @pytest.mark.parametrize("case", CASES["ignoreFiles"], ids=lambda case: case["name"])
 def test_ignore_files(client, tmp_path, case):
     source = write(tmp_path / "source", {"a": b"", "b": b"", "d/c": b""})

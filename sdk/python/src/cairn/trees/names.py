@@ -40,6 +40,8 @@ class NamedTree:
     omissions: Omissions = NO_OMISSIONS
     message: str = ""
     """Why the version exists."""
+    at_or_before: bool = False
+    """In the history of a path: the version before was removed, and may have made the change. `message` is empty."""
 
 
 async def get_named_tree(calls: Calls, name: object) -> NamedTree:

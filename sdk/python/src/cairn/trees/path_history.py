@@ -1,6 +1,7 @@
 """Which versions of a named tree have changed a path."""
 
 from collections.abc import AsyncGenerator
+from dataclasses import replace
 
 from ..blobs.node_cache import NodeCache
 from ..calls import Calls
@@ -19,7 +20,11 @@ async def iter_changing_versions(calls: Calls, name: str, path: str) -> AsyncGen
     newer = None
     async for older in iter_tree_versions(calls, name):
         if newer and await read(newer).differs(read(older), path):
-            yield newer
+            yield _change_since(older.version, newer)
         newer = older
     if newer and await read(newer).differs(None, path):
-        yield newer
+        yield _change_since(0, newer)
+
+
+def _change_since(older: int, newer: NamedTree) -> NamedTree:
+    return newer if newer.version == older + 1 else replace(newer, at_or_before=True, message="")
