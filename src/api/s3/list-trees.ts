@@ -7,6 +7,7 @@ import { type Digest, hashHex } from '../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { type DelimitedRequest, folderOf, listDelimited } from '../../base/names/delimited-listing.js';
 import { isWithin } from '../../base/names/namespace.js';
+import type { TreeOmissions } from '../../base/names/tree-omissions.js';
 import { type ResolvedPath, resolvePath } from '../../format/tree/resolve-path.js';
 import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
@@ -16,6 +17,7 @@ import { namedTreeNameBytesMax, parseTreeReference } from '../../names/tree/tree
 import { authorizeName } from '../auth/principal.js';
 import type { ContentRequest } from '../http/open-content.js';
 import type { ReadBlobDeps } from '../http/read-blob.js';
+import { refusePartial, refuseSkipped } from '../http/trees/refuse-skipped.js';
 import { callNodes } from '../trees/tree-nodes.js';
 import { afterWithin, type ObjectPage, readableNamespaces, type S3Object } from './bucket.js';
 import { S3Error } from './s3-error.js';
@@ -97,7 +99,8 @@ class TreeListing {
         continue;
       }
       const from = isResumed ? after.slice(folder.length) : '';
-      for await (const [path, { hash, size }] of filesIn(await this.#open(tree), prefix.slice(folder.length), from)) {
+      const files = filesIn(await this.#open(tree), tree.omissions, prefix.slice(folder.length), from);
+      for await (const [path, { hash, size }] of files) {
         if (items.push({ key: folder + path, size, hash, storedAt, namedAt }) === count) return { items, more: true };
       }
     }
@@ -192,16 +195,25 @@ function unlessMissing(error: unknown): undefined {
 
 /**
  * Yields the files whose paths have the prefix and follow `after`. A symbolic link to a file counts as that file. A link to a
- * directory could form a cycle, so it is followed only within the prefix.
+ * directory could form a cycle, so it is followed only within the prefix. Throws a `Refusal` if the sync has skipped
+ * such a file.
  */
-async function* filesIn(reader: TreeReader, prefix: string, after: string): AsyncGenerator<[string, Digest]> {
+async function* filesIn(
+  reader: TreeReader,
+  omissions: TreeOmissions | undefined,
+  prefix: string,
+  after: string,
+): AsyncGenerator<[string, Digest]> {
   const resolve = (path: string): Promise<ResolvedPath | undefined> =>
-    resolvePath(reader, path === '' ? [] : path.split('/')).catch(unlessMissing);
+    resolvePath(reader, path === '' ? [] : path.split('/'), (missing) => refuseSkipped(omissions, missing)).catch(
+      unlessMissing,
+    );
   const given = prefix.slice(0, prefix.lastIndexOf('/') + 1);
   const directory = /(^|\/)\.{0,2}\//.test(given) ? undefined : await resolve(given.slice(0, -1));
   if (directory?.kind !== 'directory') return;
   const real = directory.names.map((name) => `${name}/`).join('');
   const start = real + prefix.slice(given.length);
+  await refusePartial(reader, omissions, [start]);
   async function* candidates(): AsyncGenerator<TreeItem> {
     const first = after === '' ? await reader.find(start) : undefined;
     if (first !== undefined) yield first;

@@ -242,6 +242,74 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(await as().outcome('trees/skipped-0@1/c/1', { method: 'HEAD' })).toBe('410');
   });
 
+  it('gives 410 for a removed number or date, as do /trees and links', async () => {
+    const { client, token } = teams.root;
+    for (const a of '123') await storeTree(teams.root, 'ml/pruned', { a });
+    const { url } = await (await client.access()).createLink({ tree: 'ml/pruned@1' });
+    const get = (at: string) => ask('h1', at, { headers: { authorization: `Bearer ${token}` } });
+    const read = (path: string) => get(`${teams.url}/trees/@ml%2Fpruned${path}`);
+    const statuses = (...paths: string[]) => Promise.all(paths.map(async (path) => (await read(path)).status));
+    expect(await statuses('@1/a', '@1/b', '@2000-01-01/a')).toEqual([200, 404, 404]);
+    await (await client.namedTrees()).delete('ml/pruned@1');
+    expect(await statuses('@1/a', '@1/', '@1.tar', '@2000-01-01/a')).toEqual([410, 410, 410, 410]);
+    expect(await statuses('@2/a', '@2/b', '@4/a')).toEqual([200, 404, 404]);
+    const [byName, byLink] = [await read('@1/a'), await get(`${url}a`)];
+    expect([byName.headers['cairn-error-reason'], byLink.status]).toEqual(['version_removed', 410]);
+    expect([byName, byLink].map(({ body }) => `${body}`.includes('ml/pruned@2'))).toEqual([true, false]);
+    await (await client.namedTrees()).delete('ml/pruned');
+    expect(await statuses('/a', '@2/a')).toEqual([410, 410]);
+    await storeTree(teams.root, 'ml/pruned', { a: 'other' });
+    expect(await statuses('/a', '@1/a', '@2/a', '@4/a')).toEqual([200, 410, 410, 200]);
+    expect(await as().outcome('trees/ml/pruned@1/a')).toBe('410 VersionGone');
+  });
+
+  it('gives no listing or archive that covers a path which a sync could not read', async () => {
+    const { client, token } = teams.root;
+    const files = { 'c/0': 'chunk', 'c/kept': 'older', 'cd/0': '', link: { link: 'c' }, 'e/to': { link: '../c/1' } };
+    const tree = await uploadTree(client, files);
+    const cases = [
+      {
+        omitted: { paths: ['c/1'] },
+        prefixes: { 410: ['', 'c', 'c/', 'c/1', 'link/', 'e/'], 200: ['c/0', 'c/10', 'cd/'] },
+        urls: {
+          410: ['/', '/c/', '/link/', '.tar', '.tar?path=c', '.tar?only=c', '.tar?path=link&only=0&only=1'],
+          200: ['/cd/', '.tar?path=cd', '.tar?only=cd', '.tar?path=c&only=0', '.tar?only=c/0'],
+        },
+      },
+      {
+        omitted: { paths: ['locked'] },
+        prefixes: { 410: ['locked/', 'locked/a/b'] },
+        urls: { 410: ['.tar?only=locked/a'] },
+      },
+      // The record has dropped further paths.
+      { omitted: { paths: [''] }, prefixes: { 410: ['cd/'] }, urls: { 410: ['/cd/'] } },
+      // The sync has kept the previous content, has read a file that changed, or has left out only what it should.
+      ...[{ paths: ['c/kept', 'cd'] }, { changedPaths: ['c/0'] }, { paths: ['socket'], incomplete: false }].map(
+        (omitted) => ({ omitted, prefixes: { 200: [''] }, urls: { 200: ['/', '.tar'] } }),
+      ),
+    ];
+    const each = (want: object) =>
+      Object.entries(want).flatMap(([status, all]: [string, string[]]) => all.map((text) => [text, status] as const));
+    for (const [at, { omitted, prefixes, urls }] of cases.entries()) {
+      const name = `partial-${at}`;
+      const omissions = { patterns: [], paths: [], incomplete: true, ...omitted };
+      await (await client.namedTrees()).set(name, tree, { omissions });
+      for (const [prefix, status] of each(prefixes)) {
+        const outcome = await as().outcome('trees', { query: { prefix: `${name}@latest/${prefix}` } });
+        expect(outcome, `${name} ${prefix}`).toBe(status === '410' ? '410 NotStored' : status);
+      }
+      const { url } = await (await client.access()).createLink({ tree: name });
+      for (const base of [`${teams.url}/trees/@${name}`, url.slice(0, -1)]) {
+        for (const [path, status] of each(urls)) {
+          const response = await ask('h1', base + path, { headers: { authorization: `Bearer ${token}` } });
+          expect(`${response.status}`, base + path).toBe(status);
+        }
+      }
+    }
+    expect(await as().outcome('trees', { query: { prefix: 'partial-' } })).toBe('410 NotStored');
+    expect(await as().outcome('trees', { query: { prefix: 'partial-', delimiter: '/' } })).toBe('200');
+  });
+
   it('gives no 404 and no empty listing while the metadata is unavailable', async () => {
     const client = as();
     expect(await client.outcome('files/ml/a.txt')).toBe('200');

@@ -19,7 +19,7 @@ import { CairnError, errorReason, rethrowAsLost } from '../../../base/errors.js'
 import { heldReadBytesMin } from '../../../base/held-content.js';
 import { boundedMap } from '../../../base/memory/bounded-map.js';
 import { nameTime } from '../../../base/names/name-time.js';
-import { mayBeSkipped, type TreeOmissions } from '../../../base/names/tree-omissions.js';
+import type { TreeOmissions } from '../../../base/names/tree-omissions.js';
 import { clampRange } from '../../../base/range.js';
 import { evictedTree } from '../../../format/tree/evicted-tree.js';
 import { resolvePath } from '../../../format/tree/resolve-path.js';
@@ -48,12 +48,13 @@ import {
   type ReadBlobDeps,
   serveBlob,
 } from '../read-blob.js';
-import { type HttpResponse, jsonResponse, Refusal, type ResponseHeaders } from '../response.js';
+import { type HttpResponse, jsonResponse, type ResponseHeaders } from '../response.js';
 import { accepts } from '../router.js';
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
 import type { WriteBlobDeps } from '../write-blob.js';
+import { refusePartial, refuseSkipped } from './refuse-skipped.js';
 import { archiveItems, archiveVersion, refuseMissingFiles, selectItems } from './tree-archive.js';
 import { indexEntries, isRclone } from './tree-index.js';
 import { listDirectory } from './tree-listing.js';
@@ -209,6 +210,7 @@ async function serveListing(
   directory: string,
   depth: number,
 ): Promise<HttpResponse> {
+  await refusePartial(reader, tree.omissions, [directory && `${directory}/`]);
   // Mirroring programs state no preference, and would report success after saving a JSON listing.
   const isHtml = !accepts(exchange.header('accept') ?? '', 'application/json');
   const tag = `"${isHtml ? `index-${indexVersion}` : `listing-${listingVersion}`}-${hashHex(tree.root)}"`;
@@ -245,13 +247,6 @@ function viewOf({ headers }: ServedTree, { size }: Digest, name: string): BlobVi
   return { contentType: contentTypeOf(name), headers, size };
 }
 
-/** Readers take a 404 for a file that never existed, and Zarr fills such a chunk with zeros. SDKs do not retry a 410. */
-function refuseSkipped(omissions: TreeOmissions | undefined, path: string): void {
-  if (!mayBeSkipped(omissions, path)) return;
-  const message = `this version is incomplete, and lacks ${JSON.stringify(path)}: read a complete version, or sync again`;
-  throw new Refusal(new CairnError('not_found', message, { reason: 'not_stored' }), {}, 410);
-}
-
 function notInTree(names: readonly string[]): CairnError {
   return new CairnError('not_found', `${JSON.stringify(names.join('/'))} not found in the tree`);
 }
@@ -282,6 +277,8 @@ export async function serveTreeArchive(
   if (entry.kind === 'file')
     throw new CairnError('invalid_argument', 'path must be a directory: select a file with only');
   const directory = entry.names.join('/');
+  const prefix = directory && `${directory}/`;
+  await refusePartial(reader, omissions, only?.map((path) => `${prefix}${path}/`) ?? [prefix]);
   const isWhole = directory === '' && only === undefined;
   const content = isWhole ? root : hashBytes(Buffer.from(JSON.stringify([hashHex(root), directory, only])));
   const tag = `"tar-${archiveVersion}-${hashHex(content)}"`;
