@@ -64,6 +64,10 @@ export const errorReasons = [
   'version_removed',
   /** A new version of a tree would lack more entries than its writer has allowed. */
   'too_many_removed',
+  /** A new version of a tree would drop changes that its writer has not seen. */
+  'unseen_changes',
+  /** A new version of a tree would empty or halve the name, or the folder that it replaces. */
+  'shrinks',
   /** A sync would publish an entry that was excluded, or drop one only because an unchanged `.cairnignore` lists it. */
   'excluded_entry',
   /** The server's file system failed or refused an operation. */

@@ -23,7 +23,13 @@ import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command
 import { parseRange, rangeHelp } from './command/range-argument.js';
 import { addReplicasOption, minReplicasOf } from './command/replicas-option.js';
 import { showFields } from './command/show-fields.js';
-import { addVersionOptions, logRemoved, type VersionFlags, versionOptionsOf } from './command/version-options.js';
+import {
+  addVersionOptions,
+  logRemoved,
+  replaceHelp,
+  type VersionFlags,
+  versionOptionsOf,
+} from './command/version-options.js';
 import { expiringOf, warnExpiring } from './command/warn-expiring.js';
 import { withFileClient } from './command/with-service.js';
 import { type WriterFlags, writerColumn, writerOption } from './command/writer-option.js';
@@ -153,19 +159,31 @@ export function addFileCommand(program: Command): void {
     }),
   )
     .option('--into <path>', 'replace only this folder of the latest version, and keep the rest')
+    .option('--replace', replaceHelp)
     .argument('<folder>', folderHelp)
     .argument('<name>', 'tree name')
-    .action((folder: string, name: string, flags: VersionFlags & { readonly into?: string }, command: Command) =>
-      run(command, async (client, context) => {
-        const options = { ...versionOptionsOf(flags), into: flags.into, signal: context.signal };
-        const stored = await client.snapshot(folderPrefix(folder), name, options);
-        const { removed = 0, removed_paths: removedPaths = [] } = stored;
-        // A caller that may not read gets neither the count nor the message.
-        if (flags.message && stored.count > 0 && stored.message !== flags.message)
-          context.log(`warning: ${unstoredMessageWarning}`);
-        if (!context.json) logRemoved(context, { removed, removedPaths });
-        show(context, stored, `${formatPath(`${name}@${stored.version}`)}\t${stored.tree}`);
-      }),
+    .action(
+      (
+        folder: string,
+        name: string,
+        flags: VersionFlags & { readonly into?: string; readonly replace?: boolean },
+        command: Command,
+      ) =>
+        run(command, async (client, context) => {
+          const options = {
+            ...versionOptionsOf(flags),
+            into: flags.into,
+            replace: flags.replace,
+            signal: context.signal,
+          };
+          const stored = await client.snapshot(folderPrefix(folder), name, options);
+          const { removed = 0, removed_paths: removedPaths = [] } = stored;
+          // A caller that may not read gets neither the count nor the message.
+          if (flags.message && stored.count > 0 && stored.message !== flags.message)
+            context.log(`warning: ${unstoredMessageWarning}`);
+          if (!context.json) logRemoved(context, { removed, removedPaths });
+          show(context, stored, `${formatPath(`${name}@${stored.version}`)}\t${stored.tree}`);
+        }),
     );
   add('hash', {
     summary: 'print the BLAKE3 hashes of stored files',

@@ -213,7 +213,7 @@ async function* filesIn(
   if (directory?.kind !== 'directory') return;
   const real = directory.names.map((name) => `${name}/`).join('');
   const start = real + prefix.slice(given.length);
-  await refusePartial(reader, omissions, [start]);
+  refusePartial(omissions, [start]);
   async function* candidates(): AsyncGenerator<TreeItem> {
     const first = after === '' ? await reader.find(start) : undefined;
     if (first !== undefined) yield first;

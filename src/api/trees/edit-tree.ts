@@ -17,10 +17,12 @@ import {
 import { type NewContent, type ReplacedPath, replacePath } from '../../format/tree/replace-path.js';
 import { checkPath } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
+import type { VersionGuards } from '../../format/tree/version-guards.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
 import type { NewNamedTree, TreeNames } from '../../names/tree/tree-names.js';
 import { refuseExcluded } from './refuse-excluded.js';
 import { refuseIncomplete, type TreeCheckDeps } from './refuse-incomplete.js';
+import { refuseLoss } from './refuse-loss.js';
 import { callNodes, storingNodes } from './tree-nodes.js';
 
 /** A longer path makes the server write every entry of the source again, and a quota counts only the bytes of files. */
@@ -33,7 +35,8 @@ export interface EditTreeDeps extends TreeCheckDeps {
 }
 
 export interface TreeEdit
-  extends Pick<NewNamedTree, 'name' | 'host' | 'message' | 'writer' | 'omissions' | 'expectedVersion'> {
+  extends Pick<NewNamedTree, 'name' | 'host' | 'message' | 'writer' | 'omissions'>,
+    VersionGuards {
   /** Empty for the whole tree. The omissions are relative to it. */
   readonly path: string;
   /** The stored tree, and the path in it, that has the new content. Undefined removes the path. */
@@ -49,38 +52,39 @@ export interface EditedTree extends RemovedEntries {
   readonly hasDroppedOmissions: boolean;
 }
 
-/** Throws `failed_precondition` if a blob is missing, the version is not the expected one, too many entries would go, or one is excluded. */
+/** Throws `failed_precondition` if a blob is missing, or a condition or guard refuses the version. */
 export async function editTree(deps: EditTreeDeps, edit: TreeEdit): Promise<EditedTree> {
-  const { path, source, removals, signal, ...version } = edit;
+  const { path, source, removals, signal, replace, baseVersion: _, expectedDigest, ...version } = edit;
   checkEditedPaths(edit);
   const read = callNodes(deps.store, signal);
   const endHold = deps.beginHold();
   try {
     // Whether an edit changes anything would tell a caller that may not read what the path had.
     const addsEqual = path !== '' && removals === undefined;
-    const { named, derived } = await deps.treeNames.edit(
-      { isEdit: path !== '', addsEqual, ...version },
-      async (latest) => {
-        if (latest === undefined && source === undefined)
-          throw new CairnError('not_found', `tree ${JSON.stringify(edit.name)} not found`);
-        const { digest, itemCount, fileBytes, keptNodes } = await editedRoot(deps, read, latest, edit);
-        const tree = digest.hash;
-        const { omissions, hasDroppedOmissions } =
-          path === ''
-            ? { omissions: edit.omissions, hasDroppedOmissions: false }
-            : withFolderOmissions(latest?.omissions, path, edit.omissions);
-        const next = { tree, path, patterns: edit.omissions?.patterns ?? [], mayRead: removals !== undefined };
-        if (source !== undefined) await refuseExcluded(deps.store, latest, next, signal);
-        const removed =
-          latest && removals ? await checkRemovals(read, latest.tree, tree, removals.countMax) : nothingRemoved;
-        const isAdded = addsEqual || latest === undefined || !hashesEqual(latest.tree, tree);
-        return {
-          version: { tree, itemCount, fileBytes, omissions },
-          checkBlobs: () => refuseIncomplete(deps, tree, signal, keptNodes),
-          outcome: { isAdded, hasDroppedOmissions, ...removed },
-        };
-      },
-    );
+    const isEdit = path !== '';
+    const effect = isEdit || expectedDigest !== undefined ? 'edit' : replace ? 'replacement' : undefined;
+    const { named, derived } = await deps.treeNames.edit({ isEdit, effect, addsEqual, ...version }, async (latest) => {
+      if (latest === undefined && source === undefined)
+        throw new CairnError('not_found', `tree ${JSON.stringify(edit.name)} not found`);
+      const { digest, itemCount, fileBytes, keptNodes } = await editedRoot(deps, read, latest, edit);
+      const tree = digest.hash;
+      const { omissions, hasDroppedOmissions } =
+        path === ''
+          ? { omissions: edit.omissions, hasDroppedOmissions: false }
+          : withFolderOmissions(latest?.omissions, path, edit.omissions);
+      const next = { tree, path, patterns: edit.omissions?.patterns ?? [], mayRead: removals !== undefined };
+      // To remove a path is to say that it is meant.
+      await refuseLoss(read, edit.name, latest, next, { ...edit, replace: replace || source === undefined });
+      if (source !== undefined) await refuseExcluded(deps.store, latest, next, signal);
+      const removed =
+        latest && removals ? await checkRemovals(read, latest.tree, tree, removals.countMax) : nothingRemoved;
+      const isAdded = addsEqual || latest === undefined || !hashesEqual(latest.tree, tree);
+      return {
+        version: { tree, itemCount, fileBytes, omissions },
+        checkBlobs: () => refuseIncomplete(deps, tree, signal, keptNodes),
+        outcome: { isAdded, hasDroppedOmissions, ...removed },
+      };
+    });
     return { named, ...derived.outcome };
   } finally {
     endHold();

@@ -29,14 +29,18 @@ export function withFolderOmissions(
     ? own.patterns
     : own.patterns.filter((pattern) => !isRepeated(pattern));
   const below = (path: string) => `${folder}/${path}`;
+  // The mark for dropped paths cannot be confined to the folder.
+  const withOwn = (others: readonly string[], ofFolder: readonly string[]) => [
+    ...new Set([...others, ...ofFolder.map((path) => (path === anyPath ? path : below(path)))]),
+  ];
   const allPatterns = [...patterns, ...added.map((pattern) => anchored(top, pattern))];
   const hasRoom = added.length === 0 || allPatterns.join('').length <= patternsCharactersMax;
   const wanted = {
     patterns: hasRoom ? allPatterns : patterns,
-    // The mark for dropped paths cannot be confined to the folder.
-    paths: [...new Set([...paths, ...own.paths.map((path) => (path === anyPath ? path : below(path)))])],
+    paths: withOwn(paths, own.paths),
     incomplete: staysIncomplete || own.incomplete,
     changedPaths: [...changedPaths, ...(own.changedPaths ?? []).map(below)],
+    unreadPaths: withOwn(whole.unreadPaths?.filter(isOutside) ?? [], own.unreadPaths ?? []),
   };
   return { omissions: truncateOmissions(wanted), hasDroppedOmissions: !hasRoom || !omissionsFit(wanted) };
 }

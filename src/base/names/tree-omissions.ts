@@ -11,6 +11,8 @@ export interface TreeOmissions {
   readonly incomplete: boolean;
   /** Files of the tree that a program rewrote while the sync read them, so that each may mix two states. */
   readonly changedPaths?: readonly string[] | undefined;
+  /** Those of `paths` that the sync could not read, and of which the tree has no earlier content. */
+  readonly unreadPaths?: readonly string[] | undefined;
 }
 
 /** Covers the framing of a string, and bounds the number of empty ones. */
@@ -21,9 +23,14 @@ export function omissionsProperty(given: TreeOmissions | undefined): { omissions
   return given !== undefined && (given.incomplete || countOf(given) > 0) ? { omissions: copyOmissions(given) } : {};
 }
 
-export function copyOmissions({ patterns, paths, incomplete, changedPaths = [] }: TreeOmissions) {
-  const changed = changedPaths.length === 0 ? {} : { changedPaths: [...changedPaths] };
-  return { patterns: [...patterns], paths: [...paths], incomplete: incomplete || changedPaths.length > 0, ...changed };
+export function copyOmissions({ patterns, paths, incomplete, changedPaths = [], unreadPaths = [] }: TreeOmissions) {
+  return {
+    patterns: [...patterns],
+    paths: [...paths],
+    incomplete: incomplete || changedPaths.length + unreadPaths.length > 0,
+    ...(changedPaths.length > 0 && { changedPaths: [...changedPaths] }),
+    ...(unreadPaths.length > 0 && { unreadPaths: [...unreadPaths] }),
+  };
 }
 
 /** What the sync's caller chose to leave out. The paths of an incomplete version are those that the sync could not store. */
@@ -38,8 +45,14 @@ export function exclusionsOf({
 /** As a path of an incomplete version, it stands for skipped paths that did not fit. */
 export const anyPath = '';
 
-/** Drops the paths, and then the patterns, that exceed the limit of a version. The changed paths have their own. */
-export function truncateOmissions({ patterns, paths, incomplete, changedPaths }: TreeOmissions): TreeOmissions {
+/** Drops the paths, and then the patterns, that exceed the limit of a version. The changed and the unread paths have their own. */
+export function truncateOmissions({
+  patterns,
+  paths,
+  incomplete,
+  changedPaths,
+  unreadPaths,
+}: TreeOmissions): TreeOmissions {
   const dropsSkipped = incomplete && paths.length > 0 && ![...patterns, ...paths].every(withinLimit());
   const fits = withinLimit();
   const marks = dropsSkipped ? [anyPath].filter(fits) : [];
@@ -48,6 +61,8 @@ export function truncateOmissions({ patterns, paths, incomplete, changedPaths }:
     paths: [...paths.filter(fits), ...marks],
     incomplete,
     changedPaths: changedPaths?.filter(withinLimit()),
+    unreadPaths:
+      unreadPaths?.every(withinLimit()) === false ? [anyPath, ...unreadPaths].filter(withinLimit()) : unreadPaths,
   };
 }
 
@@ -60,8 +75,8 @@ function withinLimit(): (text: string) => boolean {
   };
 }
 
-export function omissionsFit({ patterns, paths, changedPaths = [] }: TreeOmissions): boolean {
-  return [...patterns, ...paths].every(withinLimit()) && changedPaths.every(withinLimit());
+export function omissionsFit({ patterns, paths, changedPaths = [], unreadPaths = [] }: TreeOmissions): boolean {
+  return [[...patterns, ...paths], changedPaths, unreadPaths].every((list) => list.every(withinLimit()));
 }
 
 /** Combines two syncs of the same tree. Returns only the later one if both do not fit. */
@@ -78,13 +93,14 @@ export function mergeOmissions(earlier: TreeOmissions | undefined, later: TreeOm
   return omissionsFit(merged) ? merged : later;
 }
 
-/** Whether `stored` has every pattern and path of `wanted`, and agrees on `incomplete`. A server before 0.11.0 records no changed paths. */
+/** Whether `stored` has every pattern and path of `wanted`, agrees on `incomplete`, and has no other unread path. */
 export function coversOmissions(stored: TreeOmissions | undefined, wanted: TreeOmissions): boolean {
   const covers = (key: 'patterns' | 'paths') => {
     const present = new Set(stored?.[key]);
     return wanted[key].every((text) => present.has(text));
   };
-  return (stored?.incomplete ?? false) === wanted.incomplete && covers('patterns') && covers('paths');
+  const isStale = !new Set(stored?.unreadPaths).isSubsetOf(new Set(wanted.unreadPaths));
+  return !isStale && (stored?.incomplete ?? false) === wanted.incomplete && covers('patterns') && covers('paths');
 }
 
 /** Whether a path that the tree lacks may have existed, so that a reader must not take it for absent. */
@@ -93,12 +109,21 @@ export function mayBeSkipped(omissions: TreeOmissions | undefined, path: string)
   return omissions.paths.some((skipped) => `${path}/`.startsWith(`${skipped}/`)) || mayBeTruncated(omissions);
 }
 
+/**
+ * The unread paths that a read of all paths with one of the prefixes would omit. To select one file or directory, end its path
+ * with a slash.
+ */
+export function unreadWithin(omissions: TreeOmissions | undefined, prefixes: readonly string[]): string[] {
+  const covers = (folder: string) => prefixes.some((prefix) => folder.startsWith(prefix) || prefix.startsWith(folder));
+  return (omissions?.unreadPaths ?? []).filter((path) => path === anyPath || covers(`${path}/`));
+}
+
 /** A client before 0.11.0 leaves no mark. Its record has probably dropped paths if the longest would not fit again. */
 export function mayBeTruncated({ patterns, paths }: TreeOmissions): boolean {
   const longest = paths.reduce((found, path) => (path.length > found.length ? path : found), '');
   return paths.includes(anyPath) || ![...patterns, ...paths, longest].every(withinLimit());
 }
 
-function countOf({ patterns, paths, changedPaths = [] }: TreeOmissions): number {
-  return patterns.length + paths.length + changedPaths.length;
+function countOf({ patterns, paths, changedPaths = [], unreadPaths = [] }: TreeOmissions): number {
+  return patterns.length + paths.length + changedPaths.length + unreadPaths.length;
 }

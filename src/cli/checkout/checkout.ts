@@ -7,14 +7,9 @@
 import type { Command } from 'commander';
 import { formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import {
-  type CheckoutContext,
-  type CheckoutSum,
-  checkoutInto,
-  type KeptReason,
-} from '../../client/checkout/checkout-directory.js';
-import { checkedFlags } from '../../client/checkout/checkout-flags.js';
-import type { CheckoutFlags } from '../../client/checkout/checkout-guard.js';
+import { type CheckoutContext, type CheckoutSum, checkoutInto } from '../../client/checkout/checkout-directory.js';
+import { type CheckoutFlags, checkedFlags } from '../../client/checkout/checkout-flags.js';
+import type { KeptReason } from '../../client/checkout/plan-checkout.js';
 import type { ResolvedTree } from '../../client/services/named-tree-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { keepHeapSmall } from '../command/small-heap.js';
@@ -36,9 +31,10 @@ export function addCheckoutCommand(program: Command): void {
     summary: 'download a tree into a directory',
     details: [
       'Compares existing files by size and hash, unless their attributes are unchanged since the last checkout, and writes only those that differ. Of a changed file it fetches only the chunks that the old one lacks. An interrupted checkout continues when it is run again. File times are restored if the tree has them; see "cairn sync --times".',
-      'Replaces entries that an earlier checkout wrote or that the last sync of the directory stored. Any other conflicting entry, such as a locally edited file, is reported and left in place unless --force is given, and the exit code is 1.',
-      "Entries that are not in the tree stay unless --delete is given and the whole tree has been written. --delete also removes an entry whose type differs from the tree's, such as a directory in place of a file. What the named version or this user's last sync of the directory excluded or could not store is neither deleted nor replaced.",
-      "--update applies only what has changed since the directory's last checkout or sync of the name, including deletions, and keeps all local changes. A path that both sides have changed is a conflict: it keeps its local state, and the exit code is 1, until --mine or --theirs settles it.",
+      'The directory keeps its base in .cairn: what its last checkout wrote, or its last named sync stored. Unchanged entries of the base are replaced, and are removed if the new version of the same name lacks them.',
+      'Any other conflicting entry, such as a locally edited file, is reported and left in place unless --force is given, and the exit code is 1.',
+      "Other entries that are not in the tree stay unless --delete is given and the whole tree has been written. --delete also removes an entry whose type differs from the tree's, such as a directory in place of a file. What the named version or the directory's last sync excluded or could not store is neither deleted nor replaced.",
+      "--update applies only what has changed since the directory's base, including deletions, and keeps all local changes. A path that both sides have changed is a conflict: it keeps its local state, and the exit code is 1, until --mine or --theirs settles it.",
       'A replaced file keeps its permissions, and a new one follows the umask. Never writes or deletes outside the directory, and does not follow symbolic links inside it.',
     ],
     examples: [
@@ -61,6 +57,7 @@ export function addCheckoutCommand(program: Command): void {
     .option('--delete', 'delete entries that are not in the tree, including local ones, unless excluded')
     .option('--delete-excluded', 'allow --delete and --force to remove entries that a sync left out')
     .option('--force', 'overwrite entries that were created or edited locally')
+    .option('--export', 'write only the entries of the tree, and no .cairn')
     .option('--no-cache', 'hash every file, even if it appears unchanged since the last checkout')
     .option('--dry-run', 'print the changes without making them');
   addExcludeOptions(addDeltaOption(command), 'neither write nor delete').action(withContext(checkout));

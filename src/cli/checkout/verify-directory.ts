@@ -9,6 +9,7 @@ import { EntryWorkers } from '../../client/checkout/entry-workers.js';
 import { type EntryKind, SafeDirectory } from '../../client/checkout/safe-directory.js';
 import { type Place, walkBeside } from '../../client/checkout/tree-walk.js';
 import { unreadable } from '../../client/local/file-chunks.js';
+import { isInRecord } from '../../client/sync/record-directory.js';
 import type { TreeReader } from '../../format/tree/tree-reader.js';
 import type { CommandContext } from '../command/command-context.js';
 import { readTree } from '../command/read-tree.js';
@@ -63,7 +64,7 @@ class Verification {
         if ('place' in step) this.#report(step.place, step.found);
         else {
           const { directory, path, kind } = step.extra;
-          this.#print(kind === 'directory' ? `${path}/` : path, ['extra']);
+          if (!isInRecord(path)) this.#print(kind === 'directory' ? `${path}/` : path, ['extra']);
           directory.release();
         }
       }

@@ -14,6 +14,8 @@ export interface VersionFlags {
   readonly message?: string;
 }
 
+export const replaceHelp = 'allow the version to drop the edits of others, and to empty or halve what it replaces';
+
 export function addVersionOptions(command: Command, condition = ''): Command {
   return command
     .option('--message <text>', `${condition}record why the version exists; see "cairn trees log"`)

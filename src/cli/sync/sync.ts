@@ -24,12 +24,17 @@ import { addClientCommand, type CommandContext, withContext } from '../command/c
 import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
 import { keepHeapSmall } from '../command/small-heap.js';
 import { treeOf } from '../command/tree-argument.js';
-import { addVersionOptions, logRemoved, type VersionFlags, versionOptionsOf } from '../command/version-options.js';
+import {
+  addVersionOptions,
+  logRemoved,
+  replaceHelp,
+  type VersionFlags,
+  versionOptionsOf,
+} from '../command/version-options.js';
 import { addDeltaOption, likeOf } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
 import { formatBytes, parseCount } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
-import { EmptyMountGuard } from './empty-mount.js';
 import { addExcludeOptions, type ExcludeFlags, readExcludes } from './exclude-options.js';
 import { RestlessFiles } from './restless-files.js';
 import { SyncReports } from './sync-reports.js';
@@ -41,6 +46,7 @@ interface SyncFlags extends ExcludeFlags, ReplicasFlags, VersionFlags {
   readonly name?: string;
   readonly into?: string;
   readonly ifUnmoved?: boolean;
+  readonly replace?: boolean;
   readonly maxRemoved?: string;
   readonly like?: string;
   readonly watch?: boolean;
@@ -57,7 +63,7 @@ export function addSyncCommand(program: Command): void {
       'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1. A named version is still stored, and marked as incomplete. So is a version with a file that a program rewrote during the sync.',
       'Of a changed file it sends only the chunks that an earlier tree lacks: the latest version of the name, or else the last sync or checkout of the directory. The bytes that the summary calls saved are traffic, not space on the server.',
       'A file .cairnignore in any folder works like a .gitignore. The command fails if it would add an entry that the latest version or the last sync of the directory excluded; --exclude "!PATH" publishes it.',
-      'Without --into, a new version has only what the directory has. The command names the paths that it removes, and warns if the directory is a partial checkout, or if the name has moved since. To cache dependencies or a build directory, use "cairn cache save".',
+      'Without --into, a new version has only what the directory has. The command names the paths that it removes. It fails if that would drop an edit that the directory has not seen, or empty or halve the name. A named sync records its version in .cairn, as the base of the directory. To cache dependencies or a build directory, use "cairn cache save".',
     ],
     examples: [
       'cairn sync ./site --name site',
@@ -69,6 +75,7 @@ export function addSyncCommand(program: Command): void {
     .option('--name <name>', 'store the tree as the next version of this name; see "cairn trees"')
     .option('--into <path>', 'with --name: replace only this folder of the latest version, and keep the rest');
   addVersionOptions(command, 'with --name: ')
+    .option('--replace', `with --name: ${replaceHelp}`)
     .addOption(
       new Option(
         '--if-unmoved',
@@ -108,12 +115,10 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
   keepHeapSmall(context.clock);
   const reports = new SyncReports(context);
   const reader = new SyncReader();
-  const mount = new EmptyMountGuard();
   let last: Synced | undefined;
   /** Resolves the path again for each run, because a watched directory may be replaced, and so may its ignore file. */
   const parts = async () => {
     const directory = realDirectory(path);
-    mount.check(directory);
     const { client, clock, signal } = context;
     excludes = await withIgnoreFiles({ client, signal, directory, name: flags.name, into: version.into }, patterns);
     const { onProblem, onChanged, onWarning } = reports;
@@ -188,15 +193,19 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
 
 function versionOf(
   flags: SyncFlags,
-): Pick<SyncDeps, 'expectedVersion' | 'ifUnmoved' | 'into' | 'maxRemoved' | 'message'> {
-  const { name, watch, ifVersion, ifUnmoved, into, maxRemoved, message } = flags;
+): Pick<SyncDeps, 'expectedVersion' | 'ifUnmoved' | 'replace' | 'into' | 'maxRemoved' | 'message'> {
+  const { name, watch, ifVersion, ifUnmoved, replace, into, maxRemoved, message } = flags;
   if (ifVersion !== undefined && (name === undefined || watch))
     throw new CairnError('invalid_argument', '--if-version requires --name, and excludes --watch');
-  if (name === undefined && [ifUnmoved, into, maxRemoved, message].some((value) => value !== undefined))
-    throw new CairnError('invalid_argument', '--into, --if-unmoved, --max-removed and --message require --name');
+  if (name === undefined && [ifUnmoved, replace, into, maxRemoved, message].some((value) => value !== undefined))
+    throw new CairnError(
+      'invalid_argument',
+      '--into, --replace, --if-unmoved, --max-removed and --message require --name',
+    );
   return {
     ...versionOptionsOf(flags),
     ifUnmoved,
+    replace,
     into: into === undefined ? undefined : folderArgument(into, '--into'),
     maxRemoved: maxRemoved === undefined ? undefined : parseCount(maxRemoved, '--max-removed'),
   };
@@ -238,7 +247,7 @@ async function syncOnce(
       ? { result: await syncDirectory(syncDeps), named: undefined, storedTree: undefined }
       : await syncWithName(syncDeps, name, last);
     progress.stop();
-    saveOmissions(directory, omissionsOf(deps.excludes, result), (message) => onWarning(directory, message));
+    await saveOmissions(directory, omissionsOf(deps.excludes, result), (message) => onWarning(directory, message));
     const isOld = last !== undefined && hashesEqual(last, result.tree);
     if (!isOld) report(context, result, named, meter, (context.clock.monotonic() - startedAt) / 1000);
     return { ...result, storedTree };
@@ -264,6 +273,7 @@ function report(
         ...result,
         // Each has been reported in a line of its own.
         skippedPaths: undefined,
+        unreadPaths: undefined,
         changedPaths: undefined,
         incomplete: isIncomplete || undefined,
         tree: formatHash(tree),

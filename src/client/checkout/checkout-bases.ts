@@ -16,29 +16,25 @@ export interface NewEntry {
 }
 
 export class CheckoutBases {
-  readonly #root: SafeDirectory | undefined;
-  #renames: RenameFinder | undefined;
+  readonly #root: SafeDirectory;
+  readonly #renames: RenameFinder;
 
-  /** Keeps `root` open until `SafeDirectory.closeAll`. */
-  constructor(root: SafeDirectory | undefined) {
-    this.#root = root?.retain();
-  }
-
-  /** Call before the first change, with the files of earlier trees that this one lacks. */
-  begin(removed: readonly TreeFile[]): void {
+  /** Keeps `root` open until `SafeDirectory.closeAll`. `removed` are the files of earlier trees that this one lacks. */
+  constructor(root: SafeDirectory, removed: readonly TreeFile[]) {
+    this.#root = root.retain();
     this.#renames = new RenameFinder(removed);
   }
 
   /** Runs the work with the base, or with undefined if there is none. */
   async use(entry: NewEntry, work: (base: FileHandle | undefined) => Promise<void>): Promise<void> {
-    const path = entry.hasFile ? undefined : this.#renames?.find(entry.item)?.path;
+    const path = entry.hasFile ? undefined : this.#renames.find(entry.item)?.path;
     await using own = entry.hasFile ? await openEntry(entry.directory, entry.name) : await this.openPath(path);
     await work(own);
   }
 
   /** Opens a path of the tree. Undefined if it is unreadable. */
   async openPath(path: string | undefined): Promise<FileHandle | undefined> {
-    if (path === undefined || this.#root === undefined) return undefined;
+    if (path === undefined) return undefined;
     let directory: SafeDirectory | undefined;
     try {
       directory = this.#root.openParentOf(path, false);

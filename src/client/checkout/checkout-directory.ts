@@ -1,40 +1,47 @@
-// One checkout run, as docs/reference/checkout.md defines it: compares existing entries with the tree, writes those
-// that differ, and deletes last. Conflicting entries that Cairn did not write are kept and reported. A dry run makes the
-// same decisions but only reports them.
+// One checkout run, as docs/reference/checkout.md defines it: it finds the directory's base, makes a plan, and then prints the plan
+// or applies it. The base covers each change before that is made, so an interruption never turns one into a local edit.
 
-import { existsSync, mkdirSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Clock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { hashHex } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { stateDirectoryName } from '../../base/names/ignore-files.js';
 import { formatPath } from '../../base/text/escape-controls.js';
-import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
+import { isDenied } from '../blobs/negotiate.js';
 import type { DirectoryClient } from '../directory-client.js';
-import { isTemporaryName, temporaryName } from '../local/temporary-name.js';
+import { canBeBase } from '../local/remembered-bases.js';
+import type { TreeFile } from '../local/rename-finder.js';
+import { temporaryName } from '../local/temporary-name.js';
 import { unwritable } from '../local/unwritable.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { refuseMisreadExcludes, warnOfUnmatched } from '../sync/check-excludes.js';
-import { type BaseVersion, baseVersionOf } from '../sync/directory-origin.js';
+import {
+  contentOf,
+  type DirectoryBase,
+  entryOf,
+  isRecorded,
+  itemOf,
+  saveBase,
+  sourceOf,
+} from '../sync/directory-base.js';
+import { openBase } from '../sync/import-base.js';
 import { readSavedOmissions } from '../sync/saved-omissions.js';
-import { StatCache, statCachePath } from '../sync/stat-cache.js';
 import type { Excludes } from '../sync/sync-excludes.js';
+import { applyPlan } from './apply-plan.js';
+import { BaseStates, isAtOrBelow } from './base-states.js';
 import { foldsCase } from './case-folding.js';
 import { CheckoutBases } from './checkout-bases.js';
-import { type CheckoutFlags, CheckoutGuard, type Verdict } from './checkout-guard.js';
-import { CheckoutOrigin } from './checkout-origin.js';
-import { CheckoutRecord, isAtOrBelow } from './checkout-record.js';
-import { CheckoutRemovals } from './checkout-removals.js';
-import { CheckoutWriter } from './checkout-writer.js';
-import { type Compared, compare } from './compare-tree.js';
-import type { Difference, Examined } from './entry-worker.js';
+import type { CheckoutFlags } from './checkout-flags.js';
 import { EntryWorkers } from './entry-workers.js';
-import { incompleteWarnings } from './incomplete-warnings.js';
+import { incompleteWarnings, unreadErrors } from './incomplete-warnings.js';
 import type { ValidTree } from './open-valid-tree.js';
-import { changeAttributes, placeSymlink, removeTemporary } from './place-entry.js';
+import { removeTemporary } from './place-entry.js';
+import { type CheckoutPlan, type Doomed, type KeptReason, planCheckout, type Write } from './plan-checkout.js';
 import { PreservedEntries, readIgnoredEntries } from './preserved-entries.js';
-import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
-import { type Extra, type Place, walkBeside } from './tree-walk.js';
+import { entryPath, errorName, SafeDirectory } from './safe-directory.js';
 import { TrustedFiles } from './trusted-files.js';
-import { planUpdate, type UpdatePlan, updateBaseOf } from './update-plan.js';
 import { withHeldTree } from './with-held-tree.js';
 
 export interface CheckoutSum {
@@ -48,20 +55,17 @@ export interface CheckoutSum {
   /** Entries whose modification time alone was corrected. */
   timesChanged: number;
   unchanged: number;
-  /** Entries not in the tree that were deleted (`removed`) or left (`extra`). A directory counts once. */
+  /** Entries not in the tree that were deleted (`removed`) or left (`extra`). A directory that goes or stays whole counts once. */
   removed: number;
   extra: number;
   /** Conflicting local entries that were not overwritten. */
   kept: number;
-  /** Tree entries skipped by `--exclude`, plus excluded local entries that `--delete` skipped. */
+  /** Tree entries skipped by `--exclude`, plus excluded local entries that were not deleted. */
   excluded: number;
   failed: number;
 }
 
-/** `conflict` is a path that both sides of an update have changed. */
-export type KeptReason = 'local' | 'excluded' | 'conflict';
-
-export type CheckoutAction = 'write' | 'replace' | 'mode' | 'time' | 'remove';
+export type CheckoutAction = Write['action'] | 'remove';
 
 interface Progress {
   expect(bytes: number): void;
@@ -93,45 +97,123 @@ export async function checkoutInto(
   excludes: Excludes | undefined,
 ): Promise<CheckoutSum> {
   const { client, signal } = context;
-  const real = () => (existsSync(path) ? realpathSync(path) : resolve(path));
-  const folder = flags.path ?? (flags.update ? (baseVersionOf(real(), source.name)?.folder ?? '') : '');
-  const base = flags.update ? updateBaseOf(real(), source.name, folder) : undefined;
-  return withHeldTree({ client, signal, directory: path, folder, excludes }, source, (reader) =>
-    writeTree(context, { source, folder, reader, base }, path, flags, excludes),
+  const { base, folder } = await startOf(context, source, path, flags);
+  const rules = { mayLackFolder: flags.update && base?.folder === folder, allowsRecords: flags.export };
+  return withHeldTree({ client, signal, directory: path, folder, excludes, ...rules }, source, async (reader) => {
+    const root = openRoot(path, flags);
+    const workers = new EntryWorkers();
+    try {
+      const directory = root === undefined ? resolve(path) : realpathSync(path);
+      const deps = { source, folder, base, reader, root, directory, workers, flags, excludes };
+      return await new Checkout(context, deps).run();
+    } finally {
+      await workers.close();
+      root?.closeAll();
+    }
+  });
+}
+
+/** The base that the checkout may rely on, and the folder that it fetches. */
+async function startOf(
+  context: CheckoutContext,
+  { name, tree }: ResolvedTree,
+  path: string,
+  { update, dryRun = false, path: given, export: isExport }: CheckoutFlags,
+): Promise<{ readonly base: DirectoryBase | undefined; readonly folder: string }> {
+  if (update && name === undefined)
+    throw new CairnError('invalid_argument', 'an update needs the name of a tree, not a digest');
+  const exists = existsSync(path);
+  const found = isExport || !exists ? undefined : await openBase(realpathSync(path), dryRun);
+  // The base of a working copy holds for a subfolder only if the checkout gives it that same folder.
+  const isRelated = found?.outer === undefined || found.name === name;
+  const folder = given ?? (update && isRelated ? found?.folder : undefined) ?? '';
+  const base = isRelated && (found?.outer === undefined || found.folder === folder) ? found : undefined;
+  const refusal = (why: string) => {
+    const options = folder === '' ? 'without' : `with --path ${formatPath(folder)} and without`;
+    const advice = `run a checkout ${options} --update, which keeps edited and new files, but also those that others have deleted`;
+    return new CairnError('failed_precondition', `cannot tell the local changes, because ${why}: ${advice}`);
+  };
+  const withoutEntries = { base: base && { ...base, isExact: false, entries: () => [] }, folder };
+  if (update && (!exists || isEmpty(path))) return withoutEntries;
+  if (update && base === undefined) throw refusal('the directory is no checkout or named sync');
+  if (base === undefined || base.tree === hashHex(tree) || !(update || base.isSynced)) return { base, folder };
+  if (!(await hasDiverged(context, base))) return { base, folder };
+  if (!update) return withoutEntries;
+  throw refusal(
+    `${base.name} has lost the directory's version ${base.version}, as after a restore. Copy the directory, which may have the only copy of that`,
   );
 }
 
-interface Fetched {
-  readonly source: ResolvedTree;
-  readonly folder: string;
-  readonly reader: ValidTree;
-  /** What an update starts from. */
-  readonly base: BaseVersion | undefined;
+function isEmpty(path: string): boolean {
+  try {
+    return readdirSync(path).every((name) => name === stateDirectoryName);
+  } catch {
+    // The checkout will report why.
+    return true;
+  }
 }
 
-async function writeTree(
-  context: CheckoutContext,
-  { source: { tree, omissions, name, version }, folder, reader, base }: Fetched,
-  path: string,
-  flags: CheckoutFlags,
-  excludes: Excludes | undefined,
-): Promise<CheckoutSum> {
-  const { client, signal, onWarning } = context;
-  for (const warning of incompleteWarnings(omissions)) onWarning(warning);
-  for (const link of reader.outwardLinks)
-    onWarning(`skipped the link ${formatPath(link)}, because it leads out of ${formatPath(folder)}`);
-  const concurrency = await client.recommendedConcurrency();
-  async function* filtered(onExcluded?: (item: TreeItem) => void) {
-    for await (const item of reader.items()) {
-      if (excludes?.isExcluded(item.path, item.kind === 'directory')) onExcluded?.(item);
-      else yield item;
-    }
+/**
+ * Whether the name has lost the version other than by a prune of old ones: by a restore, or a removal of the latest version or
+ * of the name. The directory may then have the only copy of what the name lacks.
+ */
+async function hasDiverged(
+  { client, signal }: CheckoutContext,
+  { name, version, tree }: DirectoryBase,
+): Promise<boolean> {
+  if (name === undefined) return false;
+  const find = async (text: string) =>
+    (await client.namedTrees()).find(text, { signal }).catch((error: unknown) => {
+      if (errorCode(error) !== 'not_found' && !isDenied(error)) throw error;
+    });
+  const same = await find(`${name}@${version}`);
+  if (same === undefined) return ((await find(name))?.version ?? 0) < version!;
+  return tree !== undefined && hashHex(same.tree) !== tree;
+}
+
+interface CheckoutDeps {
+  readonly source: ResolvedTree;
+  readonly folder: string;
+  readonly base: DirectoryBase | undefined;
+  readonly reader: ValidTree;
+  /** Undefined in a dry run if the directory does not exist. */
+  readonly root: SafeDirectory | undefined;
+  /** The real path of `root`. */
+  readonly directory: string;
+  readonly workers: EntryWorkers;
+  readonly flags: CheckoutFlags;
+  readonly excludes: Excludes | undefined;
+}
+
+class Checkout {
+  readonly #sum: CheckoutSum;
+  readonly #base: BaseStates;
+  readonly #trusted: TrustedFiles;
+  #hasRecorded = false;
+  #isSyncComplete: Promise<boolean> | undefined;
+
+  constructor(
+    private readonly context: CheckoutContext,
+    private readonly deps: CheckoutDeps,
+  ) {
+    const { source, folder, base, reader, root, directory, flags } = deps;
+    const done = { written: 0, bytesWritten: 0, modesChanged: 0, timesChanged: 0, unchanged: 0, removed: 0 };
+    const left = { extra: 0, kept: 0, excluded: reader.outwardLinks.length, failed: 0 };
+    this.#sum = { entries: reader.itemCount, bytes: reader.fileBytes, ...done, ...left };
+    const folds = root !== undefined && (foldsCase(root) ?? (!flags.dryRun && probeCase(root)));
+    this.#base = new BaseStates(base, sourceOf({ name: source.name, folder }), folds);
+    this.#trusted = new TrustedFiles(directory, context.clock, flags.cache !== false);
   }
-  const items = excludes === undefined ? () => reader.items() : filtered;
-  const root = openRoot(path, flags);
-  try {
-    const directory = root === undefined ? resolve(path) : realpathSync(path);
+
+  async run(): Promise<CheckoutSum> {
+    const { client, signal, onWarning, onProblem, onKept } = this.context;
+    const { source, folder, reader, root, directory, workers, flags, excludes } = this.deps;
+    for (const warning of incompleteWarnings(source.omissions)) onWarning(warning);
+    for (const link of reader.outwardLinks)
+      onWarning(`skipped the link ${formatPath(link)}, because it leads out of ${formatPath(folder)}`);
     const isDestructive = flags.delete === true || flags.force === true;
+    const isCurrent = this.deps.base?.isExact && this.deps.base.tree === hashHex(source.tree) && !flags.update;
+    const mayRemove = isDestructive || (this.deps.base !== undefined && !isCurrent);
     if (excludes !== undefined) {
       const check = { excludes, directory, checkout: { reader, isDestructive }, signal };
       await refuseMisreadExcludes(check);
@@ -142,400 +224,184 @@ async function writeTree(
         { patterns: excludes?.patterns ?? [], paths: reader.outwardLinks },
         flags.deleteExcluded ? undefined : readSavedOmissions(directory),
       ],
-      flags.deleteExcluded ? undefined : omissions,
+      flags.deleteExcluded ? undefined : source.omissions,
       folder,
       flags.dryRun === true,
-      (isDestructive || flags.update) && !flags.deleteExcluded
-        ? await readIgnoredEntries({ client, signal, directory }, { tree, folder, reader })
+      mayRemove && !flags.deleteExcluded
+        ? await readIgnoredEntries({ client, signal, directory }, { tree: source.tree, folder, reader })
         : undefined,
     );
-    const record = new CheckoutRecord({ client, signal, directory, tree, folder, items, onWarning });
-    const deps = { client, signal, directory, tree, reader, record, excludes };
-    const plan = flags.update ? await planUpdate({ ...deps, flags, onWarning }, base) : undefined;
-    const origin = new CheckoutOrigin(
-      deps,
-      name === undefined || version === undefined ? undefined : { name, version, folder, tree },
-      plan,
+    const [base, trusted, isStored] = [this.#base, this.#trusted, this.#isStored.bind(this)];
+    const plan = await planCheckout(
+      { root, flags, base, trusted, preserved, workers, signal, isStored, onWarning },
+      excludes === undefined ? reader.items() : this.#includedItems(excludes),
     );
-    if (!flags.dryRun) await origin.begin(excludes !== undefined || reader.outwardLinks.length > 0);
-    const checkout = new Checkout({
-      context,
-      root,
-      directory,
-      concurrency,
-      flags,
-      reader,
-      items,
-      preserved,
-      record,
-      plan,
-    });
-    await checkout.run().finally(() => checkout.close());
-    if (!flags.dryRun) await origin.finish(checkout);
-    return checkout.sum;
-  } finally {
-    root?.closeAll();
-  }
-}
-
-interface CheckoutDeps {
-  readonly context: CheckoutContext;
-  /** Undefined in a dry run if the directory does not exist. */
-  readonly root: SafeDirectory | undefined;
-  readonly concurrency: number;
-  readonly flags: CheckoutFlags;
-  readonly reader: ValidTree;
-  /** The real path of `root`. */
-  readonly directory: string;
-  /** Undefined unless this is an update. */
-  readonly plan: UpdatePlan | undefined;
-  /** The items of the tree that are not excluded. */
-  readonly items: (onExcluded: (item: TreeItem) => void) => AsyncIterable<TreeItem>;
-  readonly preserved: PreservedEntries;
-  readonly record: CheckoutRecord;
-}
-
-class Checkout {
-  readonly sum: CheckoutSum;
-  readonly #workers = new EntryWorkers();
-  readonly #bases: CheckoutBases;
-  readonly #writer: CheckoutWriter;
-  readonly #progress: Progress;
-  readonly #trusted: TrustedFiles;
-  readonly #guard: CheckoutGuard;
-  readonly #removals: CheckoutRemovals;
-  /** Paths where the directory still differs from the tree. */
-  readonly #kept = new Set<string>();
-  /** The entries that `--delete` has left on purpose. */
-  readonly preservedPaths = new Set<string>();
-  #hasBegun = false;
-  #hasFailed = false;
-  #hasSkipped = false;
-
-  constructor(private readonly deps: CheckoutDeps) {
-    const { context, root, concurrency, flags, reader, record, preserved, directory, plan } = deps;
-    const { itemCount: entries, fileBytes: bytes } = reader;
-    const counts = {
-      written: 0,
-      bytesWritten: 0,
-      modesChanged: 0,
-      timesChanged: 0,
-      unchanged: 0,
-      removed: 0,
-      extra: 0,
-      kept: 0,
-      excluded: reader.outwardLinks.length,
-      failed: 0,
-    };
-    this.sum = { entries, bytes, ...counts };
-    this.#guard = new CheckoutGuard(flags, record, this.#workers, plan?.stamps);
-    const readSynced = () => StatCache.read(statCachePath(directory), directory);
-    this.#trusted =
-      flags.cache === false
-        ? new TrustedFiles(undefined, entries, context.clock)
-        : new TrustedFiles(record.before, entries, context.clock, readSynced);
-    this.#progress = context.startProgress();
-    this.#progress.expect(plan?.bytes ?? bytes);
-    this.#bases = new CheckoutBases(root);
-    this.#writer = new CheckoutWriter({
-      bases: this.#bases,
-      client: context.client,
-      workers: this.#workers,
-      concurrency,
-      signal: context.signal,
-      onReused: context.onReused,
-      isRepeated: record.isRepeated,
-      onPlaced: ({ item, index, directory }, stats) => {
-        this.#trusted.onWritten(index, stats, directory.path);
-        this.#wrote(item);
-      },
-      onFailed: ({ path }, error) => {
-        this.sum.failed++;
-        this.#kept.add(path);
-        this.#fail(path, error);
-      },
-    });
-    this.#removals = new CheckoutRemovals({
-      root,
-      preserved,
-      guard: this.#guard,
-      record,
-      isDryRun: flags.dryRun === true,
-      signal: context.signal,
-      onWarning: context.onWarning,
-      onFailed: (path, error) => this.#reject(path, error),
-      onExtra: (path, outcome) => {
-        this.sum[outcome]++;
-        if (outcome === 'extra' || (outcome === 'excluded' && plan === undefined)) this.#kept.add(path);
-        if (outcome === 'excluded') this.preservedPaths.add(path);
-        if (outcome === 'removed' && flags.dryRun) context.onPreview(path, 'remove');
-      },
-      onDiscarded: (path, items) => {
-        this.#kept.add(path);
-        this.sum.written -= items.length;
-        this.sum.failed += items.length;
-        for (const item of items) if (item.kind === 'file') this.sum.bytesWritten -= item.digest.size;
-      },
-    });
-  }
-
-  /** Whether the directory may lack entries of the tree. */
-  get isPartial(): boolean {
-    return this.#hasSkipped || this.sum.failed > 0 || this.deps.reader.outwardLinks.length > 0;
-  }
-
-  get keptPaths(): ReadonlySet<string> {
-    return this.#kept;
-  }
-
-  async run(): Promise<void> {
-    const { context, root, flags, record, items, reader, plan } = this.deps;
-    let excludedCount = 0;
-    const onExcluded = (item: TreeItem) => {
-      this.sum.excluded++;
-      this.#hasSkipped = true;
-      if (++excludedCount === reader.itemCount)
-        context.onWarning('the patterns exclude every entry of the tree; --path fetches one folder');
-      if (item.kind === 'file' && plan === undefined) this.#progress.advance(item.digest.size);
-    };
-    const steps = walkBeside(items(onExcluded), {
-      root,
-      only: plan?.writes,
-      foldsCase: root !== undefined && (foldsCase(root) ?? (!flags.dryRun && probeCase(root))),
-      enter: (parent, name, path, existing) => this.#enter(parent, name, path, existing),
-      respell: (directory, from, to) => {
-        if (!flags.dryRun) renameSync(entryPath(directory.path, from), entryPath(directory.path, to));
-      },
-      fail: (path, error) => this.#fail(path, error),
-    });
-    const fromRecords = (place: Place): Examined | undefined =>
-      this.#trusted.isUnchanged(place) ? [] : this.#trusted.outdated.has(place.index) ? ['content'] : undefined;
-    for await (const batch of compare(steps, this.#workers, context.signal, fromRecords)) {
-      const verdicts = await this.#judge(batch);
-      for (const step of batch) {
-        if (step === 'pause') await this.#writer.flush();
-        else if ('extra' in step) await this.#settleExtra(step.extra);
-        else await this.#settle(step.place, step.found, verdicts.get(step.place));
-      }
+    for (const key of ['unchanged', 'extra', 'excluded', 'failed'] as const) this.#sum[key] += plan.counts[key];
+    this.#sum.kept = plan.conflicts.size;
+    for (const [path, error] of unreadErrors(source, folder))
+      if (!excludes?.isExcluded(path, false) && !excludes?.isExcluded(path, true)) onProblem(path, error);
+    for (const [path, error] of plan.failures) onProblem(path, error);
+    for (const [path, reason] of plan.conflicts) onKept(path, reason);
+    // A removed file may have the only local copy of one that could not be written.
+    const keepsRemovals = plan.failures.size > 0 || (plan.conflicts.size > 0 && !flags.update);
+    const hasRemoved = flags.dryRun
+      ? this.#preview(plan, keepsRemovals)
+      : await this.#apply(plan, preserved, keepsRemovals);
+    if (!hasRemoved && plan.removals.length > 0) {
+      this.#sum.extra += plan.removals.length;
+      onWarning('entries that are not in the tree stay, because not all of the tree could be written');
     }
-    await this.#writer.flush();
-    if (!this.#hasFailed) await this.#removals.commitStaged();
-    this.#removals.discardStaged();
-    if (plan !== undefined) await this.#finishUpdate(plan);
-    else if (this.#hasFailed || this.sum.kept > 0) this.#removals.keepExtras();
-    else await this.#removals.removeExtras();
-    if (!flags.dryRun) await record.finish(this.#kept, this.#trusted, plan?.writes);
+    return this.#sum;
   }
 
-  async #finishUpdate(plan: UpdatePlan): Promise<void> {
-    if (!this.#hasFailed) await this.#removals.removePlanned(plan);
-    else for (const path of plan.removals.filter((each) => plan.stamps.has(each))) this.#kept.add(path);
-    this.sum.kept += plan.conflicts.length;
-    for (const path of plan.conflicts) this.deps.context.onKept(path, 'conflict');
+  async *#includedItems(excludes: Excludes): AsyncGenerator<TreeItem> {
+    const { reader } = this.deps;
+    let count = 0;
+    for await (const item of reader.items()) {
+      if (excludes.isExcluded(item.path, item.kind === 'directory')) count++;
+      else yield item;
+    }
+    this.#sum.excluded += count;
+    if (count > 0 && count === reader.itemCount)
+      this.context.onWarning('the patterns exclude every entry of the tree; --path fetches one folder');
   }
 
-  /** Call before every change to the directory. */
-  async #beginChanges(): Promise<void> {
-    if (this.#hasBegun) return;
-    this.#hasBegun = true;
-    const { record } = this.deps;
-    await record.begin();
-    this.#bases.begin(record.removedFiles());
-  }
-
-  /** Decides for each conflicting entry whether it may be replaced. */
-  async #judge(batch: readonly Compared[]): Promise<ReadonlyMap<Place, Verdict>> {
-    const places = batch.flatMap((step) => {
-      if (step === 'pause' || 'extra' in step || step.place.item.kind === 'directory') return [];
-      const { place, found } = step;
-      const isSame = !('failure' in found) && found.every((difference) => difference === 'mode');
-      return isSame || place.existing === undefined || place.directory === undefined ? [] : [place];
-    });
-    if (places.length === 0) return new Map();
-    const entries = places.map(({ item, index, name, directory, existing }) => {
-      return {
-        item,
-        untouched: this.#trusted.outdated.get(index),
-        found: { directory: directory!, name, path: item.path, kind: existing! },
-      };
-    });
-    const verdicts = await this.#guard.judge(entries);
-    return new Map(
-      places.map((place, i) => [place, this.#unlessPreserved(entries[i]!.found, place.item.kind, verdicts[i]!)]),
+  /** Whether the directory's last sync has stored this content, and the server still has that whole tree. */
+  async #isStored(path: string, content: string): Promise<boolean> {
+    const { client, signal } = this.context;
+    const { synced } = this.#trusted;
+    const index = synced?.search(path);
+    if (synced?.tree === undefined || index === undefined) return false;
+    const { item } = synced.entry(index);
+    if (contentOf(entryOf(item)) !== content) return false;
+    this.#isSyncComplete ??= client.checkTree(synced.tree, { signal, asParts: true }).then(
+      ({ complete }) => complete,
+      () => false,
     );
+    return this.#isSyncComplete;
   }
 
-  #unlessPreserved(found: Extra, wanted: EntryKind, verdict: Verdict): Verdict {
-    const { preserved } = this.deps;
-    try {
-      const isPreserved = found.kind === wanted ? preserved.forbidsUpdate(found.path) : preserved.isAtOrBelow(found);
-      if (!isPreserved) return verdict;
-    } catch {
-      // An unreadable directory may contain excluded entries.
+  /** Returns whether the removals would be made. */
+  #preview({ writes, obstacles, removals }: CheckoutPlan, keepsRemovals: boolean): boolean {
+    const { onPreview } = this.context;
+    for (const obstacle of obstacles.values()) {
+      onPreview(obstacle.path, 'replace');
+      this.#onDestroyed(obstacle, true);
     }
-    return { mayReplace: false, stamp: undefined, isExcluded: true };
+    for (const { item, action } of writes) {
+      if (!obstacles.has(item.path)) onPreview(item.path, action);
+      this.#count(item, action, 1);
+    }
+    for (const entry of keepsRemovals ? [] : removals) {
+      onPreview(entry.path, 'remove');
+      this.#onDestroyed(entry, false);
+    }
+    return !keepsRemovals;
   }
 
-  /** Waits for writes in flight, so that only resumable temporary files are left behind. */
-  async close(): Promise<void> {
-    await this.#writer.flush().catch(() => {});
-    this.#progress.stop?.();
-    this.#removals.discardStaged();
-    await this.#workers.close();
-  }
-
-  async #enter(
-    parent: SafeDirectory,
-    name: string,
-    path: string,
-    existing: EntryKind | undefined,
-  ): Promise<SafeDirectory | undefined> {
-    const { dryRun } = this.deps.flags;
+  /** Returns whether the removals were attempted. */
+  async #apply(plan: CheckoutPlan, preserved: PreservedEntries, keepsRemovals: boolean): Promise<boolean> {
+    const { client, signal, onReused, onProblem, onWarning } = this.context;
+    const { writes, removals, emptied, respellings } = plan;
+    const root = this.deps.root!;
+    if (keepsRemovals) for (const { path } of removals) plan.left.add(path);
+    let hasFailed = plan.failures.size > 0;
+    if (hasFailed || writes.length + removals.length + emptied.length + respellings.size > 0)
+      await this.#record(plan, false);
+    const progress = this.context.startProgress();
+    progress.expect(writes.reduce((sum, { item }) => sum + sizeOf(item), 0));
+    let doneCount = 0;
+    const hasRemoved = await applyPlan(
+      {
+        client,
+        signal,
+        onReused,
+        root,
+        preserved,
+        keepsRemovals,
+        workers: this.deps.workers,
+        concurrency: await client.recommendedConcurrency(),
+        foldsCase: this.#base.foldsCase,
+        bases: new CheckoutBases(root, this.#removedFiles(plan)),
+        trusted: this.#trusted,
+        onWritten: (item, action) => {
+          doneCount++;
+          this.#count(item, action, 1);
+          progress.advance(sizeOf(item));
+        },
+        onDiscarded: (item) => {
+          doneCount--;
+          this.#count(item, 'write', -1);
+        },
+        onDestroyed: (entry, isReplaced) => this.#onDestroyed(entry, isReplaced),
+        onFailed(path, error) {
+          hasFailed = true;
+          onProblem(path, error);
+        },
+      },
+      plan,
+    ).finally(() => progress.stop?.());
+    this.#sum.failed += writes.length - doneCount;
+    if (!hasFailed) await this.#record(plan, true);
     try {
-      if (existing === 'directory') return dryRun ? parent.openChild(name) : parent.openChildByForce(name);
-      let newName = name;
-      if (existing !== undefined) {
-        const found = { directory: parent, name, path, kind: existing };
-        const [judged] = await this.#guard.judge([{ found, item: undefined }]);
-        const verdict = this.#unlessPreserved(found, 'directory', judged!);
-        if (!verdict.mayReplace) {
-          this.#keep(path, verdict);
-          return undefined;
-        }
-        if (dryRun) this.deps.context.onPreview(path, 'replace');
-        else newName = this.#removals.stage(found, verdict.stamp);
-      }
-      if (dryRun) return undefined;
-      await this.#beginChanges();
-      parent.makeWritable();
-      return parent.makeChild(newName);
+      this.#trusted.save();
     } catch (error) {
-      this.#reject(path, error);
-      return undefined;
+      onWarning(`cannot cache the attributes of the files, so the next checkout will read them: ${error}`);
     }
+    return hasRemoved;
   }
 
-  async #settle(place: Place, found: Examined, verdict: Verdict | undefined): Promise<void> {
-    const { item, index, directory, existing } = place;
-    const { dryRun } = this.deps.flags;
-    const differences = 'failure' in found ? (['content'] as const) : found;
-    this.#trusted.onCompared(index, differences.length === 0);
-    const attribute = attributeOf(differences);
-    if (directory === undefined && (!dryRun || isAtOrBelow(item.path, this.#kept))) {
-      if (!this.#kept.has(item.path)) this.sum.failed++;
-      return;
-    }
-    if (directory !== undefined && item.kind === 'directory') {
-      // The walk created the directory on entering it.
-      if (differences.length === 0) this.sum.unchanged++;
-      else this.#wrote(item);
-    } else if (differences.length === 0) {
-      this.sum.unchanged++;
-      if (item.kind === 'file') this.#progress.advance(item.digest.size);
-    } else if (verdict?.mayReplace === false) {
-      this.#keep(item.path, verdict);
-    } else if (dryRun) {
-      // `#enter` has already reported a directory that replaces another entry.
-      if (item.kind !== 'directory' || existing === undefined) {
-        this.deps.context.onPreview(item.path, attribute ?? (existing === undefined ? 'write' : 'replace'));
-      }
-      if (attribute === undefined) this.#wrote(item);
-      else this.sum[`${attribute}sChanged`]++;
-    } else if (directory !== undefined) {
-      await this.#beginChanges();
-      const { name, replaces } = this.#targetOf(place, directory, verdict?.stamp);
-      if (item.kind === 'symlink') this.#placeSymlink(item, name, directory, replaces);
-      else if (item.kind === 'file') {
-        if (attribute === undefined || !changeAttributes(directory.path, name, item, replaces)) {
-          await this.#writer.add({ item, index, name, directory, replaces, hasFile: existing === 'file' });
-          return;
-        }
-        this.sum[`${attribute}sChanged`]++;
-        this.#progress.advance(item.digest.size);
-      }
-    }
-    directory?.release();
-  }
-
-  /** The name to write an item under, and the stamp of the entry that it may replace there. */
-  #targetOf({ item, name, existing }: Place, directory: SafeDirectory, stamp: string | undefined) {
-    if (existing === item.kind) return { name, replaces: stamp };
-    // An empty stamp requires the name to be free, in case an entry was created since the comparison.
-    if (existing === undefined) return { name, replaces: this.deps.flags.force ? undefined : '' };
-    return { name: this.#removals.stage({ directory, name, path: item.path, kind: existing }, stamp), replaces: '' };
-  }
-
-  #placeSymlink(item: SymlinkItem, name: string, directory: SafeDirectory, replaces: string | undefined): void {
+  async #record({ left }: CheckoutPlan, isFinished: boolean): Promise<void> {
+    const { source, folder, base, reader, root, directory, flags, excludes } = this.deps;
+    if (flags.export) return;
+    const { name, version } = source;
+    const kept = [...left, ...reader.outwardLinks];
+    const isExact = isFinished && kept.length === 0 && excludes === undefined;
+    const header = { name, version, tree: hashHex(source.tree), folder, isExact, isCheckout: true, isSynced: false };
+    if (!this.#hasRecorded && isRecorded(base, header)) return;
+    this.#hasRecorded = true;
+    const entries = this.#base.next(reader.items(), kept, excludes?.isExcluded ?? (() => false), isFinished);
     try {
-      // Defense in depth: never create a link that escapes the directory.
-      checkItem(item);
-      directory.makeWritable();
-      placeSymlink(directory.path, name, item.target, replaces);
-      this.#wrote(item);
+      if (!existsSync(entryPath(root!.path, stateDirectoryName))) root!.makeWritable();
+      await saveBase(directory, base?.outer, header, entries);
     } catch (error) {
-      this.sum.failed++;
-      this.#reject(item.path, error);
+      if (error instanceof CairnError) throw error;
+      throw unwritable(formatPath(`${base?.outer?.directory ?? directory}/${stateDirectoryName}`), error);
     }
   }
 
-  async #settleExtra(extra: Extra): Promise<void> {
-    const { directory, name, path } = extra;
-    const { dryRun, delete: removes } = this.deps.flags;
-    try {
-      if (typeof name === 'string' && isTemporaryName(name)) {
-        if (dryRun || this.#writer.resumes(name)) return;
-        directory.makeWritable();
-        directory.remove(name);
-      } else if (this.deps.plan !== undefined) return;
-      else if (!removes) {
-        this.sum.extra++;
-        this.#kept.add(path);
-      } else if (this.deps.preserved.has(extra)) await this.#removals.preserve(extra);
-      else {
-        if (!dryRun) await this.#beginChanges();
-        this.#removals.addExtra(extra);
-      }
-    } catch (error) {
-      this.#reject(path, error);
-    } finally {
-      directory.release();
+  /** The large files that the tree lacks. A new file may be one of them, renamed. */
+  #removedFiles({ writes, extras }: CheckoutPlan): TreeFile[] {
+    if (extras.size === 0 || !writes.some(({ item }) => canBeBase(sizeOf(item)))) return [];
+    const { synced } = this.#trusted;
+    const large = [
+      ...this.#base
+        .entries()
+        .filter(({ size = 0 }) => canBeBase(size))
+        .map(itemOf),
+    ];
+    for (let i = 0; i < (synced?.count ?? 0); i++) if (canBeBase(synced!.sizeOf(i))) large.push(synced!.entry(i).item);
+    const files = large.filter((item) => item?.kind === 'file').filter(({ path }) => isAtOrBelow(path, extras));
+    return [...new Map(files.map((file) => [file.path, file])).values()];
+  }
+
+  #count(item: TreeItem, action: Write['action'], count: number): void {
+    if (action === 'mode' || action === 'time') this.#sum[`${action}sChanged`] += count;
+    else {
+      this.#sum.written += count;
+      this.#sum.bytesWritten += count * sizeOf(item);
     }
   }
 
-  #wrote(item: TreeItem): void {
-    this.sum.written++;
-    this.#removals.track(item);
-    if (item.kind !== 'file') return;
-    this.sum.bytesWritten += item.digest.size;
-    this.#progress.advance(item.digest.size);
-  }
-
-  /** Records and reports a conflicting entry that may not be replaced. */
-  #keep(path: string, { isExcluded }: Verdict): void {
-    this.#kept.add(path);
-    this.sum.kept++;
-    const { context, plan } = this.deps;
-    context.onKept(path, isExcluded ? 'excluded' : plan === undefined ? 'local' : 'conflict');
-  }
-
-  /** Reports a failed write. Throws if the disk is full, which ends the checkout. */
-  #reject(path: string, error: unknown): void {
-    const failure = unwritable(formatPath(path), error);
-    if (failure.code === 'no_space') throw failure;
-    this.#kept.add(path);
-    this.#fail(path, failure);
-  }
-
-  #fail(path: string, error: CairnError): void {
-    this.#hasFailed = true;
-    this.deps.context.onProblem(path, error);
+  #onDestroyed({ edits }: Doomed, isReplaced: boolean): void {
+    if (!isReplaced) this.#sum.removed++;
+    const verb = this.deps.flags.dryRun ? 'would remove' : 'removed';
+    for (const path of edits) this.context.onWarning(`${verb} ${formatPath(path)}, which was edited locally`);
   }
 }
 
-/** For a file with the right content: `mode` (possibly with the time), or `time` alone. */
-function attributeOf(differences: readonly Difference[]): 'mode' | 'time' | undefined {
-  const [first] = differences;
-  return first === 'mode' || first === 'time' ? first : undefined;
+function sizeOf(item: TreeItem): number {
+  return item.kind === 'file' ? item.digest.size : 0;
 }
 
 function openRoot(path: string, { dryRun }: CheckoutFlags): SafeDirectory | undefined {

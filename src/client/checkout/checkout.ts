@@ -9,8 +9,7 @@ import { type DirectoryOptions, progressOf } from '../local/directory-options.js
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
 import { type CheckoutAction, type CheckoutContext, type CheckoutSum, checkoutInto } from './checkout-directory.js';
-import { checkedFlags } from './checkout-flags.js';
-import type { CheckoutFlags } from './checkout-guard.js';
+import { type CheckoutFlags, checkedFlags } from './checkout-flags.js';
 
 export interface CheckoutOptions extends DirectoryOptions, CheckoutFlags {
   /** With `dryRun`, called for each change that a checkout would make. */
@@ -44,6 +43,7 @@ export async function checkout(
     update: true,
     mine: true,
     theirs: true,
+    export: true,
     dryRun: true,
     cache: true,
     onPreview: true,
@@ -55,7 +55,7 @@ export async function checkout(
     onReused: true,
   });
   // A value such as 'false' must not destroy files.
-  for (const flag of ['delete', 'deleteExcluded', 'force', 'update', 'dryRun', 'cache'] as const) {
+  for (const flag of ['delete', 'deleteExcluded', 'force', 'update', 'export', 'dryRun', 'cache'] as const) {
     if (typeof (options[flag] ?? false) !== 'boolean') throw wrongType(flag, 'a boolean', options[flag]);
   }
   let firstError: CairnError | undefined;

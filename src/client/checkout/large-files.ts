@@ -25,8 +25,6 @@ import { sparseWriter } from './sparse-writer.js';
 /** A file to be written. */
 export interface PendingFile extends NewEntry {
   readonly item: FileItem;
-  /** Its position in the tree. */
-  readonly index: number;
   /** Stamp of the entry that may be replaced; undefined to replace anything. */
   readonly replaces: string | undefined;
 }

@@ -8,6 +8,7 @@ import { folderReader } from '../../format/tree/folder-reader.js';
 import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
+import { isInRecord } from '../sync/record-directory.js';
 
 /** Bytes of tree nodes that a checkout caches between validating the tree and writing its files. */
 const rememberedNodesBytesMax = 64 * mib;
@@ -20,18 +21,30 @@ export interface ValidTree extends Pick<TreeReader, 'itemCount' | 'fileBytes'> {
   readonly nodes: NodeSource;
 }
 
+export interface TreeRules {
+  /** A folder that the tree lacks counts as empty. */
+  readonly mayLackFolder?: boolean | undefined;
+  /** The tree may have entries in the place of a working copy's record. */
+  readonly allowsRecords?: boolean | undefined;
+}
+
 /** An empty `folder` stands for the whole tree. Throws `not_found` if the tree lacks it. */
 export async function openValidTree(
   source: NodeSource,
   { tree, name }: ResolvedTree,
   folder: string,
+  { mayLackFolder, allowsRecords }: TreeRules,
 ): Promise<ValidTree> {
   const nodes = withNodeCache(source);
   const reader = await TreeReader.open(nodes, tree, name);
   const outwardLinks: string[] = [];
   let [itemCount, fileBytes] = [0, 0];
-  if (folder !== '') await refuseOtherThanFolder(reader, folder, name ?? 'the tree');
+  if (folder !== '' && !mayLackFolder) await refuseOtherThanFolder(reader, folder, name ?? 'the tree');
   for await (const item of folderReader(reader, folder).items()) {
+    if (!allowsRecords && isInRecord(item.path)) {
+      const message = `the tree has ${formatPath(item.path)}, where a working copy keeps its record: check it out with --export`;
+      throw new CairnError('failed_precondition', message);
+    }
     if (leadsOutside(item)) outwardLinks.push(item.path);
     else itemCount++;
     if (item.kind === 'file') fileBytes += item.digest.size;
@@ -53,7 +66,7 @@ async function refuseOtherThanFolder(reader: TreeReader, folder: string, shown: 
 }
 
 /** Takes a valid entry of a tree, with its path in a folder. */
-export function leadsOutside(item: TreeItem): boolean {
+function leadsOutside(item: TreeItem): boolean {
   try {
     if (item.kind === 'symlink') checkItem(item);
     return false;

@@ -10,7 +10,7 @@ import { TreeReader } from '../../format/tree/tree-reader.js';
 import { blobSource, localIgnoreFiles } from '../sync/ignore-file.js';
 import { excludesArgument } from '../sync/sync-excludes.js';
 import type { SyncDeps } from '../sync/sync-run.js';
-import { isAtOrBelow } from './checkout-record.js';
+import { isAtOrBelow } from './base-states.js';
 import type { ValidTree } from './open-valid-tree.js';
 import { childrenOf, type Extra } from './tree-walk.js';
 

@@ -40,8 +40,6 @@ export interface WalkDeps {
   readonly root: SafeDirectory | undefined;
   /** Whether the file system is case-insensitive. */
   readonly foldsCase: boolean;
-  /** The paths of the items to visit; by default all. The others only count for `index`. */
-  readonly only?: ReadonlySet<string> | undefined;
   /** Opens or creates a directory of the tree. On failure, reports the error itself and returns undefined. */
   enter(
     parent: SafeDirectory,
@@ -49,8 +47,8 @@ export interface WalkDeps {
     path: string,
     existing: EntryKind | undefined,
   ): Promise<SafeDirectory | undefined> | SafeDirectory | undefined;
-  /** Called when a case-insensitive file system has the name in another spelling. */
-  respell(directory: SafeDirectory, from: string, to: string): void;
+  /** Called when a case-insensitive file system has the path's name in another spelling. */
+  respell(path: string, spelling: string): void;
   /** Called for an entry whose name collides with an earlier one on this file system. Its subtree is skipped. */
   fail(path: string, error: CairnError): void;
 }
@@ -68,13 +66,15 @@ interface Level {
   readonly spellings: ReadonlyMap<string, string>;
 }
 
-export async function* walkBeside(items: AsyncIterable<TreeItem>, deps: WalkDeps): AsyncGenerator<Step> {
+export async function* walkBeside(
+  items: Iterable<TreeItem> | AsyncIterable<TreeItem>,
+  deps: WalkDeps,
+): AsyncGenerator<Step> {
   const hasTooManyOpen = () => (deps.root?.openCount ?? 0) >= openDirectoriesCountMax;
   const levels = [openLevel('', deps.root?.retain(), deps.foldsCase)];
   let index = -1;
   for await (const item of items) {
     index++;
-    if (deps.only?.has(item.path) === false) continue;
     let level = levels.at(-1)!;
     for (; !item.path.startsWith(level.prefix); level = levels.at(-1)!) yield* leave(levels.pop()!);
     let slash = item.path.indexOf('/', level.prefix.length);
@@ -131,7 +131,7 @@ function claim(level: Level, name: string, { foldsCase, respell, fail }: WalkDep
     level.met.set(folded, name);
     const spelling = level.spellings.get(folded);
     if (spelling !== undefined && spelling !== name) {
-      respell(level.directory, spelling, name);
+      respell(level.prefix + name, spelling);
       const existing = level.known.get(spelling);
       level.known.delete(spelling);
       return existing;

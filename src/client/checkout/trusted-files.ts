@@ -1,102 +1,109 @@
-// The files of a checkout whose attributes prove their content, so that the next checkout need not read them. They are
-// addressed by their position in the tree, in one array, since a dataset may have millions.
+// The files whose attributes prove their content, so that a checkout need not read them. It takes them from the stat caches of the
+// last checkout and the last sync, and saves those of this run. Losing the caches costs only time.
 
 import type { Clock } from '../../base/clock.js';
-import type { FileItem } from '../../format/tree/tree-item.js';
+import { comparePaths, type FileItem } from '../../format/tree/tree-item.js';
 import { type FileStats, statFile } from '../local/file-stats.js';
 import { ReliableTimes } from '../local/reliable-times.js';
-import type { StatCache } from '../sync/stat-cache.js';
-import { hasTime, stampOf } from './place-entry.js';
+import { contentOf, entryOf } from '../sync/directory-base.js';
+import { SettledFiles } from '../sync/settled-files.js';
+import { checkoutRecordPath, StatCache, statCachePath, writeStatCache } from '../sync/stat-cache.js';
+import type { Examined } from './entry-worker.js';
+import { hasTime } from './place-entry.js';
 import { entryPath } from './safe-directory.js';
 import type { Place } from './tree-walk.js';
 
-const numbersPerFile = 4;
-
 export class TrustedFiles {
-  /** Whether a file is trusted that the last record does not vouch for. */
-  hasNew = false;
-  /** The times, inode and device of each file. The inode is 0 unless it is trusted. */
-  readonly #numbers: Float64Array;
+  readonly #checkedOut: StatCache | undefined;
+  #read: { readonly synced: StatCache | undefined } | undefined;
+  /** The indexes in `#checkedOut` of the files that are still trusted, and the complements of those in `#added`. */
+  readonly #indexes: number[] = [];
+  readonly #added = new SettledFiles();
+  #hasNew = false;
   readonly #times: ReliableTimes;
   /** The attributes from before a file was read. */
-  readonly #candidates = new Map<number, FileStats>();
-  /** The stamps of the files that still have what the last checkout wrote, where the tree has other content. */
-  readonly outdated = new Map<number, string>();
-  #synced: { readonly cache: StatCache | undefined } | undefined;
+  readonly #candidates = new Map<FileItem, FileStats>();
 
+  /** `directory` is a real path. Without `isCached`, it trusts only what this run reads or writes. */
   constructor(
-    private readonly before: StatCache | undefined,
-    itemCount: number,
+    private readonly directory: string,
     clock: Pick<Clock, 'now'>,
-    /** Reads the cache of the directory's last sync. */
-    private readonly readSynced: () => StatCache | undefined = () => undefined,
+    private readonly isCached = true,
   ) {
-    this.#numbers = new Float64Array(numbersPerFile * itemCount);
+    this.#checkedOut = isCached ? StatCache.read(checkoutRecordPath(directory), directory) : undefined;
     this.#times = new ReliableTimes(clock);
   }
 
-  /** Whether the entry matches the tree without being read. Call it in the order of the tree. */
-  readonly isUnchanged = ({ item, index, directory, name }: Place): boolean => {
-    if (item.kind !== 'file' || directory === undefined) return false;
+  /** The stat cache of the directory's last sync. */
+  get synced(): StatCache | undefined {
+    this.#read ??= { synced: StatCache.read(statCachePath(this.directory), this.directory) };
+    return this.#read.synced;
+  }
+
+  /** The result of the comparison, if that needs no read. Call it in the order of the tree. */
+  readonly compare = ({ item, directory, name }: Place): Examined | undefined => {
+    if (item.kind !== 'file' || directory === undefined) return undefined;
     const path = entryPath(directory.path, name);
     try {
       const stats = statFile(path);
-      const at = findUntouched(this.before, item, stats);
-      if (at !== undefined && !this.before!.hasDigest(at, item.digest)) {
-        const stamp = stampOf(directory.path, name);
-        if (this.before!.isSameFile(at, statFile(path))) this.outdated.set(index, stamp);
-        return false;
-      }
-      const isRecorded = at !== undefined;
+      const found = this.#findUntouched(stats, (cache) => cache.find(item.path));
+      if (found !== undefined && !found.cache.hasDigest(found.index, item.digest)) return ['content'];
       const hasPermissions = item.executable === stats.executable && item.readonly === stats.readonly;
-      if ((isRecorded || this.#wasSynced(item, stats)) && hasPermissions && hasTime(path, stats.mtime, item)) {
-        this.hasNew ||= !isRecorded;
-        this.#set(index, stats);
-        return true;
+      if (found !== undefined && hasPermissions && hasTime(path, stats.mtime, item)) {
+        if (found.cache === this.#checkedOut) this.#indexes.push(found.index);
+        else this.#add(item, stats);
+        return [];
       }
-      if (this.#times.has(stats, path)) this.#candidates.set(index, stats);
+      if (this.#times.has(stats, path)) this.#candidates.set(item, stats);
     } catch {
       // The code that reads the file will report why.
     }
-    return false;
+    return undefined;
   };
 
-  #wasSynced(item: FileItem, stats: FileStats): boolean {
-    this.#synced ??= { cache: this.readSynced() };
-    const at = findUntouched(this.#synced.cache, item, stats);
-    return at !== undefined && this.#synced.cache!.hasDigest(at, item.digest);
+  /** The content of the file with this path in the tree, if its attributes prove it. */
+  contentOf(path: string, stats: FileStats): string | undefined {
+    const found = this.#findUntouched(stats, (cache) => cache.search(path));
+    return found && contentOf(entryOf(found.cache.entry(found.index).item));
   }
 
-  onCompared(index: number, isSame: boolean): void {
-    this.outdated.delete(index);
-    const stats = this.#candidates.get(index);
-    if (stats === undefined) return;
-    this.#candidates.delete(index);
-    if (isSame) this.#add(index, stats);
+  #findUntouched(stats: FileStats, find: (cache: StatCache) => number | undefined) {
+    const within = (cache: StatCache | undefined) => {
+      const index = cache && find(cache);
+      return index !== undefined && cache!.isReliable(index) && cache!.isSameFile(index, stats)
+        ? { cache: cache!, index }
+        : undefined;
+    };
+    return this.isCached ? (within(this.#checkedOut) ?? within(this.synced)) : undefined;
+  }
+
+  onCompared(item: FileItem, isSame: boolean): void {
+    const stats = this.#candidates.get(item);
+    if (this.#candidates.delete(item) && isSame) this.#add(item, stats!);
   }
 
   /** Takes the result of `placedStats`, and a path on the file's file system. */
-  onWritten(index: number, stats: FileStats | undefined, path: string): void {
-    if (stats !== undefined && this.#times.showsWrites(stats, path)) this.#add(index, stats);
+  onWritten(item: FileItem, stats: FileStats | undefined, path: string): void {
+    if (stats !== undefined && this.#times.showsWrites(stats, path)) this.#add(item, stats);
   }
 
-  statsOf(index: number, { digest, executable, readonly }: FileItem): FileStats | undefined {
-    const [mtime = 0, ctime = 0, inode = 0, device = 0] = this.#numbers.subarray(numbersPerFile * index);
-    return inode === 0 ? undefined : { size: digest.size, mtime, ctime, inode, device, executable, readonly };
+  #add(item: FileItem, stats: FileStats): void {
+    this.#hasNew = true;
+    this.#indexes.push(~this.#added.add(item, stats, true));
   }
 
-  #add(index: number, stats: FileStats): void {
-    this.hasNew = true;
-    this.#set(index, stats);
+  /** Throws file system errors. */
+  save(): void {
+    if (!this.#hasNew) return;
+    const [checkedOut, added, { directory }] = [this.#checkedOut, this.#added, this];
+    const pathOf = (index: number) => (index < 0 ? added.pathOf(~index) : checkedOut!.pathOf(index));
+    const indexes = this.#indexes.sort((a, b) => comparePaths(pathOf(a), pathOf(b)));
+    const entries = {
+      length: indexes.length,
+      *[Symbol.iterator]() {
+        for (const index of indexes) yield index < 0 ? added.entry(~index) : checkedOut!.entry(index);
+      },
+    };
+    writeStatCache(checkoutRecordPath(directory), { directory, tree: undefined, entries });
   }
-
-  #set(index: number, { mtime, ctime, inode, device }: FileStats): void {
-    this.#numbers.set([mtime, ctime, inode, device], numbersPerFile * index);
-  }
-}
-
-/** The index of the file in the cache, if its attributes prove that it has the cached content. */
-function findUntouched(cache: StatCache | undefined, { path }: FileItem, stats: FileStats): number | undefined {
-  const at = cache?.find(path);
-  return at !== undefined && cache!.isReliable(at) && cache!.isSameFile(at, stats) ? at : undefined;
 }

@@ -15,14 +15,14 @@ import { hashFile } from '../local/hash-file.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { joinHold } from '../services/shared-holds.js';
 import type { Excludes } from '../sync/sync-excludes.js';
-import { openValidTree, type ValidTree } from './open-valid-tree.js';
+import { openValidTree, type TreeRules, type ValidTree } from './open-valid-tree.js';
 
 /** The entries that one request looks up. */
 const lookupCountMax = 16_384;
 /** A proxy that buffers responses never delivers the confirmation of an upload's hold. */
 const uploadHoldMillisecondsMax = 2000;
 
-export interface HeldTreeDeps {
+export interface HeldTreeDeps extends TreeRules {
   readonly client: DirectoryClient;
   readonly signal: AbortSignal;
   readonly directory: string;
@@ -45,9 +45,11 @@ export async function withHeldTree<T>(
     const refusal = hold.begin();
     // A tier cannot tell while its upstream is away, and may still have the tree.
     const isEvictable = name === undefined && client.isCache({ signal }).catch(() => false);
-    const reader = await openValidTree(treeSource(client, signal), source, folder).catch(async (error: unknown) => {
-      throw errorReason(error) === 'content_lost' && (await isEvictable) ? evictedTree(tree, error) : error;
-    });
+    const reader = await openValidTree(treeSource(client, signal), source, folder, deps).catch(
+      async (error: unknown) => {
+        throw errorReason(error) === 'content_lost' && (await isEvictable) ? evictedTree(tree, error) : error;
+      },
+    );
     // A server before 0.6.0 has no read holds. For a caller that may write, the hold of an upload keeps what is looked up.
     if ((await unlessCanceled(refusal, signal)) === 'unimplemented' && name !== undefined) {
       leaveUploadHold = await joinHold(client, AbortSignal.timeout(uploadHoldMillisecondsMax)).catch(() => undefined);

@@ -78,6 +78,8 @@ const uploadOptionNames = {
 export interface SnapshotOptions extends Cancelable {
   /** Replaces only this folder of the latest version, and keeps the rest. */
   readonly into?: string | undefined;
+  /** Allows the version to drop the edits of others, and to empty or halve what it replaces. */
+  readonly replace?: boolean | undefined;
   /** Compare-and-swap: throws `failed_precondition` unless this is the latest version. 0 requires a new name. */
   readonly expectedVersion?: number | undefined;
   /** Why the version exists, in at most 4 KiB. */
@@ -467,13 +469,14 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   async snapshot(
     prefix: string,
     treeName: string,
-    { into, expectedVersion, message, signal, ...others }: SnapshotOptions = {},
+    { into, replace = false, expectedVersion, message, signal, ...others }: SnapshotOptions = {},
   ): Promise<FolderSnapshot> {
     refuseOtherOptions(others);
     const request = {
       prefix: stringArgument(prefix, 'prefix'),
       tree_name: stringArgument(treeName, 'treeName'),
-      // An older server refuses these two, and does not replace the whole tree.
+      // Always sent, because a server without the guards refuses it.
+      replace,
       path: into === undefined ? undefined : folderArgument(into, 'into'),
       expected_version: expectedVersion,
       message,

@@ -2,18 +2,27 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type ExpiringVersions, type KeepRule, toKeepFields } from '../../base/names/keep-rule.js';
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/names/tree-omissions.js';
 import { checkMessage } from '../../base/names/version-message.js';
 import { type Writer, writerProperty } from '../../base/names/writer.js';
 import type { RemovedEntries } from '../../format/tree/removed-entries.js';
+import type { VersionGuards } from '../../format/tree/version-guards.js';
 import { type NamedTree as Message, TreeService } from '../../gen/cairn/v1/tree_service_pb.js';
-import { countArgument, type HashInput, hashArgument, refuseOtherOptions, stringArgument } from '../arguments.js';
+import {
+  countArgument,
+  type HashInput,
+  hashArgument,
+  refuseOtherOptions,
+  stringArgument,
+  wrongType,
+} from '../arguments.js';
 import { checkClauseNames, requireClauses } from '../prune-rule.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
+import { requireCurrentServer } from './server-release.js';
 
 /** One version of a named tree. */
 export interface NamedTree {
@@ -34,6 +43,8 @@ export interface NamedTree {
   readonly omissions?: TreeOmissions | undefined;
   /** Why the version exists. Absent if its writer gave no message. */
   readonly message?: string;
+  /** The number of the name's last edit up to this version. A whole tree from a writer that has not seen it is refused. */
+  readonly lastEdit?: number;
 }
 
 /** The tree that a name or a digest refers to. Only a name has omissions. */
@@ -52,7 +63,7 @@ export interface NameOptions extends CallOptions {
   readonly isRestored?: boolean | undefined;
 }
 
-export interface EditOptions extends Omit<NameOptions, 'isRestored'> {
+export interface EditOptions extends Omit<NameOptions, 'isRestored'>, VersionGuards {
   /** The file or folder of the source tree that has the new content. By default it is all of that tree. */
   readonly sourcePath?: string | undefined;
   /** Throws `failed_precondition` if more entries would be removed. Needs the right to read the name. */
@@ -76,7 +87,7 @@ export class NamedTreeClient {
   readonly #service: Client<typeof TreeService>;
 
   /** The caller closes the connection. */
-  constructor(transport: Transport) {
+  constructor(private readonly transport: Transport) {
     this.#service = createClient(TreeService, transport);
   }
 
@@ -98,7 +109,8 @@ export class NamedTreeClient {
 
   /**
    * Stores the next version as the latest one, with a stored tree in the place of `path`, or of everything if that is empty.
-   * The omissions are relative to `path`. Concurrent edits all succeed. Needs a server of 0.11.0.
+   * The omissions are relative to `path`. Concurrent edits of other paths all succeed. Throws `failed_precondition` with the
+   * reason `unseen_changes` or `shrinks`, unless `replace` is set.
    */
   async replace(
     name: string,
@@ -106,7 +118,14 @@ export class NamedTreeClient {
     source: HashInput,
     { sourcePath = '', ...options }: EditOptions = {},
   ): Promise<EditedTree> {
-    return this.#edit(name, path, { sourceTree: hashArgument(source, 'source'), sourcePath }, options);
+    const sourceTree = hashArgument(source, 'source');
+    if (!options.replace) await this.requireGuards(options);
+    return this.#edit(name, path, { sourceTree, sourcePath }, options);
+  }
+
+  /** Throws `unimplemented` if the server would accept a version that drops unseen work. */
+  requireGuards({ signal }: CallOptions = {}): Promise<void> {
+    return requireCurrentServer(this.transport, signal);
   }
 
   /** Like `replace`, but removes the file or folder. An absent path is no error. */
@@ -122,17 +141,25 @@ export class NamedTreeClient {
     name: string,
     path: string,
     change: object,
-    { maxRemoved, ...options }: Omit<EditOptions, 'sourcePath'>,
+    { maxRemoved, replace = false, baseVersion = 0, expectedDigest, ...options }: Omit<EditOptions, 'sourcePath'>,
   ): Promise<EditedTree> {
     const { signal } = options;
     const limit = maxRemoved === undefined ? {} : { maxRemoved: BigInt(countArgument(maxRemoved, 'maxRemoved')) };
-    const request = { ...versionFields(name, options), path: stringArgument(path, 'path'), ...change, ...limit };
-    const response = await called(this.#service.editNamedTree(request, withSignal(signal)), signal).catch((cause) => {
-      if (errorCode(cause) !== 'unimplemented') throw cause;
-      throw new CairnError('unimplemented', 'this server cannot edit a tree or limit removals: upgrade it to 0.11.0', {
-        cause,
-      });
-    });
+    if (typeof replace !== 'boolean') throw wrongType('replace', 'a boolean', replace);
+    const guards = {
+      replace,
+      baseVersion: BigInt(countArgument(baseVersion, 'baseVersion')),
+      ...(expectedDigest && { expectedDigest: hashArgument(expectedDigest, 'expectedDigest') }),
+    };
+    const request = {
+      ...versionFields(name, options),
+      path: stringArgument(path, 'path'),
+      ...change,
+      ...limit,
+      ...guards,
+    };
+    if (expectedDigest !== undefined) await this.requireGuards(options);
+    const response = await called(this.#service.editNamedTree(request, withSignal(signal)), signal);
     const { tree, isAdded, hasDroppedOmissions, removedCount, removedPaths } = response;
     return { ...decode(tree!), isAdded, hasDroppedOmissions, removed: Number(removedCount), removedPaths };
   }
@@ -231,6 +258,7 @@ function decode({
   omissions,
   writer,
   message,
+  lastEdit,
 }: Message): NamedTree {
   return {
     name,
@@ -243,6 +271,7 @@ function decode({
     ...omissionsProperty(omissions),
     ...writerProperty(writer),
     ...(message && { message }),
+    ...(lastEdit > 0 && { lastEdit: Number(lastEdit) }),
   };
 }
 

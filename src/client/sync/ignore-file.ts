@@ -2,7 +2,7 @@
 // working copy. A sync into a folder also obeys those that the name's latest version has above that folder.
 
 import { lstatSync, readFileSync, statSync } from 'node:fs';
-import { dirname, join, relative, sep } from 'node:path';
+import { relative, sep } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
 import {
   checkIgnoreFileSize,
@@ -20,6 +20,7 @@ import { type BlobSource, folderRefusal, storedIgnoreFiles } from '../../format/
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import { unreadable } from '../local/file-chunks.js';
+import { workingCopyTop } from './record-directory.js';
 import { Excludes } from './sync-excludes.js';
 import type { SyncDeps } from './sync-run.js';
 
@@ -58,11 +59,6 @@ export function localIgnoreFiles(directory: string): { decide: Decide; excluding
     decide: (path, isDirectory) => files(`${own}/${path}`, isDirectory),
     excludingTop: isExcluded ? top : undefined,
   };
-}
-
-function workingCopyTop(directory: string): string | undefined {
-  if (lstatIfReachable(join(directory, stateDirectoryName))?.isDirectory()) return directory;
-  return dirname(directory) === directory ? undefined : workingCopyTop(dirname(directory));
 }
 
 /** `folder` ends in a slash. The file may be a link, as to a .gitignore. */

@@ -1,4 +1,4 @@
-// A watch carries over entries from the previous tree while they exist but are unreadable. If they were omitted, a
+// A watch and a named sync carry over entries from the previous tree while they exist but are unreadable. If they were omitted, a
 // `checkout --delete` of the new tree would delete them.
 
 import { lstatSync } from 'node:fs';

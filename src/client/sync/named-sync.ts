@@ -3,24 +3,24 @@
 // hold, the sync runs again and uploads what is missing.
 
 import { hostname } from 'node:os';
-import { type BlobHash, hashesEqual, withheldHash } from '../../base/digest.js';
+import { type BlobHash, hashesEqual, hashHex, withheldHash } from '../../base/digest.js';
 import { errorCode, errorReason } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { coversOmissions, truncateOmissions } from '../../base/names/tree-omissions.js';
 import { checkMessage, unstoredMessageWarning } from '../../base/names/version-message.js';
+import { systemCode } from '../../base/node/system-error.js';
 import { nothingRemoved, type RemovedEntries } from '../../format/tree/removed-entries.js';
-import { checkPath } from '../../format/tree/tree-item.js';
+import { checkPath, type TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
+import type { VersionGuards } from '../../format/tree/version-guards.js';
 import { treeSource } from '../blobs/tree-source.js';
 import { orFallBack } from '../delta/fall-back.js';
-import type { DirectoryClient } from '../directory-client.js';
 import type { EditedTree, NamedTree } from '../services/named-tree-client.js';
 import { joinHold } from '../services/shared-holds.js';
+import { entryOf, isRecorded, saveBase } from './directory-base.js';
 import { directoryBytes } from './directory-bytes.js';
-import { saveSyncOrigin } from './directory-origin.js';
 import { refuseExposed } from './exposed-paths.js';
-import type { PreviewDeps } from './preview-sync.js';
-import { findRemoved, findReplaced, warnOfLostWork, warnOfOtherPart } from './replaced-version.js';
+import { findReplaced, type ReplacedVersion } from './replaced-version.js';
 import { unfinishedIn } from './rewritten-file.js';
 import { omissionsOf } from './sync-excludes.js';
 import { type SyncDeps, type SyncResult, syncAndPublish } from './sync-run.js';
@@ -33,12 +33,9 @@ export interface NamedSync {
   readonly storedTree: BlobHash;
 }
 
-/** A sync into a folder tries this often while others change the rest of the tree. */
-const contendedRoundsCountMax = 100;
-
 const unrecordedWarning =
-  'the version does not record all that was left out (the list is too long, the name is write-once, or the server ' +
-  'is older than 0.4.0), so give a checkout into another directory its own exclude patterns';
+  'the version does not record all that was left out (the list is too long, or the name is write-once), so give a ' +
+  'checkout into another directory its own exclude patterns';
 
 /** Does not set the name to `last` again: another client may have pointed it to a different tree since. */
 export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
@@ -49,37 +46,33 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
   const measure = async () =>
     (await directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, followsLinks, signal })) +
     (await bytesBeside(deps, name));
-  await names.checkQuota(name, measure, { signal });
-  let unchangedRoundsCount = 0;
-  for (let before: NamedTree | undefined, round = 1; ; round++) {
-    const { latest, expectedVersion } = await findReplaced(deps, name);
-    // With `ifUnmoved`, a version that has changed another folder only makes the sync try again.
-    if (latest?.version === before?.version || into === undefined) unchangedRoundsCount++;
-    before = latest;
-    if (round === 1 && last === undefined) await checkBefore(deps, latest);
-    const release = await holdParts(client, signal);
+  await Promise.all([names.requireGuards({ signal }), names.checkQuota(name, measure, { signal })]);
+  for (let round = 1; ; round++) {
+    const replaced = await findReplaced(deps, name);
+    const { latest } = replaced;
+    if (round === 1 && last === undefined) await refuseExposed(deps, latest);
+    const release = await joinHold(client, signal);
     let isNaming = false;
     try {
       const unfinishedPaths = relativeTo(into, await unfinishedIn(deps, latest));
-      const { result, ...stored } = await syncAndPublish(
-        { ...deps, name, unfinishedPaths, asParts: true },
-        async (result) => {
+      return await syncAndPublish(
+        { ...deps, name, unfinishedPaths, asParts: true, keepsUnread: true, keptFrom: latest?.tree },
+        async (result, items) => {
           isNaming = true;
           const isOld = last !== undefined && hashesEqual(last, result.tree);
-          const named = isOld ? undefined : await setName({ ...deps, expectedVersion }, name, result);
+          const named = isOld ? undefined : await setName(deps, name, replaced.guards, result);
+          if (named !== undefined) await recordBase(deps, replaced, named, items);
+          const { removed, removedPaths } = named ?? nothingRemoved;
           const whole = named?.tree ?? deps.last ?? withheldHash;
-          return { result, named, storedTree: hashesEqual(whole, withheldHash) ? result.tree : whole };
+          const storedTree = hashesEqual(whole, withheldHash) ? result.tree : whole;
+          return { result: { ...result, removed, removedPaths }, named, storedTree };
         },
       );
-      const removed =
-        stored.named === undefined ? nothingRemoved : await reportReplaced(deps, stored.named, latest, result.tree);
-      return { result: { ...result, ...removed }, ...stored };
     } catch (error) {
-      // The root itself may be what is missing.
-      const isIncomplete = isNaming && ['failed_precondition', 'not_found'].includes(errorCode(error));
-      const mayHelp = isIncomplete && !['too_many_removed', 'excluded_entry'].includes(errorReason(error) ?? '');
-      if (!mayHelp || unchangedRoundsCount >= clientLimits.syncRoundsCountMax || round === contendedRoundsCountMax)
-        throw error;
+      // GC has taken a blob, perhaps the root. A refusal by a guard has a reason.
+      const isIncomplete =
+        errorCode(error) === 'not_found' || (errorCode(error) === 'failed_precondition' && !errorReason(error));
+      if (!isNaming || !isIncomplete || round >= clientLimits.syncRoundsCountMax) throw error;
     } finally {
       release();
     }
@@ -99,12 +92,6 @@ async function bytesBeside({ client, signal, into }: SyncDeps, name: string): Pr
   return (await orFallBack(measure(), signal)) ?? 0;
 }
 
-/** The warnings and refusals that precede an upload. `latest` is undefined if the sync has no version to compare with. */
-export async function checkBefore(deps: PreviewDeps, latest: NamedTree | undefined): Promise<void> {
-  if (latest !== undefined) warnOfOtherPart(deps, latest);
-  await refuseExposed(deps, latest);
-}
-
 function relativeTo(folder: string | undefined, paths: ReadonlySet<string>): ReadonlySet<string> {
   if (folder === undefined) return paths;
   return new Set(
@@ -112,49 +99,36 @@ function relativeTo(folder: string | undefined, paths: ReadonlySet<string>): Rea
   );
 }
 
-async function setName(deps: SyncDeps, name: string, result: SyncResult): Promise<NamedTree | EditedTree> {
-  const { client, signal, expectedVersion, excludes, into, maxRemoved, message, onWarning } = deps;
+async function setName(deps: SyncDeps, name: string, guards: VersionGuards, result: SyncResult): Promise<EditedTree> {
+  const { client, signal, excludes, into, maxRemoved, message, onWarning } = deps;
   const omitted = omissionsOf(excludes, result);
-  const options = { host: hostname(), omissions: truncateOmissions(omitted), expectedVersion, message, signal };
-  const names = await client.namedTrees();
-  const named: NamedTree | EditedTree =
-    into === undefined && maxRemoved === undefined
-      ? await names.set(name, result.tree, options)
-      : await names.replace(name, into ?? '', result.tree, { sourcePath: into, maxRemoved, ...options });
-  const isRecorded = coversOmissions(into === undefined ? named.omissions : options.omissions, omitted);
-  if (!isRecorded || ('isAdded' in named && named.hasDroppedOmissions)) onWarning(name, unrecordedWarning);
-  if (message && named.message !== message && !('isAdded' in named && named.isAdded))
-    onWarning(name, unstoredMessageWarning);
+  const omissions = truncateOmissions(omitted);
+  const options = { ...guards, host: hostname(), sourcePath: into, omissions, maxRemoved, message, signal };
+  const named = await (await client.namedTrees()).replace(name, into ?? '', result.tree, options);
+  if (!coversOmissions(into === undefined ? named.omissions : omissions, omitted) || named.hasDroppedOmissions)
+    onWarning(name, unrecordedWarning);
+  if (message && named.message !== message && !named.isAdded) onWarning(name, unstoredMessageWarning);
   return named;
 }
 
-/** `latest` is the version from before the sync. */
-async function reportReplaced(
-  deps: SyncDeps,
-  named: NamedTree | EditedTree,
-  latest: NamedTree | undefined,
-  syncedTree: BlobHash,
-): Promise<RemovedEntries> {
-  const { client, signal, directory, into } = deps;
-  const { name, version, tree } = named;
-  let replaced = latest?.version === version ? undefined : latest;
-  // Another client has added a version meanwhile.
-  if (version > (latest?.version ?? 0) + 1) {
-    replaced = await (await client.namedTrees()).find(`${name}@${version - 1}`, { signal }).catch(() => latest);
-  }
-  if (replaced !== undefined) await warnOfLostWork(deps, replaced);
-  const known = hashesEqual(tree, withheldHash) ? undefined : tree;
-  saveSyncOrigin(directory, { name, version, folder: into ?? '', tree: known, syncedTree });
-  if ('isAdded' in named) return { removed: named.removed, removedPaths: named.removedPaths };
-  return replaced === undefined ? nothingRemoved : findRemoved(deps, replaced, tree);
-}
-
-async function holdParts(client: DirectoryClient, signal: AbortSignal): Promise<() => void> {
+/** The version is stored, so a failure is only a warning. A directory that cannot be written simply has no base. */
+async function recordBase(
+  { directory, into: folder = '', onWarning }: SyncDeps,
+  { base }: ReplacedVersion,
+  { name, version, tree: root }: NamedTree,
+  items: () => Iterable<TreeItem>,
+): Promise<void> {
+  const tree = hashesEqual(root, withheldHash) ? undefined : hashHex(root);
+  const isCheckout = base?.isCheckout ?? false;
+  const header = { name, version, tree, folder, isExact: tree !== undefined, isCheckout, isSynced: true };
+  if (isRecorded(base, header)) return;
   try {
-    return await joinHold(client, signal);
+    await saveBase(directory, base?.outer, header, Iterator.from(items()).map(entryOf));
   } catch (error) {
-    // An older server without collectable blobs.
-    if (errorCode(error) === 'unimplemented') return () => {};
-    throw error;
+    if (base === undefined && ['EACCES', 'EROFS', 'EPERM'].includes(systemCode(error) ?? '')) return;
+    onWarning(
+      directory,
+      `cannot record ${name}@${version} as the directory's base, so its next sync may be refused: ${error}`,
+    );
   }
 }

@@ -1,150 +1,97 @@
-// The version that a named sync replaces: whether the directory is based on it, and what the new one drops of it.
+// The version that a named sync replaces, and what the sync tells the server about the directory's base.
 
-import { type BlobHash, hashesEqual } from '../../base/digest.js';
-import { CairnError, errorCode, withMessage } from '../../base/errors.js';
+import { type BlobHash, emptyDigest } from '../../base/digest.js';
+import { CairnError, errorCode, errorReason, withMessage } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
-import { diffPath } from '../../format/tree/diff-trees.js';
-import type { NodeSource } from '../../format/tree/node-source.js';
-import { nothingRemoved, type RemovedEntries, removedEntries } from '../../format/tree/removed-entries.js';
+import { folderReader } from '../../format/tree/folder-reader.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
+import { refuseUnseen, unseenChanges, type VersionGuards } from '../../format/tree/version-guards.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { NamedTree } from '../services/named-tree-client.js';
-import { type BaseVersion, baseVersionOf, isPartialFor } from './directory-origin.js';
+import { type DirectoryBase, digestOfBase, entryOf, isSameState } from './directory-base.js';
+import { openBase } from './import-base.js';
 import type { SyncDeps } from './sync-run.js';
 
 type Deps = Pick<
   SyncDeps,
-  'client' | 'signal' | 'directory' | 'onWarning' | 'expectedVersion' | 'ifUnmoved' | 'into' | 'maxRemoved'
+  'client' | 'signal' | 'directory' | 'expectedVersion' | 'ifUnmoved' | 'replace' | 'into' | 'maxRemoved'
 >;
 
 /** A message only counts the others. */
-const unsettledShownCountMax = 10;
+const unseenShownCountMax = 5;
 
 export interface ReplacedVersion {
   /** Undefined for a new name, and for a caller that may only write. */
   readonly latest: NamedTree | undefined;
-  /** What the server must check again when the name is set. */
-  readonly expectedVersion: number | undefined;
+  /** The directory's base, if it is one of this name and folder. */
+  readonly base: DirectoryBase | undefined;
+  /** What the server checks again at the commit. */
+  readonly guards: VersionGuards;
 }
 
 /** Throws `failed_precondition` unless the latest version is one that the sync may replace. */
-export async function findReplaced(deps: Deps, name: string): Promise<ReplacedVersion> {
-  const { client, signal, directory, ifUnmoved, into = '' } = deps;
-  const base = baseVersionOf(directory, name);
-  if (ifUnmoved && base !== undefined && base.folder !== into) throw refusal(otherFolder(base));
-  if (ifUnmoved && base?.unsettled?.size) throw refusal(describeUnsettled(base));
-  if (ifUnmoved && base !== undefined && isPartialFor(directory, name)) throw refusal(describePartial(base));
+export async function findReplaced(deps: Deps, name: string, isDryRun = false): Promise<ReplacedVersion> {
+  const { client, signal, directory, ifUnmoved, replace, expectedVersion, into = '' } = deps;
+  const found = await openBase(directory, isDryRun);
+  const ofName = found?.name === name ? found : undefined;
+  const base = ofName?.folder === into ? ofName : undefined;
   let latest: NamedTree | undefined;
+  let mayRead = true;
   try {
     latest = await (await client.namedTrees()).find(name, { signal });
   } catch (error) {
-    const expectedVersion = ifUnmoved ? (base?.version ?? 0) : deps.expectedVersion;
-    if (errorCode(error) === 'permission_denied' && deps.maxRemoved !== undefined)
+    mayRead = errorCode(error) !== 'permission_denied';
+    if (!mayRead && deps.maxRemoved !== undefined)
       throw withMessage(error as CairnError, `a limit on removals needs the right to read ${name}`);
-    if (errorCode(error) === 'permission_denied') return { latest, expectedVersion };
-    if (errorCode(error) !== 'not_found') throw error;
+    if (mayRead && errorCode(error) !== 'not_found') throw error;
   }
-  const newest = latest?.version ?? 0;
-  if (ifUnmoved) {
-    if (latest === undefined && base !== undefined)
-      throw refusal(`${name} was deleted since this directory's last checkout or sync`);
-    if (latest !== undefined && (await hasMoved(deps, base, latest))) {
-      const advice = base === undefined ? '' : `: "cairn checkout ${name} DIRECTORY --update" fetches those changes`;
-      throw refusal(describeMove(base, latest, into) + advice);
-    }
-    return { latest, expectedVersion: newest };
+  if (mayRead && expectedVersion !== undefined && expectedVersion !== (latest?.version ?? 0)) {
+    const is = latest === undefined ? 'the name does not exist' : `it is ${latest.version}`;
+    const message = `the newest version of ${JSON.stringify(name)} is not ${expectedVersion}: ${is}`;
+    throw new CairnError('failed_precondition', message);
   }
-  const { expectedVersion } = deps;
-  if (expectedVersion === undefined || expectedVersion === newest) return { latest, expectedVersion };
-  const is = latest === undefined ? 'the name does not exist' : `it is ${newest}`;
-  throw refusal(`the newest version of ${JSON.stringify(name)} is not ${expectedVersion}: ${is}`);
+  let expectedDigest: BlobHash | undefined;
+  if (ifUnmoved || (ofName?.isCheckout && !replace)) {
+    // A directory that is no copy of the folder may only create it.
+    expectedDigest = base === undefined ? emptyDigest.hash : await digestOfBase(base);
+    if (expectedDigest === undefined) throw await explainUnseen(deps, latest, base!, name);
+  }
+  const guards = { replace, expectedVersion, expectedDigest, baseVersion: base?.version };
+  if (mayRead) {
+    await refuseUnseen(treeSource(client, signal), name, latest, into, guards).catch(async (error: unknown) => {
+      throw errorReason(error) === 'unseen_changes' && latest ? await explainUnseen(deps, latest, ofName, name) : error;
+    });
+  }
+  return { latest, base, guards };
 }
 
-const refusal = (message: string) => new CairnError('failed_precondition', message);
-
-/** Whether the latest version differs from the directory's in what the sync replaces. True if that cannot be told. */
-async function hasMoved(
+/** `base` is the directory's, if that is of this name. */
+async function explainUnseen(
   { client, signal, into = '' }: Deps,
-  base: BaseVersion | undefined,
-  latest: NamedTree,
-): Promise<boolean> {
-  const source = treeSource(client, signal);
-  const entries = async () => (await TreeReader.open(source, latest.tree)).items({ path: into });
-  try {
-    if (base === undefined) return !(await (await entries()).next()).done;
-    // This needs no earlier version, which a keep rule may have removed.
-    if (into !== '' && base.syncedTree !== undefined)
-      return !hashesEqual(
-        (await (await import('../../format/tree/build-tree.js')).buildTree(await entries(), () => {})).digest.hash,
-        base.syncedTree,
-      );
-    if (base.tree === undefined) return base.version !== latest.version;
-    return !(await diffPath(source, base.tree, latest.tree, into).next()).done;
-  } catch (error) {
-    if (!(error instanceof CairnError) || signal.aborted) throw error;
-    return true;
+  latest: NamedTree | undefined,
+  base: DirectoryBase | undefined,
+  name: string,
+): Promise<CairnError> {
+  const refusal = (message: string) => new CairnError('failed_precondition', message, { reason: 'unseen_changes' });
+  const part = (folder: string) =>
+    `${folder === '' ? 'all' : `the folder ${formatPath(folder)}`} of ${formatPath(name)}`;
+  if (base === undefined) {
+    const advice = `work on a checkout of it${into === '' ? ', pass --into FOLDER' : ''}, or pass --replace to discard them`;
+    return refusal(`${part(into)} has changes by others, and this directory is no checkout or sync of it: ${advice}`);
   }
-}
-
-function describeMove(base: BaseVersion | undefined, { name, version }: NamedTree, into: string): string {
-  const what = into === '' ? name : `the folder ${formatPath(into)} of ${name}`;
-  if (base === undefined) return `${what} has content, and this directory is no checkout or sync of it`;
-  if (version <= base.version) return `${what} has moved to another version ${version}, as after a restore`;
-  return `${what} has moved from version ${base.version} to ${version} since this directory's last checkout or sync`;
-}
-
-function describeUnsettled({ name, version, unsettled = new Map() }: BaseVersion): string {
-  const shown = [...unsettled.keys()].slice(0, unsettledShownCountMax).map((path) => formatPath(path));
-  const more = unsettled.size > shown.length ? ` and ${unsettled.size - shown.length} more` : '';
-  return `the directory lacks the changes of ${name}@${version} to ${shown.join(', ')}${more}: "cairn checkout ${name} DIRECTORY --update" applies them, and its --mine PATH or --theirs PATH settles a conflict`;
-}
-
-function describePartial({ name, folder }: BaseVersion): string {
-  const links = folder === '' ? '' : '. If the folder has links that lead out of it, work on a checkout of the whole';
-  const path = folder === '' ? '' : ` --path ${formatPath(folder)}`;
-  return `the last checkout has left entries out, which the sync would remove: run "cairn checkout ${name} DIRECTORY${path}" without patterns${links}`;
-}
-
-function otherFolder({ name, folder }: BaseVersion): string {
-  if (folder === '') return `the directory is a copy of all of ${name}, not of one folder`;
-  return `the directory is only the folder ${formatPath(folder)} of ${name}: --into ${formatPath(folder)} replaces that folder, and keeps the rest`;
-}
-
-/** Call before the sync sends anything. */
-export function warnOfOtherPart({ directory, into = '', onWarning }: Deps, { name, version }: NamedTree): void {
-  const base = baseVersionOf(directory, name);
-  // A job may well store one directory as another folder each day.
-  if (base !== undefined && (base.folder === '') !== (into === '')) onWarning(name, otherFolder(base));
-  if (base?.unsettled?.size) onWarning(name, describeUnsettled(base));
-  if (isPartialFor(directory, name)) {
-    onWarning(
-      name,
-      `the directory is a partial checkout, so what it lacks is not carried over from ${name}@${version}`,
-    );
+  if (base.folder !== into) {
+    const own = base.folder === '' ? 'omit --into' : `pass --into ${formatPath(base.folder)}`;
+    return refusal(`the directory is ${part(base.folder)}, and would replace ${part(into)}: ${own}, or pass --replace`);
   }
-}
-
-export async function warnOfLostWork(deps: Deps, replaced: NamedTree): Promise<void> {
-  const { directory, into = '', onWarning } = deps;
-  const base = baseVersionOf(directory, replaced.name);
-  if (base === undefined || base.folder !== into || base.version >= replaced.version) return;
-  if (into !== '' && !(await hasMoved(deps, base, replaced))) return;
-  const advice = 'those changes are not carried over; --if-unmoved refuses such a sync';
-  onWarning(replaced.name, `${describeMove(base, replaced, into)}, and ${advice}`);
-}
-
-/** A damaged version must not keep a sync from replacing it, so a failure is only a warning. */
-export async function findRemoved(
-  { client, signal, into, onWarning }: Deps,
-  replaced: NamedTree,
-  tree: BlobHash,
-  nodes: NodeSource = treeSource(client, signal),
-): Promise<RemovedEntries> {
-  try {
-    return await removedEntries(nodes, replaced.tree, tree, into);
-  } catch (error) {
-    if (!(error instanceof CairnError) || signal.aborted) throw error;
-    onWarning(replaced.name, `cannot list what was removed since version ${replaced.version}: ${error.message}`);
-    return nothingRemoved;
+  if (latest === undefined) return unseenChanges({ name, version: base.version! }, into);
+  const seen = Map.groupBy(base.entries(), ({ path }) => path);
+  const paths: string[] = [];
+  for await (const item of folderReader(await TreeReader.open(treeSource(client, signal), latest.tree), into).items()) {
+    if (!seen.get(item.path)?.every((state) => isSameState(state, entryOf(item)))) paths.push(item.path);
+    seen.delete(item.path);
   }
+  const all = [...paths, ...seen.keys()];
+  const shown = all.slice(0, unseenShownCountMax).map((path) => formatPath(path));
+  const more = all.length > shown.length ? ` and ${all.length - shown.length} more` : '';
+  return unseenChanges(latest, into, all.length === 0 ? '' : ` to ${shown.join(', ')}${more}`);
 }

@@ -1,4 +1,4 @@
-// The files of a sync run that need no more work, in columns. As objects they would take five times the memory.
+// The files of a sync or checkout that need no more work, in columns. As objects they would take five times the memory.
 
 import { hashLength, toDigest, toHash } from '../../base/digest.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
@@ -33,6 +33,10 @@ export class SettledFiles {
     numbers.set([digest.size, mtime, ctime, inode, device, modifiedAt ?? Number.NaN, mark], numbersPerFile * at);
     hashes.set(digest.hash, hashLength * at);
     return index;
+  }
+
+  pathOf(index: number): string {
+    return this.#paths[index]!;
   }
 
   sizeOf(index: number): number {

@@ -66,7 +66,7 @@ export function statCachePath(directory: string, env: NodeJS.ProcessEnv = proces
   return join(cacheDirectory(env), 'sync', `${hashHex(hashBytes(new TextEncoder().encode(directory)))}.memory`);
 }
 
-/** The file, in the same format, in which checkouts record what they wrote into a directory. */
+/** The cache file, in the same format, of the files that checkouts have read or written. */
 export function checkoutRecordPath(directory: string): string {
   return join(cacheDirectory(), 'checkout', basename(statCachePath(directory)));
 }
@@ -162,6 +162,22 @@ export class StatCache {
       if (isKnown) return this.#next - 1;
     }
     return undefined;
+  }
+
+  /** Like `find`, for paths in any order. */
+  search(path: string): number | undefined {
+    const { paths } = this.#texts;
+    let [low, high] = [0, paths.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (comparePaths(paths[middle]!, path) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return paths[low] === path ? low : undefined;
+  }
+
+  pathOf(index: number): string {
+    return this.#texts.paths[index]!;
   }
 
   /** Yields the indexes after the cursor. */

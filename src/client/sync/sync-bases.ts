@@ -2,7 +2,7 @@
 // the file that it was probably renamed or copied from. Nothing is requested before the first large file has changed or
 // is missing.
 
-import type { BlobHash, Digest } from '../../base/digest.js';
+import { type BlobHash, type Digest, hashOfHex } from '../../base/digest.js';
 import { type FolderReader, folderReader } from '../../format/tree/folder-reader.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
@@ -11,9 +11,9 @@ import type { DirectoryClient } from '../directory-client.js';
 import { canBeBase, rememberedBase } from '../local/remembered-bases.js';
 import { RenameFinder, type TreeFile } from '../local/rename-finder.js';
 import type { BaseInput } from '../transport/delta-calls.js';
+import { findBase } from './directory-base.js';
 import { isGone } from './kept-entries.js';
 import { canHaveRelative, RelativeFinder } from './relative-finder.js';
-import { checkoutRecordPath, StatCache } from './stat-cache.js';
 
 /** Sync lists the earlier tree to find the base of a new path only if the file has this many bytes for each of its entries. */
 const searchBytesPerEntry = 512;
@@ -82,7 +82,7 @@ export class SyncBases {
       async () => like,
       async () => (name === undefined ? undefined : (await (await client.namedTrees()).find(name, { signal })).tree),
       async () => last,
-      async () => StatCache.read(checkoutRecordPath(directory), directory)?.storedTree,
+      async () => hashOfHex(findBase(directory)?.tree ?? ''),
     ];
     for (const candidate of candidates) {
       const root = await orFallBack(candidate(), signal);

@@ -16,10 +16,12 @@ export function omissionsOf(
   {
     skippedPaths,
     changedPaths,
-  }: { readonly skippedPaths: readonly string[]; readonly changedPaths: readonly string[] },
+    unreadPaths,
+  }: Readonly<Record<'skippedPaths' | 'changedPaths' | 'unreadPaths', readonly string[]>>,
 ): TreeOmissions {
   const patterns = excludes?.patterns.filter(isRule) ?? [];
-  return { patterns, paths: skippedPaths, incomplete: skippedPaths.length + changedPaths.length > 0, changedPaths };
+  const incomplete = skippedPaths.length + changedPaths.length > 0;
+  return { patterns, paths: skippedPaths, incomplete, changedPaths, unreadPaths };
 }
 
 /** The warning only counts the others. */

@@ -11,10 +11,11 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { systemCode } from '../../base/node/system-error.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
 import { inFolder } from '../../format/tree/folder-reader.js';
-import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import { ancestorsOf, checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { isDenied } from '../blobs/negotiate.js';
 import { type PutItem, type PutManyOptions, type PutOutcome, type PutPack, putMany } from '../blobs/put-many.js';
 import type { DirectoryClient } from '../directory-client.js';
@@ -61,6 +62,8 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name' | 'into'>,
   readonly expectedVersion?: number | undefined;
   /** For a named sync: refuses it if others have changed the name, or the folder `into`, since the directory's version. */
   readonly ifUnmoved?: boolean | undefined;
+  /** For a named sync: allows it to drop the edits of others, and to empty or halve what it replaces. */
+  readonly replace?: boolean | undefined;
   /** For a named sync: the most entries that it may remove. */
   readonly maxRemoved?: number | undefined;
   readonly message?: string | undefined;
@@ -71,8 +74,10 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name' | 'into'>,
   readonly excludes: Excludes | undefined;
   readonly followsLinks?: WalkOptions['followsLinks'];
   readonly onDirectory?: WalkOptions['onDirectory'];
-  /** For a watch: unreadable entries keep their state from the previous tree. */
+  /** For a watch and a named sync: unreadable entries keep their state from the previous tree. */
   readonly keepsUnread?: boolean | undefined;
+  /** The tree whose entries they keep, unless there is `last`. By default it is the cached one. */
+  readonly keptFrom?: BlobHash | undefined;
   /** The previous tree; by default the cached one. */
   readonly last?: BlobHash | undefined;
   /** The `changedPaths` of the previous tree. */
@@ -102,6 +107,8 @@ export interface SyncResult extends EntrySum {
   readonly problems: number;
   /** The paths of those entries. */
   readonly skippedPaths: readonly string[];
+  /** Those of them that could not be read, and of which the tree has no earlier content either. */
+  readonly unreadPaths: readonly string[];
   /** The files of the tree that a program rewrote while they were read, so that each may mix two states. */
   readonly changedPaths: readonly string[];
   /** Files that were read; all other digests came from the cache. */
@@ -122,11 +129,11 @@ interface Published {
   readonly storedTree?: BlobHash | undefined;
 }
 
+/** `items` yields the directory's entries. */
+type Publish<T> = (result: SyncResult, items: () => Iterable<TreeItem>) => Promise<T>;
+
 /** The run succeeds only if `publish` does, which gives a tree of collectable blobs its name. */
-export function syncAndPublish<T extends Published>(
-  deps: SyncDeps,
-  publish: (result: SyncResult) => Promise<T>,
-): Promise<T> {
+export function syncAndPublish<T extends Published>(deps: SyncDeps, publish: Publish<T>): Promise<T> {
   return new SyncRun(deps).run(publish);
 }
 
@@ -164,6 +171,8 @@ class SyncRun {
   /** The files that followed links lead to, by the path of the link. */
   readonly #realPaths = new Map<string, string>();
   readonly #unread = new Set<string>();
+  /** The unreadable paths for which no content has been kept. */
+  readonly #lacking = new Set<string>();
   readonly #missing = new Set<string>();
   readonly #skippedPaths: string[] = [];
   readonly #changedPaths: string[] = [];
@@ -182,7 +191,7 @@ class SyncRun {
     this.#bases = new SyncBases({ ...deps, last: this.#last });
   }
 
-  async run<T extends Published>(publish: (result: SyncResult) => Promise<T>): Promise<T> {
+  async run<T extends Published>(publish: Publish<T>): Promise<T> {
     const check = this.#checkRemembered();
     check.catch((error: unknown) => {
       this.#failure = { error };
@@ -200,7 +209,7 @@ class SyncRun {
       const tree = remembered ?? (await this.#putTree());
       await this.#refuseEvicted(tree);
       await this.#reportChanging();
-      const published = await publish(this.#result(tree));
+      const published = await publish(this.#result(tree), () => this.#entries.items());
       this.#remember(published.storedTree ?? tree);
       return published;
     } catch (error) {
@@ -481,10 +490,12 @@ class SyncRun {
 
   async #keepUnread(): Promise<void> {
     const { client, excludes } = this.deps;
-    if (this.#unread.size === 0 || this.#last === undefined) return;
-    const found = await keptEntries(client, this.#last, this.#unread, this.deps);
+    const previous = this.deps.last ?? this.deps.keptFrom ?? this.#last;
+    if (this.#unread.size === 0 || previous === undefined) return;
+    const found = await keptEntries(client, previous, this.#unread, this.deps);
     const kept = found.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory'));
     this.#entries.insert(kept);
+    for (const { path } of kept) for (const each of [path, ...ancestorsOf(path)]) this.#lacking.delete(each);
     const changed = new Set(this.deps.lastChangedPaths);
     for (const { path } of kept) if (changed.has(path)) this.#changedPaths.push(path);
   }
@@ -552,6 +563,7 @@ class SyncRun {
       ...this.#entries.sum(),
       problems: this.#skippedPaths.length,
       skippedPaths: this.#skippedPaths,
+      unreadPaths: [...this.#lacking],
       changedPaths: this.#changedPaths,
       filesRead: this.#filesRead,
       blobsMissing: this.#missing.size,
@@ -570,6 +582,8 @@ class SyncRun {
     if (this.deps.keepsUnread && error.cause !== undefined) {
       if (isGone(`${this.deps.directory}/${path}`)) return;
       this.#unread.add(path);
+      // A link that cannot be followed has no content to miss.
+      if (!['ENOENT', 'ELOOP'].includes(systemCode(error.cause) ?? '')) this.#lacking.add(path);
     }
     this.#skippedPaths.push(path);
     this.deps.onProblem(path, error);

@@ -1,4 +1,4 @@
-// The library's `sync`: one sync run. It shares the stat cache and the saved omissions with the command.
+// The library's `sync`: one sync run. It shares the stat cache and the directory's record with the command.
 
 import { formatPath } from '../../base/text/escape-controls.js';
 import { nothingRemoved, type RemovedEntries } from '../../format/tree/removed-entries.js';
@@ -11,6 +11,7 @@ import {
   pathArgument,
   stringArgument,
   wrongArgument,
+  wrongType,
 } from '../arguments.js';
 import { type DirectoryOptions, progressOf } from '../local/directory-options.js';
 import { refuseExposed } from './exposed-paths.js';
@@ -30,6 +31,8 @@ export interface SyncOptions extends DirectoryOptions {
   readonly expectedVersion?: number | undefined;
   /** Throws `failed_precondition` if others have changed `name`, or its folder `into`, since the directory's last checkout or sync. */
   readonly ifUnmoved?: boolean | undefined;
+  /** Allows the version to drop the edits of others, and to empty or halve what it replaces. */
+  readonly replace?: boolean | undefined;
   /** Replaces only this folder of the latest version of `name`, and keeps the rest. */
   readonly into?: string | undefined;
   /** Throws `failed_precondition` if the new version would lack more entries of the one before. */
@@ -61,6 +64,7 @@ export async function sync(
     name: true,
     expectedVersion: true,
     ifUnmoved: true,
+    replace: true,
     into: true,
     maxRemoved: true,
     message: true,
@@ -114,17 +118,21 @@ export async function sync(
     // The problem replaces the `canceled` that it caused, or the result of a run that had nothing left to cancel.
     failed.signal.throwIfAborted();
   }
-  saveOmissions(directory, omissionsOf(excludes, synced), (message) => onWarning?.(message));
+  await saveOmissions(directory, omissionsOf(excludes, synced), (message) => onWarning?.(message));
   return synced;
 }
 
-function versionOptions(options: SyncOptions): Pick<SyncDeps, 'ifUnmoved' | 'into' | 'maxRemoved' | 'message'> {
-  const { name, expectedVersion, ifUnmoved, into, maxRemoved, message } = options;
-  for (const option of ['ifUnmoved', 'into', 'maxRemoved', 'message'] as const)
+function versionOptions(
+  options: SyncOptions,
+): Pick<SyncDeps, 'ifUnmoved' | 'replace' | 'into' | 'maxRemoved' | 'message'> {
+  const { name, expectedVersion, ifUnmoved, replace, into, maxRemoved, message } = options;
+  for (const option of ['ifUnmoved', 'replace', 'into', 'maxRemoved', 'message'] as const)
     if (name === undefined && options[option] !== undefined) throw wrongArgument(option, 'needs a name');
   if (ifUnmoved && expectedVersion !== undefined) throw wrongArgument('ifUnmoved', 'excludes expectedVersion');
+  if (typeof (replace ?? false) !== 'boolean') throw wrongType('replace', 'a boolean', replace);
   return {
     ifUnmoved,
+    replace,
     into: into === undefined ? undefined : folderArgument(into, 'into'),
     maxRemoved: maxRemoved === undefined ? undefined : countArgument(maxRemoved, 'maxRemoved'),
     message: message === undefined ? undefined : stringArgument(message, 'message'),

@@ -50,6 +50,13 @@ export function isAtOrBelowPath(path: string, top: string): boolean {
   return path === top || (path.startsWith(top) && path[top.length] === '/');
 }
 
+/** Nearest first. */
+export function ancestorsOf(path: string): string[] {
+  const found: string[] = [];
+  for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) found.push(path.slice(0, end));
+  return found;
+}
+
 /** In UTF-16, characters above U+FFFF are surrogates and sort before U+E000. In UTF-8 they sort last. */
 function utf8Rank(unit: number): number {
   return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit;

@@ -28,6 +28,8 @@ export interface NamedTree {
   readonly message?: string | undefined;
   /** The writer has changed one path of the version before, and may not know the rest. */
   readonly isEdit?: boolean | undefined;
+  /** The number of the name's last edit, unless a replacement has followed it. See `VersionGuards`. */
+  readonly lastEdit?: number | undefined;
   /** A restore has added this version. */
   readonly isRestored?: boolean | undefined;
   /** A complete sync gave this tree, before an incomplete one gave it again. */
@@ -77,6 +79,7 @@ interface VersionJson {
   readonly message?: string | undefined;
   /** In place of `by`, for whose writer earlier releases would show the whole version. Null without a writer. */
   readonly editBy?: unknown;
+  readonly lastEdit?: number | undefined;
   readonly restored?: true | undefined;
   readonly wasComplete?: true | undefined;
   readonly replaced?: number | undefined;
@@ -101,6 +104,7 @@ function versionJson({
   writer,
   message,
   isEdit,
+  lastEdit,
   isRestored,
   wasComplete,
   replacedAt,
@@ -116,6 +120,7 @@ function versionJson({
     bytes: fileBytes,
     ...(isEdit ? { editBy: encodeWriter(writer) ?? null } : { by: encodeWriter(writer) }),
     message: message || undefined,
+    lastEdit,
     restored: isRestored || undefined,
     wasComplete: wasComplete || undefined,
     replaced: replacedAt,
@@ -136,6 +141,7 @@ function versionOf({
   by,
   message,
   editBy,
+  lastEdit,
   restored,
   wasComplete,
   replaced,
@@ -152,6 +158,7 @@ function versionOf({
     writer: decodeWriter(editBy ?? by),
     message,
     isEdit: editBy !== undefined || undefined,
+    lastEdit: editBy === undefined ? lastEdit : version,
     isRestored: restored,
     wasComplete,
     replacedAt: replaced,

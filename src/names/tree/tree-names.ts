@@ -64,7 +64,9 @@ export interface TreeNamesDeps {
 }
 
 export interface NewNamedTree
-  extends Omit<NamedTree, 'version' | 'storedAt' | 'wasComplete' | 'replacedAt' | 'follows'> {
+  extends Omit<NamedTree, 'version' | 'storedAt' | 'wasComplete' | 'replacedAt' | 'follows' | 'lastEdit'> {
+  /** An edit becomes the name's `lastEdit`, and a replacement clears that. */
+  readonly effect?: 'edit' | 'replacement' | undefined;
   /** Throws `failed_precondition` unless this is the newest version's number. 0 requires that the name is new. */
   readonly expectedVersion?: number | undefined;
 }
@@ -177,7 +179,7 @@ export class TreeNames {
   /** Returns undefined if the name's row is no longer `found`. */
   async #add(
     found: KeyValue | undefined,
-    added: NewVersion,
+    { effect, ...added }: NewVersion,
     writer: RootWriter,
     addsEqual = false,
   ): Promise<NamedTree | undefined> {
@@ -198,13 +200,16 @@ export class TreeNames {
       const stored = row.latest.omissions;
       if (omissions === undefined || coversOmissions(stored, omissions) || rules.isWriteOnce(name)) return row.latest;
       const wasComplete = (omissions.incomplete && isComplete(row.latest)) || undefined;
-      const amended = { ...row.latest, omissions: mergeOmissions(stored, omissions), wasComplete };
+      // A version that was complete stays readable.
+      const merged = mergeOmissions(stored, wasComplete ? { ...omissions, unreadPaths: undefined } : omissions);
+      const amended = { ...row.latest, omissions: merged, wasComplete };
       return (await commit(amended, row.last, row.namedAt)).succeeded ? amended : undefined;
     }
     if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
     const version = (row ?? deleted)!.last + 1;
     const storedAt = nextVersionTime(agreedTime(clock).now, row?.latest.storedAt);
-    const latest = { ...added, version, storedAt, follows: row && followsOf(row) };
+    const lastEdit = effect === undefined ? row?.latest.lastEdit : effect === 'edit' ? version : undefined;
+    const latest = { ...added, version, storedAt, lastEdit, follows: row && followsOf(row) };
     const namedAt = row && nameTimeOfNew(latest.storedAt, latestOf(row));
     const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version, namedAt));
     return succeeded ? latest : undefined;

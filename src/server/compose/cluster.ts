@@ -25,6 +25,7 @@ import type { NodeView } from '../backend/follow-nodes.js';
 import type { Replication } from '../backend/replication.js';
 import { engineOf, type ServerConfig } from '../config/config.js';
 import { membershipCheck } from '../health/metadata-checks.js';
+import { version } from '../version.js';
 import type { Foundation } from './foundation.js';
 
 /** Timeout for querying other nodes for their reader counts. */
@@ -107,6 +108,7 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
       nodes,
       member,
       nodeId,
+      release: version,
       health: deps.health,
       replicas: () => (rows.get(placementKey) === undefined ? 0 : (settingsIn(rows)?.replicas ?? 0)),
       async locate(hashes) {

@@ -269,7 +269,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     const tree = await uploadTree(client, files);
     const cases = [
       {
-        omitted: { paths: ['c/1'] },
+        omitted: { paths: ['c/1'], unreadPaths: ['c/1'] },
         prefixes: { 410: ['', 'c', 'c/', 'c/1', 'link/', 'e/'], 200: ['c/0', 'c/10', 'cd/'] },
         urls: {
           410: ['/', '/c/', '/link/', '.tar', '.tar?path=c', '.tar?only=c', '.tar?path=link&only=0&only=1'],
@@ -277,16 +277,18 @@ describe.each([0, 2])('with %i workers', (workers) => {
         },
       },
       {
-        omitted: { paths: ['locked'] },
+        omitted: { paths: ['locked'], unreadPaths: ['locked'] },
         prefixes: { 410: ['locked/', 'locked/a/b'] },
         urls: { 410: ['.tar?only=locked/a'] },
       },
       // The record has dropped further paths.
-      { omitted: { paths: [''] }, prefixes: { 410: ['cd/'] }, urls: { 410: ['/cd/'] } },
+      { omitted: { paths: [''], unreadPaths: [''] }, prefixes: { 410: ['cd/'] }, urls: { 410: ['/cd/'] } },
       // The sync has kept the previous content, has read a file that changed, or has left out only what it should.
-      ...[{ paths: ['c/kept', 'cd'] }, { changedPaths: ['c/0'] }, { paths: ['socket'], incomplete: false }].map(
-        (omitted) => ({ omitted, prefixes: { 200: [''] }, urls: { 200: ['/', '.tar'] } }),
-      ),
+      ...[{ paths: ['c/kept', 'cd'] }, { changedPaths: ['c/0'] }, { paths: ['socket'] }].map((omitted) => ({
+        omitted,
+        prefixes: { 200: [''] },
+        urls: { 200: ['/', '.tar'] },
+      })),
     ];
     const each = (want: object) =>
       Object.entries(want).flatMap(([status, all]: [string, string[]]) => all.map((text) => [text, status] as const));

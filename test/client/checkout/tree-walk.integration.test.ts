@@ -37,7 +37,7 @@ async function walk(tree: TestTree, foldsCase: boolean): Promise<string[]> {
       lines.push(`enter ${path} (${existing})`);
       return existing === 'directory' ? parent.openChild(name) : parent.makeChild(name);
     },
-    respell: (_, from, to) => {
+    respell: (to, from) => {
       lines.push(`respell ${from} ${to}`);
       respelled.push(rename(join(directory, from), join(directory, to)));
     },

@@ -2,10 +2,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { CheckoutRecord } from '../../../src/client/checkout/checkout-record.js';
 import type { SafeDirectory } from '../../../src/client/checkout/safe-directory.js';
 import { TrustedFiles } from '../../../src/client/checkout/trusted-files.js';
-import type { DirectoryClient } from '../../../src/client/directory-client.js';
 import { ReliableTimes } from '../../../src/client/local/reliable-times.js';
 import type { FileItem } from '../../../src/format/tree/tree-item.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
@@ -20,23 +18,12 @@ const item: FileItem = {
 };
 
 /** Takes the steps of a checkout that writes nothing. Returns whether it had to read the file. */
-async function checkOut(path: string, isSame: boolean): Promise<boolean> {
-  const record = new CheckoutRecord({
-    // Nothing was ever synced from there.
-    client: {} as DirectoryClient,
-    signal: new AbortController().signal,
-    directory: path,
-    tree: item.digest.hash,
-    items: async function* () {
-      yield item;
-    },
-    onWarning: (message) => expect.unreachable(message),
-  });
-  const trusted = new TrustedFiles(record.before, 1, systemClock);
+function checkOut(path: string, isSame: boolean): boolean {
+  const trusted = new TrustedFiles(path, systemClock);
   const directory = { path } as SafeDirectory;
-  const isRead = !trusted.isUnchanged({ item, index: 0, name: 'a', directory, existing: 'file' });
-  if (isRead) trusted.onCompared(0, isSame);
-  await record.finish(new Set(isSame ? [] : ['a']), trusted);
+  const isRead = trusted.compare({ item, index: 0, name: 'a', directory, existing: 'file' }) === undefined;
+  if (isRead) trusted.onCompared(item, isSame);
+  trusted.save();
   return isRead;
 }
 
@@ -54,6 +41,6 @@ it.each([
     });
     writeFileSync(join(path, 'a'), content);
     const isSame = content === 'tree';
-    expect([await checkOut(path, isSame), await checkOut(path, isSame)]).toEqual(want);
+    expect([checkOut(path, isSame), checkOut(path, isSame)]).toEqual(want);
   }),
 );

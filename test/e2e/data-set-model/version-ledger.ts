@@ -4,8 +4,8 @@
 import { vi } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { treeSource } from '../../../src/client/blobs/tree-source.js';
-import { contentOf } from '../../../src/client/checkout/checkout-record.js';
 import type { CairnClient } from '../../../src/client/client.js';
+import { contentOf, entryOf } from '../../../src/client/sync/directory-base.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import type { NamedTree } from '../../../src/names/tree/tree-name-rows.js';
 import { TreeNames } from '../../../src/names/tree/tree-names.js';
@@ -74,7 +74,7 @@ export class VersionLedger {
       directories.clear();
       const reader = await TreeReader.open(treeSource(this.client), tree);
       for await (const item of reader.items())
-        (item.kind === 'directory' ? directories : contents).set(item.path, contentOf(item));
+        (item.kind === 'directory' ? directories : contents).set(item.path, contentOf(entryOf(item)));
     }).then((result) => {
       const { name, version } = namedOf(result);
       this.#versions.set(`${name}@${version}`, contents);

@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { contentOf } from '../../../src/client/checkout/checkout-record.js';
+import { contentOf, entryOf } from '../../../src/client/sync/directory-base.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { SeededRandom } from '../../support/simulation/random.js';
 
@@ -83,7 +83,7 @@ export class WorkingCopy {
           found.set(path, contentOf({ kind: 'symlink', path, target: readlinkSync(absolute) }));
         else {
           const digest = digestBlob(readFileSync(absolute));
-          found.set(path, contentOf({ kind: 'file', path, digest, executable: false, readonly: false }));
+          found.set(path, contentOf(entryOf({ kind: 'file', path, digest, executable: false, readonly: false })));
         }
       }
     };

@@ -2,8 +2,7 @@
 // file, for a file that never existed, and Zarr fills such a chunk with zeros. SDKs do not retry a 410.
 
 import { CairnError } from '../../../base/errors.js';
-import { mayBeSkipped, mayBeTruncated, type TreeOmissions } from '../../../base/names/tree-omissions.js';
-import type { TreeReader } from '../../../format/tree/tree-reader.js';
+import { anyPath, mayBeSkipped, type TreeOmissions, unreadWithin } from '../../../base/names/tree-omissions.js';
 import { Refusal } from '../response.js';
 
 /** For a path that the tree lacks. Throws a `Refusal` if the sync may have skipped it. */
@@ -11,24 +10,10 @@ export function refuseSkipped(omissions: TreeOmissions | undefined, path: string
   if (mayBeSkipped(omissions, path)) throw notStored(JSON.stringify(path));
 }
 
-/**
- * For a listing or an archive of the paths that begin with one of the prefixes. To select one file or directory, end its
- * path with a slash. Throws a `Refusal` if that covers a skipped path, unless the sync has kept its previous content.
- */
-export async function refusePartial(
-  reader: TreeReader,
-  omissions: TreeOmissions | undefined,
-  prefixes: readonly string[],
-): Promise<void> {
-  if (!omissions?.incomplete) return;
-  if (mayBeTruncated(omissions)) throw notStored('more paths than it can list');
-  for (const path of omissions.paths) {
-    const folder = `${path}/`;
-    if (!prefixes.some((prefix) => folder.startsWith(prefix) || prefix.startsWith(folder))) continue;
-    const { value: first } = await reader.items({ path }).next();
-    if (first === undefined || (first.kind === 'directory' && first.path === path))
-      throw notStored(JSON.stringify(path));
-  }
+/** For a listing or an archive. Throws a `Refusal` if it would omit an unread path; see `unreadWithin`. */
+export function refusePartial(omissions: TreeOmissions | undefined, prefixes: readonly string[]): void {
+  const [path] = unreadWithin(omissions, prefixes);
+  if (path !== undefined) throw notStored(path === anyPath ? 'more paths than it can list' : JSON.stringify(path));
 }
 
 function notStored(what: string): Refusal {

@@ -210,7 +210,7 @@ async function serveListing(
   directory: string,
   depth: number,
 ): Promise<HttpResponse> {
-  await refusePartial(reader, tree.omissions, [directory && `${directory}/`]);
+  refusePartial(tree.omissions, [directory && `${directory}/`]);
   // Mirroring programs state no preference, and would report success after saving a JSON listing.
   const isHtml = !accepts(exchange.header('accept') ?? '', 'application/json');
   const tag = `"${isHtml ? `index-${indexVersion}` : `listing-${listingVersion}`}-${hashHex(tree.root)}"`;
@@ -278,7 +278,7 @@ export async function serveTreeArchive(
     throw new CairnError('invalid_argument', 'path must be a directory: select a file with only');
   const directory = entry.names.join('/');
   const prefix = directory && `${directory}/`;
-  await refusePartial(reader, omissions, only?.map((path) => `${prefix}${path}/`) ?? [prefix]);
+  refusePartial(omissions, only?.map((path) => `${prefix}${path}/`) ?? [prefix]);
   const isWhole = directory === '' && only === undefined;
   const content = isWhole ? root : hashBytes(Buffer.from(JSON.stringify([hashHex(root), directory, only])));
   const tag = `"tar-${archiveVersion}-${hashHex(content)}"`;

@@ -107,6 +107,11 @@ function conversionRoutes(deps: ConversionDeps): ApiRoute[] {
         expected_version: Type.Optional(
           Type.Integer({ minimum: 0, description: 'Fail unless this is the latest version; 0 requires a new name' }),
         ),
+        replace: Type.Optional(
+          Type.Boolean({
+            description: 'Allow the version to drop the edits of others, and to empty or halve what it replaces',
+          }),
+        ),
         message: Type.Optional(Type.String({ description: 'Why the version exists' })),
       }),
       data: Type.Object(
@@ -128,10 +133,10 @@ function conversionRoutes(deps: ConversionDeps): ApiRoute[] {
         },
       ),
       async handle({ exchange: { principal, signal }, body }) {
-        const { prefix, tree_name: name, path = '', expected_version: expectedVersion, message } = body;
+        const { prefix, tree_name: name, path = '', expected_version: expectedVersion, replace, message } = body;
         authorizeName(principal, 'read', prefix);
         authorizeName(principal, 'write', name);
-        const edit = { name, path, expectedVersion, message, signal, ...editorOf(principal, name) };
+        const edit = { name, path, expectedVersion, replace, message, signal, ...editorOf(principal, name) };
         const { named, removed, removedPaths } = await convert(() => snapshotFolder(deps, { prefix, ...edit }));
         const stored = visibleEdit(principal, named, path);
         return {

@@ -38,6 +38,7 @@ export interface ClusterDeps {
   readonly cluster: Pick<Cluster, 'info'>;
   /** This node. */
   readonly nodeId: string;
+  readonly release: string;
   readonly health: ClusterHealthSource;
   readonly nodes: Nodes;
   readonly member: Pick<
@@ -114,7 +115,7 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
         ...(broken && { links: { broken } }),
       };
     },
-    getTime: () => ({ timeMs: BigInt(deps.clock.now()) }),
+    getTime: () => ({ timeMs: BigInt(deps.clock.now()), release: deps.release }),
     async checkStop(request) {
       const nodeId = request.nodeId || deps.nodeId;
       return { nodeId, obstacles: await deps.health.stopObstacles(nodeId) };

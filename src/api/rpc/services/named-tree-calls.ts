@@ -28,6 +28,7 @@ import { visibleWriter, writerOf } from '../../auth/writers.js';
 import { type EditTreeDeps, editTree } from '../../trees/edit-tree.js';
 import { refuseExcluded } from '../../trees/refuse-excluded.js';
 import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
+import { refuseLoss } from '../../trees/refuse-loss.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { principalOf } from '../call/call-state.js';
 import { expiringField } from '../call/expiring-field.js';
@@ -102,11 +103,16 @@ async function setNamedTree(
   const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);
   const mayRead = allows(principalOf(context), 'read', name);
   const next = { tree, path: '', patterns: omissions?.patterns ?? [], mayRead };
+  // A tree that comes from no host is a rollback or a copy.
+  const isGuarded = host !== '' && !isRestored;
+  const effect = isGuarded ? undefined : 'replacement';
   const { named } = await names.edit(
-    { name, host, omissions, writer, message, isRestored, expectedVersion: expected, addsEqual: false },
+    { name, host, omissions, writer, message, isRestored, effect, expectedVersion: expected, addsEqual: false },
     async (latest) => {
-      // A tree that comes from no host is a rollback or a copy.
-      if (host !== '' && !isRestored) await refuseExcluded(deps.store, latest, next, signal);
+      if (isGuarded) {
+        await refuseLoss(callNodes(deps.store, signal), name, latest, next, { expectedVersion: expected });
+        await refuseExcluded(deps.store, latest, next, signal);
+      }
       const checkBlobs = () => refuseIncomplete(deps, tree, signal);
       return { version: { tree, itemCount, fileBytes, omissions }, checkBlobs };
     },
@@ -133,6 +139,9 @@ async function editNamedTree(
     source: remove ? undefined : { tree: toHash(sourceTree), path: sourcePath },
     omissions: request.omissions && copyOmissions(request.omissions),
     expectedVersion: expectedVersion === undefined ? undefined : Number(expectedVersion),
+    replace: request.replace,
+    baseVersion: Number(request.baseVersion),
+    expectedDigest: request.expectedDigest.length === 0 ? undefined : toHash(request.expectedDigest),
     signal: context.signal,
     ...editorOf(principal, name, maxRemoved === undefined ? undefined : Number(maxRemoved)),
   };
@@ -218,6 +227,7 @@ function encode(context: HandlerContext, visible: NamedTree) {
     message,
     version: BigInt(version),
     storedAtMs: BigInt(storedAt),
+    lastEdit: BigInt(visible.lastEdit ?? 0),
     itemCount: BigInt(itemCount),
     fileBytes: BigInt(fileBytes),
     omissions: omissionsProperty(omissions).omissions,

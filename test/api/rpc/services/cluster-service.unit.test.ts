@@ -46,6 +46,7 @@ beforeEach(async () => {
     health,
     nodes,
     member,
+    release: '1.2.3',
     replicas: () => 3,
     groupsBehind: () => 2,
     placementEpoch: () => 5,
