@@ -60,8 +60,10 @@ export const errorReasons = [
   'content_lost',
   /** The version of the tree is incomplete, and its sync could not store this path. HTTP responds with 410. */
   'not_stored',
-  /** The tree, or the version that a number or a date refers to, was removed. HTTP responds with 410. */
+  /** The version of a tree that a number or a date refers to was removed. HTTP responds with 410. */
   'version_removed',
+  /** The tree's name was deleted with all its versions. If it is in use again, the number is from before that. HTTP responds with 410. */
+  'tree_deleted',
   /** A new version of a tree would lack more entries than its writer has allowed. */
   'too_many_removed',
   /** A new version of a tree would drop changes that its writer has not seen. */
@@ -204,6 +206,12 @@ export function isError(value: unknown): value is Error {
 
 export function errorReason(error: unknown): ErrorReason | undefined {
   return error instanceof CairnError ? error.reason : undefined;
+}
+
+/** Whether a reference to a named tree has failed because its version no longer exists. */
+export function isRemovedTree(error: unknown): boolean {
+  const reason = errorReason(error);
+  return reason === 'version_removed' || reason === 'tree_deleted';
 }
 
 /** Returns the code of a `CairnError`, and `internal` for any other error. */

@@ -3,7 +3,7 @@
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
-import { CairnError, type ErrorCode, errorCode, errorCodeHeader, errorReason } from '../../base/errors.js';
+import { CairnError, type ErrorCode, errorCode, errorCodeHeader, isRemovedTree } from '../../base/errors.js';
 import { connectionLimits } from '../../base/limits/connection.js';
 import { BufferScope } from '../../base/node/buffer-scope.js';
 import type { Protection } from '../../base/store/blob-store.js';
@@ -272,7 +272,7 @@ export class Exchange {
       ...always,
     };
     // Readers take a 404 for a file that never existed, and Zarr fills such a chunk with zeros.
-    const usual = errorReason(error) === 'version_removed' ? 410 : httpStatus(code);
+    const usual = isRemovedTree(error) ? 410 : httpStatus(code);
     this.respond(status ?? described.status ?? usual, allHeaders, described.body);
   }
 

@@ -1,6 +1,6 @@
 // The keys of the bucket `trees`: `NAME@VERSION/PATH`, where the version is a number, a date or `latest`.
 
-import { errorCode, errorReason } from '../../base/errors.js';
+import { errorCode, isRemovedTree } from '../../base/errors.js';
 import type { FoundTree } from '../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../names/tree/tree-names.js';
 import { S3Error } from './s3-error.js';
@@ -30,7 +30,7 @@ export function findVersion(
 ): Promise<FoundTree> {
   return treeNames.find(version === latest ? name : `${name}@${version}`).catch((error: unknown) => {
     if (errorCode(error) !== 'not_found') throw error;
-    const doubt = errorReason(error) === 'version_removed' ? '' : ': it was removed, or was never stored';
+    const doubt = isRemovedTree(error) ? '' : ': it was removed, or was never stored';
     throw new S3Error('VersionGone', (error as Error).message + doubt);
   });
 }

@@ -15,24 +15,23 @@ const shardDigits = 3;
 const hashDigits = 32;
 
 export interface DeletedName {
-  /** The highest version number that the name had. 0 if there is no counter. */
+  /** The highest version number that the name had when it was last deleted. 0 if there is no counter. */
   readonly last: number;
   /** For the transaction that creates the name again. */
   readonly compare: Compare;
-  readonly forget: readonly Operation[];
 }
 
 export async function readDeletedName(kv: Pick<KvStore, 'get'>, name: string): Promise<DeletedName> {
   const key = textKey(keyOf(name));
   const item = await kv.get(key);
-  return { last: lastIn(item), compare: unchanged(key, item), forget: item ? [deletionOf(item)] : [] };
+  return { last: lastIn(item), compare: unchanged(key, item) };
 }
 
 /** For the transaction that deletes the name's row. */
 export async function recordDeletedName(kv: Pick<KvStore, 'range'>, name: string, last: number): Promise<Operation[]> {
   const key = textKey(keyOf(name));
   const shard = await readRows(kv, prefixRange(key.subarray(0, deletedNamesPrefix.length + shardDigits)));
-  // A restore can bring a name back beside its counter.
+  // After a restore, the counter may exceed `last`.
   const own = shard.find((item) => compareKeys(item.key, key) === 0);
   const others = shard.filter((item) => item !== own).sort((a, b) => b.revision - a.revision);
   // Concurrent deletes and restores can overfill a shard.

@@ -193,7 +193,6 @@ export class TreeNames {
         success: [
           { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last, namedAt }) },
           { kind: 'put', key: treeNameKeys.version(name, latest.version), value: encodeVersion(latest) },
-          ...(deleted?.forget ?? []),
         ],
       });
     if (row !== undefined && !addsEqual && hashesEqual(row.latest.tree, tree)) {
@@ -216,8 +215,8 @@ export class TreeNames {
   }
 
   /**
-   * Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`, with the reason `version_removed` if the reference
-   * may have resolved earlier. With `older`, a date whose version was removed gives the one before.
+   * Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`, with a reason if the reference may have
+   * resolved earlier. With `older`, a date whose version was removed gives the one before.
    */
   async find(text: string, inGap?: 'older'): Promise<FoundTree> {
     const reference = parseTreeReference(text);
@@ -227,7 +226,9 @@ export class TreeNames {
       const item = await this.deps.kv.get(treeNameKeys.version(name, version));
       if (item !== undefined) return decodeVersion(item.value);
       if (version > row.last) throw noVersion(name, `version ${version}`);
-      throw removedVersion(`${text} was removed`, await this.#neighborsOf(reference, nameItem));
+      // A working copy may have the only copy of a deleted tree, so its client must tell that from a prune.
+      const reason = version <= (await readDeletedName(this.deps.kv, name)).last ? 'tree_deleted' : undefined;
+      throw removedVersion(`${text} was removed`, await this.#neighborsOf(reference, nameItem), reason);
     }
     if (before === undefined) return latestOf(row);
     const neighbors = await this.#neighborsOf(reference, nameItem);
@@ -432,7 +433,8 @@ export class TreeNames {
     if (item !== undefined) return { item, row: decodeTreeName(item.value) };
     const message = `tree ${JSON.stringify(name)} not found`;
     const { last } = await readDeletedName(this.deps.kv, name);
-    throw last > 0 ? removedVersion(`${message}: it was deleted`) : new CairnError('not_found', message);
+    if (last === 0) throw new CairnError('not_found', message);
+    throw new CairnError('not_found', `${message}: it was deleted`, { reason: 'tree_deleted' });
   }
 
   #versions(name: string): AsyncGenerator<NamedTree> {

@@ -46,10 +46,14 @@ export function isInGap({ older, newer }: Neighbors, row: TreeNameRow, before: n
 }
 
 /** `what` says which version was removed. */
-export function removedVersion(what: string, { older, newer }: Partial<Neighbors> = {}): CairnError {
+export function removedVersion(
+  what: string,
+  { older, newer }: Neighbors,
+  reason: 'version_removed' | 'tree_deleted' = 'version_removed',
+): CairnError {
   const left = [older, newer].flatMap((each) =>
     each ? `${each.name}@${each.version} (${formatTime(each.storedAt).slice(0, 10)})` : [],
   );
   const advice = left.length === 0 ? '' : `; ${left.join(' and ')} ${left.length === 1 ? 'exists' : 'exist'}`;
-  return new CairnError('not_found', what + advice, { reason: 'version_removed' });
+  return new CairnError('not_found', what + advice, { reason });
 }

@@ -360,14 +360,16 @@ describe('a reference', () => {
   });
 
   it.each(['ds', 'ds@1'])('is not used again after the removal of %s has deleted the name', async (text) => {
-    const { kv, names, store, outcomes } = await history('01-02');
+    const { names, store, outcomes } = await history('01-02');
     await names.remove(text);
-    expect([await names.count(), await outcomes(1, '01-02')]).toEqual([0, [gone, gone]]);
+    expect([await names.count(), await outcomes(1, '01-02')]).toEqual([0, ['tree_deleted', 'tree_deleted']]);
     await store('01-05');
-    expect(await outcomes(1, 2, '01-02', '01-05')).toEqual([gone, 2, gone, 2]);
-    expect(await countRows(kv)).toEqual({ name: 1, version: 1 });
+    expect(await outcomes(1, 2, '01-02', '01-05')).toEqual(['tree_deleted', 2, gone, 2]);
+    await store('01-06');
+    await names.prune('ds', { last: 1 });
+    expect(await outcomes(1, 2)).toEqual(['tree_deleted', gone]);
     await names.remove('ds');
-    expect((await names.set({ ...added('ds', 'new'), expectedVersion: 0 })).version).toBe(3);
+    expect((await names.set({ ...added('ds', 'new'), expectedVersion: 0 })).version).toBe(4);
   });
 
   it('is not used again by a write during which the name was created and deleted', async () => {
