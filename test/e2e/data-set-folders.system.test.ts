@@ -110,25 +110,27 @@ describe('a sync into a folder', () => {
     expect(await latestOf('paths')).toMatchObject({ version: 1 });
   });
 
-  it('warns before the folder is published as the whole', async () => {
+  it('is refused without its folder', async () => {
     await publish('mixed', { 'a/1': '', 'b/1': '' });
     const folder = await jobWith({ 2: '' });
     await client.sync(folder, { name: 'mixed', into: 'a' });
-    expect((await cairn('sync', folder, '--name', 'mixed', '--dry-run')).stderr).toContain('--into a replaces');
-    expect(await cairn('sync', folder, '--name', 'mixed', '--if-unmoved')).toMatchObject({ code: 1 });
+    for (const flags of [[], ['--dry-run'], ['--if-unmoved']]) {
+      const refusal = { code: 1, stderr: expect.stringContaining('pass --into a') };
+      expect(await cairn('sync', folder, '--name', 'mixed', ...flags)).toMatchObject(refusal);
+    }
   });
 
   it('with ifUnmoved, is refused only by a change of its own folder', async () => {
     const [ann, bob] = [await jobWith({ ann: '' }), await jobWith({ bob: '' })];
     const options = { name: 'unmoved', ifUnmoved: true, onWarning: vi.fn() };
     await client.sync(ann, { ...options, into: 'a' });
-    await expect(client.sync(bob, { ...options, into: 'a' })).rejects.toThrow('has content');
+    await expect(client.sync(bob, { ...options, into: 'a' })).rejects.toThrow('no checkout or sync of it');
     await client.sync(bob, { ...options, into: 'b' });
     writeFileSync(join(ann, 'more'), '');
     expect(await client.sync(ann, { ...options, into: 'a' })).toMatchObject({ version: 3 });
     expect(options.onWarning).not.toHaveBeenCalled();
-    await client.sync(await jobWith(), { name: 'unmoved', into: 'a' });
-    await expect(client.sync(ann, { ...options, into: 'a' })).rejects.toThrow('has moved from version 3 to 4');
+    await client.sync(await jobWith(), { name: 'unmoved', into: 'a', replace: true });
+    await expect(client.sync(ann, { ...options, into: 'a' })).rejects.toThrow('unmoved@4 has changes to ann, more');
   });
 });
 
@@ -136,9 +138,9 @@ it('does not take a new name with the same number for unmoved', async () => {
   const directory = await publish('again', { a: '' });
   await cairn('trees', 'rm', 'again');
   const sync = () => client.sync(directory, { name: 'again', ifUnmoved: true });
-  await expect(sync()).rejects.toThrow('was deleted');
+  await expect(sync()).rejects.toThrow('does not exist');
   await publish('again', { b: '' });
-  await expect(sync()).rejects.toThrow('has moved');
+  await expect(sync()).rejects.toThrow('has changes');
   const update = () => client.checkout('again', directory, { update: true });
   await expect(update()).rejects.toThrow('may have the only copy');
   await client.checkout('again', directory);
@@ -204,9 +206,7 @@ describe('a mistake', () => {
     const copy = await jobWith();
     await client.checkout('partial', copy, { exclude: ['b'] });
     await client.sync(copy, { name: 'partial copy' });
-    const warns = async (name: string) =>
-      (await cairn('sync', copy, '--name', name)).stderr.includes('partial checkout');
-    expect([await warns('partial copy'), await warns('partial'), await warns('partial')]).toEqual([false, true, false]);
+    await expect(client.sync(copy, { name: 'partial' })).rejects.toThrow('changes to b');
   });
 });
 
@@ -239,8 +239,8 @@ it('reads only the changed files in the first sync after a checkout', async () =
   // A checkout records a file once its timestamps would show a write.
   const isRecorded = async () => {
     await client.checkout('fetched', copy);
-    const record = StatCache.read(checkoutRecordPath(realpathSync(copy)), realpathSync(copy))!;
-    return [0, 1, 2].every((index) => record.isReliable(index));
+    const record = StatCache.read(checkoutRecordPath(realpathSync(copy)), realpathSync(copy));
+    return record?.count === 3;
   };
   await expect.poll(isRecorded).toBe(true);
   writeFileSync(join(copy, 'b'), 'B');

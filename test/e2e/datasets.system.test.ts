@@ -37,27 +37,28 @@ afterAll(async () => {
 });
 
 describe('a sync', () => {
-  it('warns of a partial checkout, and names what it has removed', async () => {
+  it('refuses a partial checkout, and names what it removes if that is meant', async () => {
     await client.sync(await jobWith({ 'train/a': 'a', 'train/b': 'b', test: 'c' }), { name: 'partial' });
     const copy = await jobWith();
     await cairn('checkout', 'partial', copy, '--exclude', 'train');
-    expect((await cairn('sync', copy, '--name', 'partial', '--dry-run')).stderr).toContain('partial checkout');
-    const { code, stderr } = await cairn('sync', copy, '--name', 'partial');
-    expect([code, stderr]).toEqual([0, expect.stringMatching(/partial checkout.*removed train\/a.*2 removed/s)]);
+    const refusal = { code: 1, stderr: expect.stringContaining('to train/a, train/b that this directory lacks') };
+    for (const flags of [[], ['--dry-run']])
+      expect(await cairn('sync', copy, '--name', 'partial', ...flags)).toMatchObject(refusal);
+    const { code, stderr } = await cairn('sync', copy, '--name', 'partial', '--replace');
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/removed train\/a.*2 removed/s)]);
   });
 
-  it('warns if the name has moved, and refuses that with an expected version', async () => {
-    const [ann, bob, onWarning] = [await jobWith({ a: 'a' }), await jobWith({ bob: 'bob' }), vi.fn()];
-    await client.sync(ann, { name: 'moved', expectedVersion: 0, onWarning });
+  it('refuses a checkout whose name has moved, whatever version it expects', async () => {
+    const [ann, bob] = [await jobWith({ a: 'a' }), await jobWith({ bob: 'bob' })];
+    await client.sync(ann, { name: 'moved', expectedVersion: 0 });
     await cairn('checkout', 'moved', bob);
     writeFileSync(join(ann, 'ann'), 'ann');
-    await client.sync(ann, { name: 'moved', expectedVersion: 1, onWarning });
-    expect(onWarning).not.toHaveBeenCalled();
-    expect(await cairn('sync', bob, '--name', 'moved', '--if-version', '1')).toMatchObject({ code: 1 });
+    await client.sync(ann, { name: 'moved', expectedVersion: 1 });
+    for (const flags of [[], ['--if-version', '1'], ['--if-version', '2'], ['--if-version', '1', '--replace']])
+      expect(await cairn('sync', bob, '--name', 'moved', ...flags), `${flags}`).toMatchObject({ code: 1 });
     expect(await cairn('sync', bob, '--if-version', '1')).toMatchObject({ code: 2 });
-    expect(await client.sync(bob, { name: 'moved', onWarning })).toMatchObject({ version: 3, removedPaths: ['ann'] });
-    expect(await client.sync(bob, { name: 'moved', onWarning })).toMatchObject({ version: 3, removed: 0 });
-    expect(onWarning).toHaveBeenCalledOnce();
+    expect(await client.sync(bob, { name: 'moved', replace: true })).toMatchObject({ version: 3, removedPaths: ['ann'] });
+    expect(await client.sync(bob, { name: 'moved' })).toMatchObject({ version: 3, removed: 0 });
   });
 
   it('refuses a version that is added while it uploads', async () => {
@@ -223,18 +224,17 @@ describe('a repeated checkout', () => {
     const [source, copy] = [await jobWith({ a: 'right', b: random.bytes(100_000) }), realpathSync(await jobWith())];
     await client.sync(source, { name: 'trusted' });
     await client.checkout('trusted', copy);
-    return { source, copy, record: () => StatCache.read(checkoutRecordPath(copy), copy)! };
+    return { source, copy, record: () => StatCache.read(checkoutRecordPath(copy), copy) };
   }
 
   it('does not read a file whose attributes are unchanged, unlike verify and --no-cache', async () => {
     const { copy, record } = await checkedOut();
-    const [a, b] = [record().entry(0), record().entry(1)];
-    const isReliable = Number.isFinite(writeDelay(copy));
-    expect([a.isReliable, b.isReliable]).toEqual([isReliable, isReliable]);
+    expect(record()?.count).toBe(Number.isFinite(writeDelay(copy)) ? 2 : undefined);
+    const item = { kind: 'file', path: 'a', digest: digestBlob('right'), executable: false, readonly: false } as const;
     // Like damage on the disk, which changes no attribute.
     writeFileSync(join(copy, 'a'), 'wrong');
-    const entries = [{ item: a.item, stats: statFile(join(copy, 'a')), isReliable: true }, b];
-    writeStatCache(checkoutRecordPath(copy), { directory: copy, tree: record().tree, entries });
+    const entries = [{ item, stats: statFile(join(copy, 'a')), isReliable: true }];
+    writeStatCache(checkoutRecordPath(copy), { directory: copy, tree: undefined, entries });
     rmSync(join(copy, 'b'));
     for (const written of [1, 0]) expect(await client.checkout('trusted', copy)).toMatchObject({ written });
     expect(await cairn('verify', 'trusted', copy)).toMatchObject({ code: 1 });

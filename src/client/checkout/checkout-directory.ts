@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, realpathSync, writeFileSync } from 
 import { resolve } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { hashHex } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorCode, errorReason } from '../../base/errors.js';
 import { stateDirectoryName } from '../../base/names/ignore-files.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
@@ -162,13 +162,18 @@ async function hasDiverged(
   { name, version, tree }: DirectoryBase,
 ): Promise<boolean> {
   if (name === undefined) return false;
-  const find = async (text: string) =>
-    (await client.namedTrees()).find(text, { signal }).catch((error: unknown) => {
-      if (errorCode(error) !== 'not_found' && !isDenied(error)) throw error;
-    });
-  const same = await find(`${name}@${version}`);
-  if (same === undefined) return ((await find(name))?.version ?? 0) < version!;
-  return tree !== undefined && hashHex(same.tree) !== tree;
+  const names = await client.namedTrees();
+  try {
+    const same = await names.find(`${name}@${version}`, { signal });
+    return tree !== undefined && hashHex(same.tree) !== tree;
+  } catch (error) {
+    if (errorCode(error) !== 'not_found' && !isDenied(error)) throw error;
+    if (isDenied(error) || errorReason(error) === 'tree_deleted') return true;
+  }
+  const latest = await names.find(name, { signal }).catch((error: unknown) => {
+    if (errorCode(error) !== 'not_found') throw error;
+  });
+  return (latest?.version ?? 0) < version!;
 }
 
 interface CheckoutDeps {

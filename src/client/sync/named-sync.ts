@@ -61,7 +61,7 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
           isNaming = true;
           const isOld = last !== undefined && hashesEqual(last, result.tree);
           const named = isOld ? undefined : await setName(deps, name, replaced.guards, result);
-          if (named !== undefined) await recordBase(deps, replaced, named, items);
+          if (named !== undefined && !replaced.keepsBase) await recordBase(deps, replaced, named, items);
           const { removed, removedPaths } = named ?? nothingRemoved;
           const whole = named?.tree ?? deps.last ?? withheldHash;
           const storedTree = hashesEqual(whole, withheldHash) ? result.tree : whole;

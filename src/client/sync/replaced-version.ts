@@ -25,6 +25,8 @@ export interface ReplacedVersion {
   readonly latest: NamedTree | undefined;
   /** The directory's base, if it is one of this name and folder. */
   readonly base: DirectoryBase | undefined;
+  /** A checkout that is stored under another name, as for a safety copy, stays based on its own. */
+  readonly keepsBase: boolean;
   /** What the server checks again at the commit. */
   readonly guards: VersionGuards;
 }
@@ -62,7 +64,8 @@ export async function findReplaced(deps: Deps, name: string, isDryRun = false): 
       throw errorReason(error) === 'unseen_changes' && latest ? await explainUnseen(deps, latest, ofName, name) : error;
     });
   }
-  return { latest, base, guards };
+  const isOtherCheckout = found?.isCheckout && found.outer === undefined && found.name !== undefined && found !== ofName;
+  return { latest, base, guards, keepsBase: isOtherCheckout === true && !ifUnmoved };
 }
 
 /** `base` is the directory's, if that is of this name. */

@@ -122,7 +122,7 @@ describe('checkout', () => {
     expect(await snapshot(out())).toEqual({ ...manyOnDisk, 'deep.txt': '600 deep' });
     const after = await touches(out());
     const touched = Object.keys(after).filter((path) => before[path] !== after[path]);
-    expect(touched.sort()).toEqual(['.', 'README', 'bin/run', 'deep.txt', 'links', 'links/up'].sort());
+    expect(touched.filter((path) => !path.startsWith('.cairn')).sort()).toEqual(['.', 'README', 'bin/run', 'deep.txt', 'links', 'links/up'].sort());
   });
 
   it('keeps extra entries unless --delete is given', async () => {
@@ -419,7 +419,7 @@ describe('checkout over local changes', () => {
   it('treats differences as local changes after its record is lost, until one checkout succeeds', async () => {
     const [one, two] = [await uploadTree(client, { a: 'one' }), await uploadTree(client, { a: 'two' })];
     await checkout(one);
-    await rm(join(work, 'cache'), { recursive: true });
+    await rm(out('.cairn'), { recursive: true });
     expect((await checkout(two)).code).toBe(exitCodes.failed);
     expect((await checkout(one)).code).toBe(exitCodes.ok);
     expect((await checkout(two)).code).toBe(exitCodes.ok);

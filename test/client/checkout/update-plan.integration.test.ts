@@ -5,7 +5,6 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
-  realpathSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -18,8 +17,6 @@ import type { CheckoutOptions } from '../../../src/client/checkout/checkout.js';
 import { EntryWorkers } from '../../../src/client/checkout/entry-workers.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { ReliableTimes } from '../../../src/client/local/reliable-times.js';
-import { baseVersionOf, saveCheckoutOrigin } from '../../../src/client/sync/directory-origin.js';
-import { checkoutRecordPath } from '../../../src/client/sync/stat-cache.js';
 import { all } from '../../support/content/trees.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/processes/cairn-process.js';
 import { suiteDirectory } from '../../support/runner/suite-directory.js';
@@ -63,6 +60,7 @@ function edit(directory: string, edits: Edits): void {
 function read(directory = mine): Edits {
   const entries = readdirSync(directory, { recursive: true, withFileTypes: true }).flatMap((entry) => {
     const path = join(entry.parentPath, entry.name);
+    if (relative(directory, path).startsWith('.cairn/')) return [];
     if (!entry.isDirectory()) return [[relative(directory, path), readFileSync(path, 'utf8')]];
     return readdirSync(path).length === 0 ? [[relative(directory, path), '/']] : [];
   });
@@ -71,7 +69,7 @@ function read(directory = mine): Edits {
 
 function publish(edits: Edits, exclude: string[] = []) {
   edit(theirs, edits);
-  return client.sync(theirs, { name, exclude });
+  return client.sync(theirs, { name, exclude, replace: true });
 }
 
 async function start(edits: Edits): Promise<void> {
@@ -92,7 +90,15 @@ async function warningsOf(options: CheckoutOptions): Promise<string> {
   return warnings.join('\n');
 }
 
-const syncUnmoved = () => client.sync(mine, { name, ifUnmoved: true });
+function interruptAfterWrites(): void {
+    const { place } = EntryWorkers.prototype;
+    vi.spyOn(EntryWorkers.prototype, 'place').mockImplementationOnce(async function (this: EntryWorkers, task) {
+      await place.call(this, task);
+      throw new Error('interrupted');
+    });
+}
+
+const syncMine = () => client.sync(mine, { name });
 
 async function prune(version: number): Promise<void> {
   await (await client.namedTrees()).delete(`${name}@${version}`);
@@ -100,13 +106,11 @@ async function prune(version: number): Promise<void> {
 }
 
 describe('a checkout of one folder', () => {
-  it('writes that folder, and makes a sync of the whole warn', async () => {
+  it('writes that folder, and refuses to sync it as the whole', async () => {
     await publish({ 'a/b/1': 'one', 'a/b/c/2': 'two', 'a/b.txt': 'x', z: 'z' });
     expect(await client.checkout(name, mine, { path: './a/b/' })).toMatchObject({ entries: 2, bytes: 6 });
     expect(read()).toEqual({ 1: 'one', 'c/2': 'two' });
-    const onWarning = vi.fn();
-    await client.sync(mine, { name, onWarning });
-    expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('--into a/b'));
+    await expect(client.sync(mine, { name })).rejects.toThrow('--into a/b');
   });
 
   it.each([
@@ -158,7 +162,7 @@ describe('an update', () => {
       fresh: '/',
     });
     expect(statSync(join(mine, 'mode')).mode & 0o100).toBe(0o100);
-    expect(await syncUnmoved()).toMatchObject({ version: 3 });
+    expect(await syncMine()).toMatchObject({ version: 3 });
   });
 
   const conflicts: [string, Edits, Edits, Edits][] = [
@@ -177,11 +181,11 @@ describe('an update', () => {
       await publish({ other: '1', ...theirEdits });
       for (let run = 0; run < 2; run++) expect(await update()).toEqual(['p']);
       expect(read()).toEqual(local);
-      await expect(syncUnmoved()).rejects.toThrow(/ to p\b.*--mine/);
+      await expect(syncMine()).rejects.toThrow(/ to p\b.*--update/);
       expect(await update({ [side]: ['p'] })).toEqual([]);
       expect(await update()).toEqual([]);
       expect(read()).toEqual(side === 'mine' ? local : read(theirs));
-      await syncUnmoved();
+      await syncMine();
     });
   });
 
@@ -199,13 +203,9 @@ describe('an update', () => {
   it('follows a rollback after it was interrupted', async () => {
     await start({ a: '0', b: '0' });
     await publish({ a: '1', added: '1' });
-    const { place } = EntryWorkers.prototype;
-    vi.spyOn(EntryWorkers.prototype, 'place').mockImplementationOnce(async function (this: EntryWorkers, task) {
-      await place.call(this, task);
-      throw new Error('interrupted');
-    });
+    interruptAfterWrites();
     await expect(update()).rejects.toThrow('interrupted');
-    await expect(syncUnmoved()).rejects.toThrow('--update');
+    await expect(syncMine()).rejects.toThrow('--update');
     await publish({ a: '0', added: null });
     expect(await update()).toEqual([]);
     expect(read()).toEqual({ a: '0', b: '0' });
@@ -216,7 +216,7 @@ describe('an update', () => {
     edit(mine, { both: 'mine', my: 'mine', new: 'n' });
     await publish({ gone: null, both: 'theirs' });
     await client.checkout(name, mine, { onProblem() {} });
-    await expect(syncUnmoved()).rejects.toThrow('both, gone');
+    await expect(syncMine()).rejects.toThrow('both, gone');
     expect(await update()).toEqual(['both']);
     expect(read()).toEqual({ both: 'mine', my: 'mine', new: 'n' });
   });
@@ -254,7 +254,7 @@ describe('an update', () => {
       await start({ 'raw/gone': '1', a: '1' });
       await publish({ raw: null });
       await client.checkout(name, mine, { ...flags, exclude: ['raw'] });
-      await expect(client.sync(mine, { name, ifUnmoved: true })).rejects.toThrow('raw/gone');
+      await expect(syncMine()).rejects.toThrow('raw/gone');
       await client.checkout(name, mine, { update: true });
       expect(read()).toEqual({ a: '1' });
     },
@@ -263,40 +263,31 @@ describe('an update', () => {
   it('lets no partial checkout pass for unmoved, or for local deletions', async () => {
     await publish({ a: '1', b: '1' });
     await client.checkout(name, mine, { exclude: ['b'] });
-    await expect(client.sync(mine, { name, ifUnmoved: true })).rejects.toThrow('has left entries out');
-    rmSync(checkoutRecordPath(realpathSync(mine)));
-    await expect(client.checkout(name, mine, { update: true })).rejects.toThrow('cannot tell the local changes');
+    await expect(syncMine()).rejects.toThrow('changes to b');
     await client.checkout(name, mine);
-    expect(await client.sync(mine, { name, ifUnmoved: true })).toMatchObject({ version: 1 });
+    expect(await syncMine()).toMatchObject({ version: 1 });
   });
 
-  it('knows what a plain checkout has left of an interrupted one', async () => {
+  it('knows what an interrupted plain checkout has written', async () => {
     await start({ a: '1' });
     await publish({ between: '2' });
-    const directory = realpathSync(mine);
-    const base = baseVersionOf(directory, name);
-    await client.checkout(name, mine);
-    saveCheckoutOrigin(directory, { ...base, isInterrupted: true }, true);
+    interruptAfterWrites();
+    await expect(client.checkout(name, mine)).rejects.toThrow('interrupted');
+    await expect(syncMine()).rejects.toThrow('between');
     await publish({ between: null, a: '3' });
     await client.checkout(name, mine);
-    await expect(client.sync(mine, { name, ifUnmoved: true })).rejects.toThrow('between');
+    expect(read()).toEqual({ a: '3' });
   });
 
-  it('works after a safety copy, and refuses once nothing has the base', async () => {
-    edit(mine, { a: name, b: '0' });
-    await client.sync(mine, { name });
+  it('works after a safety copy, also once its version is pruned', async () => {
+    await start({ a: name, b: '0' });
     edit(mine, { a: 'mine' });
     await client.sync(mine, { name: `${name}-copy` });
-    await publish({ a: name, c: '1' });
-    const onPreview = vi.fn();
-    await update({ dryRun: true, onPreview });
-    expect(onPreview.mock.calls).toEqual([
-      ['c', 'write'],
-      ['b', 'remove'],
-    ]);
+    await publish({ b: null, c: '1' });
     await prune(1);
-    await expect(update()).rejects.toMatchObject({ code: 'failed_precondition' });
-    expect(read()).toEqual({ a: 'mine', b: '0' });
+    await expect(syncMine()).rejects.toMatchObject({ reason: 'unseen_changes' });
+    expect(await update()).toEqual([]);
+    expect(read()).toEqual({ a: 'mine', c: '1' });
   });
 
   it('fills a directory that was removed, and refuses an unknown one', async () => {
@@ -304,7 +295,7 @@ describe('an update', () => {
     rmSync(mine, { recursive: true });
     await update();
     expect(read()).toEqual({ a: '0' });
-    await expect(client.checkout(name, dirname(mine), { update: true })).rejects.toThrow('no checkout or sync');
+    await expect(client.checkout(name, dirname(mine), { update: true })).rejects.toThrow('no checkout or named sync');
   });
 });
 

@@ -11,12 +11,15 @@ const version: { [Field in keyof NamedTree]-?: NonNullable<NamedTree[Field]> } =
   host: 'builder',
   itemCount: 3,
   fileBytes: 4,
-  omissions: { patterns: ['*.tmp'], paths: ['a'], incomplete: true, changedPaths: ['b'] },
+  omissions: { patterns: ['*.tmp'], paths: ['a'], incomplete: true, changedPaths: ['b'], unreadPaths: ['a'] },
   writer: { account: 'ann', credential: 'password', run: '7' },
   message: 'why',
   isEdit: true,
+  lastEdit: 2,
   isRestored: true,
   wasComplete: true,
+  replacedAt: 2000,
+  follows: { version: 1, since: 500 },
 };
 
 it('a row keeps every field of a version', () => {
