@@ -190,7 +190,7 @@ describe('an interrupted download', () => {
   }
 
   function expectComplete(cwd: string): void {
-    expect(readdirSync(cwd)).toEqual(['big']);
+    expect(readdirSync(cwd).filter((name) => name !== '.cairn')).toEqual(['big']);
     expect(digestBlob(readFileSync(join(cwd, 'big')))).toEqual(digestBlob(content));
   }
 

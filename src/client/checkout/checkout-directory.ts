@@ -271,7 +271,7 @@ class Checkout {
       this.context.onWarning('the patterns exclude every entry of the tree; --path fetches one folder');
   }
 
-  /** Whether the directory's last sync has stored this content, and the server still has that whole tree. */
+  /** Whether the directory's last sync has stored this content, and the server keeps that whole tree without a name. */
   async #isStored(path: string, content: string): Promise<boolean> {
     const { client, signal } = this.context;
     const { synced } = this.#trusted;
@@ -279,7 +279,7 @@ class Checkout {
     if (synced?.tree === undefined || index === undefined) return false;
     const { item } = synced.entry(index);
     if (contentOf(entryOf(item)) !== content) return false;
-    this.#isSyncComplete ??= client.checkTree(synced.tree, { signal, asParts: true }).then(
+    this.#isSyncComplete ??= client.checkTree(synced.tree, { signal }).then(
       ({ complete }) => complete,
       () => false,
     );

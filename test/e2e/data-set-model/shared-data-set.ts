@@ -1,15 +1,18 @@
 // One seed of the model: two or three people share a named tree. They edit, sync and check out, by the command and the library,
-// while the server refuses syncs, commands are killed, and keep rules and GC run. After each command:
+// while the server refuses syncs, commands are killed, and keep rules and GC run. They also check out tags and digests, rename
+// and copy their directories, use one path for several disks, and use one directory from two homes. After each command:
 //
 // 1. Unless it had `--force` or `--delete`, it has destroyed no local bytes that no version has ever had.
 // 2. A sync has changed nothing in its directory. If it succeeded, its version has exactly the directory's content.
-// 3. A checkout that succeeded has left all of its version in the directory.
+// 3. A checkout that succeeded has left all of its version in the directory, and nothing else of earlier ones.
 // 4. An update has kept every local change. If it succeeded, it has applied every other change, and no path had two.
-// 5. A sync with `--if-unmoved` has changed only paths that its owner had changed, and fails while there is a conflict.
+// 5. Unless it had `--replace`, a sync of a checkout has changed only paths that its owner had changed, and fails while there is a
+//    conflict. So does any sync with `--if-unmoved`. Any other whole sync has dropped no edit, unless it had `--if-version`.
 // 6. A sync with `--into` has changed nothing outside its folder.
 
 import { join } from 'node:path';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
+import { formatHash } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { connect } from '../../../src/client/client.js';
 import type { Teams } from '../../support/access/teams.js';
@@ -62,7 +65,9 @@ class SharedDataSet {
   readonly #name: string;
   readonly #copies: readonly WorkingCopy[];
   readonly #steps: string[] = [];
-  #prunes = false;
+  /** The latest version that is known to be an edit. */
+  #lastEdit = 0;
+  #movesCount = 0;
 
   constructor(
     private readonly deps: ModelDeps,
@@ -81,8 +86,7 @@ class SharedDataSet {
   async run(): Promise<void> {
     const { random } = this.deps;
     try {
-      this.#prunes = random.chance(0.5);
-      if (this.#prunes) await this.#setNamespace('--keep-last', `${random.between(1, 2)}`);
+      if (random.chance(0.5)) await this.#setNamespace('--keep-last', `${random.between(1, 2)}`);
       for (let step = 0; step < stepsCount; step++) await this.#step(random.pick(this.#copies));
     } catch (cause) {
       throw new Error(`${cause}\nafter these steps:\n${this.#steps.slice(-12).join('\n')}`);
@@ -91,6 +95,13 @@ class SharedDataSet {
 
   async #step(copy: WorkingCopy): Promise<void> {
     const { random } = this.deps;
+    if (random.chance(0.15)) this.#move(copy);
+    if (random.chance(0.15)) {
+      const home = random.pick(['one', 'two']);
+      this.#steps.push(`in home ${home}`);
+      vi.stubEnv('XDG_CACHE_HOME', join(this.deps.directory, `cache-${home}`));
+    }
+    if (random.chance(0.07)) return this.#checkout(copy, undefined, random.pick(['tag', 'digest'] as const));
     const kind = random.below(10);
     if (kind < 6) for (let count = random.between(1, 3); count > 0; count--) this.#edit(copy);
     if (kind < 2) return;
@@ -102,6 +113,21 @@ class SharedDataSet {
     else await this.#collect();
   }
 
+  /** Two disks that change places are like two machines that share a home. */
+  #move(copy: WorkingCopy): void {
+    const { random, directory, onEvent } = this.deps;
+    const [how, from] = [random.pick(['renamed', 'copied', 'swapped'] as const), copy.path];
+    copy.move(join(directory, this.namespace, `moved-${++this.#movesCount}`), how === 'copied');
+    if (how === 'swapped') {
+      const other = this.#copies.find((each) => each !== copy)!;
+      const { path } = other;
+      other.move(from, false);
+      copy.move(path, false);
+    }
+    this.#steps.push(`${from} is ${how}, and now ${copy.path}`);
+    onEvent(how);
+  }
+
   #edit(copy: WorkingCopy): void {
     this.#steps.push(`${copy.path}: ${copy.edit(this.deps.random)}`);
   }
@@ -111,33 +137,47 @@ class SharedDataSet {
     const name = this.#name;
     // Half of the people who are behind take the latest number, as the guide says after a checkout.
     const base = random.chance(0.5) ? copy.version : await this.#latest();
-    const ifUnmoved = random.chance(0.5);
-    const expectedVersion = !ifUnmoved && (mishap === 'race' || random.chance(0.5)) ? base : undefined;
+    const [ifUnmoved, replace] = [random.chance(0.15), random.chance(0.1)];
+    const expectedVersion = !ifUnmoved && random.chance(mishap === 'race' ? 0.5 : 0.2) ? base : undefined;
     const into = copy.folder || undefined;
     const condition = [
       ...(expectedVersion === undefined ? [] : ['--if-version', `${expectedVersion}`]),
       ...(ifUnmoved ? ['--if-unmoved'] : []),
+      ...(replace ? ['--replace'] : []),
       ...(into ? ['--into', into] : []),
     ];
     const latest = await this.#latest();
     const before = copy.contents();
     const { isSuccess, version } = await this.#call(copy, mishap, {
       args: ['sync', copy.path, '--name', name, ...condition],
-      inLibrary: async (client) => (await client.sync(copy.path, { name, expectedVersion, ifUnmoved, into })).version,
+      inLibrary: async (client) => (await client.sync(copy.path, { name, expectedVersion, ifUnmoved, replace, into })).version,
     });
     expect(copy.contents(), 'the directory after a sync').toEqual(before);
+    const isGuarded = ifUnmoved || (copy.origin === 'checkout' && !replace);
+    if (replace) this.#lastEdit = 0;
+    // It may have stored its version, and recorded that.
+    if (mishap === 'kill' && !isSuccess) Object.assign(copy, { origin: isGuarded ? copy.origin : undefined, base: undefined });
     if (!isSuccess) return false;
     const [stored, replaced] = [ledger.version(name, version!)!, ledger.version(name, version! - 1) ?? new Map()];
     expect(copy.partOf(stored), 'the version of a sync').toEqual(before);
-    expect(ifUnmoved && copy.hasConflict, 'a sync despite a conflict').toBe(false);
+    expect(isGuarded && copy.hasConflict, 'a sync despite a conflict').toBe(false);
     // Otherwise the sync has added no version, or a rival's version may be the one that it has printed.
     if (version! > latest && mishap !== 'race') {
       const outside = differing(replaced, stored).filter((path) => into && !path.startsWith(`${into}/`));
       expect(outside, 'changes outside the folder').toEqual([]);
       const undone = differing(copy.partOf(replaced), before).filter((path) => copy.touched?.has(path) === false);
-      if (ifUnmoved) expect(undone, 'changes of others that a sync has undone').toEqual([]);
+      if (isGuarded) expect(undone, 'changes of others that a sync has undone').toEqual([]);
+      const seen = copy.origin === 'sync' ? copy.version : copy.origin === 'other' && !copy.folder ? 0 : Infinity;
+      if (!isGuarded && !into && expectedVersion === undefined && !replace)
+        expect(this.#lastEdit, 'an edit that a sync has dropped').toBeLessThanOrEqual(seen);
+      if (isGuarded || into) this.#lastEdit = version!;
     }
-    Object.assign(copy, { version, base: before, touched: new Set(), hasConflict: false });
+    if (copy.origin !== 'sync' && copy.origin !== 'checkout') {
+      // The checkout of a tag keeps its base.
+      Object.assign(copy, { version, origin: undefined, base: undefined, touched: undefined, hasConflict: false });
+      return true;
+    }
+    Object.assign(copy, { version, base: before, touched: new Set(), hasConflict: false, hasLeftovers: false });
     return true;
   }
 
@@ -190,23 +230,25 @@ class SharedDataSet {
         others.some((b) => `${a}/`.startsWith(`${b}/`) || b.startsWith(`${a}/`)) ||
         directories.some((b) => `${b}/`.startsWith(`${a}/`));
       if (hasConflict) expect(mine.some(meets), 'a conflict has a cause').toBe(true);
-      if (!this.#prunes) expect(said, 'the refusal of an update').not.toContain('cannot tell');
+      expect(said, 'the refusal of an update').not.toContain('cannot tell');
     }
     // To keep one's file in place of their directory, or the reverse, is to remove their entries.
     for (const displaced of side === 'mine' ? theirs.keys() : []) {
       const isInTheWay = (own: string) => own.startsWith(`${displaced}/`) || displaced.startsWith(`${own}/`);
       if ([...after.keys()].some((own) => copy.touched?.has(own) && isInTheWay(own))) copy.touched?.add(displaced);
     }
-    if (isSuccess) Object.assign(copy, { version, base: theirs, hasConflict: false });
+    if (copy.origin !== 'checkout') copy.origin = isSuccess || hasConflict ? 'checkout' : undefined;
+    if (isSuccess) Object.assign(copy, { version, base: theirs, hasConflict: false, hasLeftovers: false });
     else if (hasConflict) Object.assign(copy, { version, base: undefined, hasConflict });
     else if (mishap !== undefined) Object.assign(copy, { base: undefined, hasConflict: false });
   }
 
-  async #checkout(copy: WorkingCopy, mishap?: Mishap): Promise<void> {
+  async #checkout(copy: WorkingCopy, mishap?: Mishap, as?: 'tag' | 'digest'): Promise<void> {
     const { random, ledger } = this.deps;
     const latest = await this.#latest();
     const version = random.chance(0.8) ? latest : random.between(Math.min(1, latest), latest);
-    const reference = `${this.#name}@${version}`;
+    const reference = await this.#referenceTo(version, as);
+    if (reference === undefined) return;
     const flags = { force: random.chance(0.1), delete: random.chance(0.1), path: copy.folder || undefined };
     const before = copy.contents();
     const { isSuccess } = await this.#call(copy, mishap, {
@@ -228,11 +270,27 @@ class SharedDataSet {
     const wanted = copy.partOf(ledger.version(this.#name, version));
     const isClean = isSuccess && differing(after, wanted).length === 0;
     Object.assign(copy, { base: isClean ? wanted : undefined, hasConflict: false });
-    // Nothing can tell the leftovers of a pruned version, or what an interrupted checkout has written.
-    if (!isClean && (this.#prunes || mishap !== undefined)) copy.touched = undefined;
+    copy.hasLeftovers ||= as !== undefined;
+    if (as !== undefined) copy.origin = isSuccess ? 'other' : undefined;
+    else if (copy.origin !== 'checkout') copy.origin = isSuccess ? 'checkout' : undefined;
     if (!isSuccess) return;
     expect(missingFrom(after, wanted), 'files that a checkout lacks').toEqual([]);
+    const stale = missingFrom(wanted, after).filter((path) => copy.touched?.has(path) === false);
+    if (!copy.hasLeftovers) expect(stale, 'files of an earlier version').toEqual([]);
     copy.version = version;
+  }
+
+  /** Undefined if the version has no tag or digest, because it does not exist. */
+  async #referenceTo(version: number, as: 'tag' | 'digest' | undefined): Promise<string | undefined> {
+    const own = `${this.#name}@${version}`;
+    if (as === undefined) return own;
+    const names = await this.deps.teams.root.client.namedTrees();
+    const found = await names.find(own).catch(() => undefined);
+    if (found === undefined) return undefined;
+    // The tag also keeps the tree for the checkout by digest.
+    const tag = await names.set(`${this.#name}-${version}`, found.tree);
+    this.deps.onEvent(as);
+    return as === 'tag' ? tag.name : formatHash(found.tree);
   }
 
   /** Makes the call through a proxy, which lets the mishap happen at a random turn. */

@@ -1,11 +1,13 @@
 // One person's directory in the model of a shared data set, and the random edits of that person.
 
 import {
+  cpSync,
   lstatSync,
   mkdirSync,
   readdirSync,
   readFileSync,
   readlinkSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -34,10 +36,14 @@ export class WorkingCopy {
   /** The paths that its owner has changed since the last sync. Undefined if the directory may have other stale entries. */
   touched: Set<string> | undefined = new Set();
   hasConflict = false;
+  /** What has made its base: a sync, a checkout of the name, or one of a tag or digest. Undefined if a mishap has left that open. */
+  origin: 'sync' | 'checkout' | 'other' | undefined = 'sync';
+  /** Whether it may have entries that a checkout of a tag or digest has left, or has found there. */
+  hasLeftovers = false;
 
   /** `folder` is the part of the data set that it has: `train`, or empty for all. */
   constructor(
-    readonly path: string,
+    public path: string,
     readonly folder: string,
   ) {
     mkdirSync(path, { recursive: true });
@@ -62,6 +68,14 @@ export class WorkingCopy {
     return `${kind} ${path}`;
   }
 
+  /** Continues under another path. A copy gets new inodes and times. */
+  move(to: string, isCopy: boolean): void {
+    if (isCopy) cpSync(this.path, to, { recursive: true, verbatimSymlinks: true });
+    else renameSync(this.path, to);
+    rmSync(this.path, { recursive: true, force: true });
+    this.path = to;
+  }
+
   /** Its part of a version. */
   partOf(version: Contents = new Map()): Contents {
     const top = this.folder === '' ? '' : `${this.folder}/`;
@@ -74,8 +88,8 @@ export class WorkingCopy {
     const found = new Map<string, string>();
     const visit = (below: string) => {
       for (const name of readdirSync(join(this.path, below))) {
-        // The temporary entries of a checkout that was killed.
-        if (name.includes('.cairn-')) continue;
+        // The record, and the temporary entries of a checkout that was killed.
+        if (name.startsWith('.cairn')) continue;
         const [path, absolute] = [join(below, name), join(this.path, below, name)];
         const stats = lstatSync(absolute);
         if (stats.isDirectory()) visit(path);
