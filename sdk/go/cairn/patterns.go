@@ -168,7 +168,9 @@ func (p patterns) isEmpty() bool { return len(p.literals)+len(p.wildcards) == 0 
 // decide applies the last pattern that matches the path itself.
 func (p patterns) decide(name string, isDirectory bool) (isExcluded, isMatched bool) {
 	var last pattern
-	applies := func(rule pattern) bool { return rule.position > last.position && (isDirectory || !rule.isDirectoryOnly) }
+	applies := func(rule pattern) bool {
+		return rule.position > last.position && (isDirectory || !rule.isDirectoryOnly)
+	}
 	for _, key := range [...]string{path.Base(name), "/" + name} {
 		for _, rule := range p.literals[key] {
 			if applies(rule) {

@@ -14,6 +14,7 @@ import { unreadable } from '../../client/local/file-chunks.js';
 import { linkFollower } from '../../client/local/follow-link.js';
 import { readSmallFile } from '../../client/local/small-file.js';
 import { isUnfinished } from '../../client/local/temporary-name.js';
+import type { WalkOptions } from '../../client/sync/walk.js';
 import { warnChanged } from '../files/changed-file.js';
 import { formatPath } from '../terminal/format.js';
 import { uploadProgress } from '../terminal/progress.js';
@@ -34,13 +35,13 @@ export async function putFolder(
   directory: string,
   prefix: string,
   options: PutOptions,
-  { isExcluded, followsLinks }: { readonly isExcluded: IsExcluded; readonly followsLinks: boolean | undefined },
+  { isExcluded, followsLinks }: Pick<WalkOptions, 'isExcluded' | 'followsLinks'> = {},
 ): Promise<void> {
   const stored = await storedFiles(transfer, prefix);
   const followLink = linkFollower(directory);
   const follow = followsLinks ? (name: string) => followLink(name.slice(prefix.length)).stats : undefined;
   const skips: IsExcluded = (name, isDirectory) =>
-    isStateDirectory(name, isDirectory) || isExcluded(name.slice(prefix.length), isDirectory);
+    isStateDirectory(name, isDirectory) || isExcluded?.(name.slice(prefix.length), isDirectory) === true;
   for await (const found of inBatches(
     walk(transfer, directory, prefix, follow, skips),
     callLimits.batchFilesCountMax,

@@ -81,7 +81,10 @@ const withPaths = (lines: readonly string[], directory: string) =>
 
 describe.each<{ call: string; upload(directory: string, exclude: string[]): Promise<unknown> }>([
   { call: 'sync', upload: (directory, exclude) => client.sync(directory, { exclude }) },
-  { call: 'a named sync', upload: (directory, exclude) => client.sync(directory, { exclude, name: basename(directory) }) },
+  {
+    call: 'a named sync',
+    upload: (directory, exclude) => client.sync(directory, { exclude, name: basename(directory) }),
+  },
   { call: 'saveCache', upload: (directory, exclude) => client.saveCache('ci/upload', [directory], { exclude }) },
 ])('$call', ({ upload }) => {
   const { refused, accepted } = cases.uploads;
