@@ -223,7 +223,7 @@ describe('an entry that was excluded', () => {
 
   it.each([['.env'], ['keys']])('fails a cache save that names it: %s', async (path) => {
     const cwd = await jobWith({ 'build/a': '', '.env': '', 'keys/a': '' });
-    const saving = client.saveCache('ci/named', ['build', path], { cwd, exclude: [path] });
+    const saving = client.saveCache('ci/named', [path, 'build'], { cwd, exclude: [path] });
     await expect(saving).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 });

@@ -41,3 +41,9 @@ it('finishes a pattern that would take a regular expression for ever', () => {
   const { decide } = new IgnorePatterns([`${'*a'.repeat(50)}*[b]`, `${'**/a/'.repeat(50)}[b]`, '['.repeat(100_000)]);
   expect([decide('a'.repeat(250), false), decide(`${'a/'.repeat(500)}c`, false)]).toEqual([undefined, undefined]);
 });
+
+it('finishes a list of paths that is too long to test each against all', () => {
+  const paths = Array.from({ length: 200_000 }, (_, i) => `samples/${i}.csv`);
+  const { decide } = new IgnorePatterns(paths);
+  expect(paths.every((path) => decide(path, false) && decide(`other/${path}`, false) === undefined)).toBe(true);
+});
