@@ -63,7 +63,7 @@ it.each(['a read-only caller', 'a server without read holds'])(
     await save({ a: 'a', b: noise(1, 200_000) });
     beforeDownloads(client, async () => expect(await remove()).toBeGreaterThanOrEqual(2));
     await client.checkout('ci/main', target);
-    expect(await readdir(target)).toEqual(['a', 'b']);
+    expect(await readdir(target)).toEqual(['.cairn', 'a', 'b']);
     await expect.poll(collect).toBe(0);
   },
 );

@@ -130,6 +130,31 @@ describe('the base', () => {
     expect(await latest()).toMatchObject({ 'labels/a': 'mine', 'labels/c': 'theirs', 'images/a': 'mine' });
   });
 
+  it('claims nothing else when a subfolder is synced, fetched again, emptied or copied', async () => {
+    await job({ 'day/a': '1', 'day.txt': '1', 'other/a': '1' });
+    const directory = await checkedOut();
+    const day = join(directory, 'day');
+    await job({ a: 'theirs' }, { into: 'other' });
+    await client.sync(day, { name, into: 'day' });
+    await expect(client.sync(directory, { name })).rejects.toMatchObject(unseen);
+    await job({ x: 'for a while' }, { into: 'day' });
+    rmSync(day, { recursive: true });
+    await client.checkout(name, day, { path: 'day' });
+    await client.sync(day, { name: `${name}-copy` });
+    await job({}, { into: 'day', replace: true });
+    await expect(client.sync(day, { name, into: 'day' })).rejects.toMatchObject(unseen);
+    await client.checkout(name, day, { update: true });
+    expect(await cairn('changes', directory)).toMatchObject({ code: 0 });
+    await client.checkout(name, directory, { update: true });
+    expect(await read(directory)).toEqual({ day: 'directory', 'day.txt': '1', 'other/a': 'theirs' });
+  });
+
+  it('is worth nothing in the history of another server', async () => {
+    await job({ a: '1' }, { into: 'edited' });
+    const [names, tree] = [await client.namedTrees(), await uploadTree(client, { b: '1' })];
+    await expect(names.replace(name, '', tree, { baseVersion: 50 })).rejects.toMatchObject(unseen);
+  });
+
   it('leaves a subfolder under the ignore files above it after it was synced elsewhere', async () => {
     await job({ '.cairnignore': '.env' });
     const day = join(await checkedOut(), 'day');

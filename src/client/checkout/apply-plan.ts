@@ -68,8 +68,6 @@ class PlanRun {
 
   async run(): Promise<boolean> {
     const { deps, plan } = this;
-    for (const [path, name] of plan.respellings)
-      await this.#inParent(path, ({ path: at }) => renameSync(entryPath(at, name), entryPath(at, basename(path))));
     try {
       await this.#writeAll();
       for (const path of this.#staged.keys()) if (!this.#hasFailed) await this.#commit(plan.obstacles.get(path)!);
@@ -78,6 +76,9 @@ class PlanRun {
       await this.#writer.flush().catch(() => {});
       this.#discardStaged();
     }
+    // A rename changes an entry's stamp, so it follows the writes.
+    for (const [path, name] of plan.respellings)
+      await this.#inParent(path, ({ path: at }) => renameSync(entryPath(at, name), entryPath(at, basename(path))));
     for (const path of plan.temporaries)
       if (!this.#writer.resumes(basename(path))) await this.#inParent(path, (parent) => parent.remove(basename(path)));
     if (this.#hasFailed || deps.keepsRemovals) return false;

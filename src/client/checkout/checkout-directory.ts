@@ -11,6 +11,7 @@ import { formatPath } from '../../base/text/escape-controls.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { isDenied } from '../blobs/negotiate.js';
 import type { DirectoryClient } from '../directory-client.js';
+import { withRealParents } from '../local/real-parents.js';
 import { canBeBase } from '../local/remembered-bases.js';
 import type { TreeFile } from '../local/rename-finder.js';
 import { temporaryName } from '../local/temporary-name.js';
@@ -123,10 +124,10 @@ async function startOf(
   if (update && name === undefined)
     throw new CairnError('invalid_argument', 'an update needs the name of a tree, not a digest');
   const exists = existsSync(path);
-  const found = isExport || !exists ? undefined : await openBase(realpathSync(path), dryRun);
+  const found = isExport ? undefined : await openBase(exists ? realpathSync(path) : withRealParents(resolve(path)), dryRun);
   // The base of a working copy holds for a subfolder only if the checkout gives it that same folder.
   const isRelated = found?.outer === undefined || found.name === name;
-  const folder = given ?? (update && isRelated ? found?.folder : undefined) ?? '';
+  const folder = given ?? (update && exists && isRelated ? found?.folder : undefined) ?? '';
   const base = isRelated && (found?.outer === undefined || found.folder === folder) ? found : undefined;
   const refusal = (why: string) => {
     const options = folder === '' ? 'without' : `with --path ${formatPath(folder)} and without`;

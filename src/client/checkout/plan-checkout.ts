@@ -261,6 +261,8 @@ class Planner {
     const { name, path, kind, directory } = entry;
     const { base, flags, preserved } = this.deps;
     const isForced = flags.force || flags.delete;
+    // The stamp comes first, so that it shows any later change.
+    const stamp = isForced ? undefined : deepStampOf(directory.path, String(name));
     const { isUntouched, edits } = await this.#inspect([entry]);
     let isPreserved = true;
     try {
@@ -270,7 +272,6 @@ class Planner {
     }
     // In an update, a directory in the place of the base's file is a local change, even if it is empty.
     const isRetyped = flags.update && kind === 'directory' && base.at(path).every((state) => contentOf(state) !== '');
-    const stamp = isForced ? undefined : deepStampOf(directory.path, String(name));
     return { name, path, kind, stamp, edits, isUntouched: isUntouched && !isRetyped, isPreserved };
   }
 

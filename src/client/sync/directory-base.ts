@@ -10,7 +10,7 @@ import { systemCode } from '../../base/node/system-error.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { folderDigest } from '../../format/tree/folder-digest.js';
 import { inFolder } from '../../format/tree/folder-reader.js';
-import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
+import { comparePaths, isAtOrBelowPath, type TreeItem } from '../../format/tree/tree-item.js';
 import { unreadable } from '../local/file-chunks.js';
 import { recordedDirectories, writeRecordFile } from './record-directory.js';
 
@@ -22,7 +22,7 @@ export interface BaseHeader {
   /** Absent, like `version`, for a tree that was given by its digest. */
   readonly name?: string | undefined;
   readonly version?: number | undefined;
-  /** The root of the version, in hex. Absent if the caller may not read it, or the subfolders have different versions. */
+  /** The root of the version, in hex. Absent if the caller may not read it. */
   readonly tree?: string | undefined;
   /** The folder of the version that the directory is. Empty for the whole tree. */
   readonly folder: string;
@@ -173,26 +173,26 @@ export async function saveBase(
   if (outer === undefined)
     return writeRecordFile(directory, 'base', linesOf(header, entries), header.isSynced ? 'sync' : 'checkout');
   const { base, path } = outer;
-  // A sync that directly follows the base has changed nothing else.
-  const isNext = header.isSynced && base.isExact && header.version === base.version! + 1;
-  const { name, folder, isCheckout } = base;
-  const versions = isNext
-    ? header
-    : { version: base.version, isExact: false, isSynced: header.isSynced || base.isSynced };
+  const others = [...base.entries()].filter((entry) => !isAtOrBelowPath(path, entry.path) && !isAtOrBelowPath(entry.path, path));
   async function* spliced(): AsyncGenerator<BaseEntry> {
-    // An empty directory has an entry only while nothing is below it.
-    const others = [...base.entries()].filter((entry) => !`${path}/`.startsWith(`${entry.path}/`));
-    yield* others.filter((entry) => comparePaths(entry.path, `${path}/`) < 0);
+    let next = 0;
+    function* inOrder(entry: BaseEntry) {
+      while (next < others.length && comparePaths(others[next]!.path, entry.path) < 0) yield others[next++]!;
+      yield entry;
+    }
     let isEmpty = true;
     for await (const entry of entries) {
       isEmpty = false;
-      yield { ...entry, path: `${path}/${entry.path}` };
+      yield* inOrder({ ...entry, path: `${path}/${entry.path}` });
     }
-    if (isEmpty) yield { kind: 'directory', path };
-    yield* others.filter((entry) => comparePaths(entry.path, `${path}0`) >= 0);
+    if (isEmpty) yield* inOrder({ kind: 'directory', path });
+    yield* others.slice(next);
   }
-  const merged = { ...versions, name, folder, isCheckout: isCheckout || header.isCheckout };
-  return writeRecordFile(outer.directory, 'base', linesOf(merged, spliced()), 'sync');
+  // The parts now have different versions, so only their digest tells what the whole has seen. The version of a sync stays, because
+  // the name may lose it.
+  const { version, tree, isSynced } = base.isSynced && !header.isSynced ? base : header;
+  const whole = { name: base.name, version, tree, folder: base.folder, isExact: false, isCheckout: true, isSynced };
+  return writeRecordFile(outer.directory, 'base', linesOf(whole, spliced()), 'sync');
 }
 
 async function* linesOf(header: BaseHeader, entries: Iterable<BaseEntry> | AsyncIterable<BaseEntry>) {

@@ -64,8 +64,9 @@ export async function findReplaced(deps: Deps, name: string, isDryRun = false): 
       throw errorReason(error) === 'unseen_changes' && latest ? await explainUnseen(deps, latest, ofName, name) : error;
     });
   }
-  const isOtherCheckout = found?.isCheckout && found.outer === undefined && found.name !== undefined && found !== ofName;
-  return { latest, base, guards, keepsBase: isOtherCheckout === true && !ifUnmoved };
+  const isOtherCheckout = found?.isCheckout === true && found.name !== undefined && found !== ofName;
+  const keepsBase = isOtherCheckout && !ifUnmoved && (found.outer === undefined || Iterator.from(found.entries()).some(Boolean));
+  return { latest, base, guards, keepsBase };
 }
 
 /** `base` is the directory's, if that is of this name. */

@@ -1,6 +1,8 @@
 // What was excluded from a named tree stays out of its next version, and an ignore file that has not changed removes nothing.
 // The server applies both rules at the commit, and the client applies the first before it sends.
 
+import { yieldTurn } from '../../base/async/interruptible.js';
+import { systemClock } from '../../base/clock.js';
 import { type BlobHash, type Digest, digestKey } from '../../base/digest.js';
 import { CairnError, lostContent } from '../../base/errors.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
@@ -71,6 +73,8 @@ export interface Exclusions {
 export class ExclusionChange {
   readonly #olderFiles: ReturnType<typeof fetchedIgnoreFiles>;
   readonly #newerFiles: ReturnType<typeof fetchedIgnoreFiles>;
+  /** For the folder of the last path, so that its parents are matched once. */
+  #listed: { readonly files: Decide; readonly isListed: ReturnType<typeof withParents> } | undefined;
 
   constructor(
     private readonly older: Exclusions,
@@ -84,8 +88,11 @@ export class ExclusionChange {
   /** Returns the path, or the directory above it, that the older version excludes and nobody has included since. */
   async exposed(path: string, isDirectory: boolean): Promise<string | undefined> {
     const olderFiles = await this.#olderFiles(path);
-    const isListed = withParents((...entry) => olderFiles(...entry) || this.older.patterns(...entry));
-    if (!isListed(path, isDirectory)) return undefined;
+    if (this.#listed?.files !== olderFiles) {
+      const isListed = withParents((...entry) => olderFiles(...entry) || this.older.patterns(...entry));
+      this.#listed = { files: olderFiles, isListed };
+    }
+    if (!this.#listed.isListed(path, isDirectory)) return undefined;
     const newerFiles = await this.#newerFiles(path);
     let found: string | undefined;
     withParents((...entry) => {
@@ -119,6 +126,9 @@ function quoted(negation: string, path: string): string {
   return `'${pattern.replace(/\p{C}/gu, '?').replaceAll("'", "'\\''")}'`;
 }
 
+/** How long the check may block the event loop. */
+const turnMilliseconds = 10;
+
 export interface NextVersion {
   readonly tree: BlobHash;
   /** The folder that it replaces, and that its patterns are relative to. Empty for the whole tree. */
@@ -143,14 +153,21 @@ export async function refuseExcludedEntries(
   blobs: BlobSource,
   latest: LatestVersion,
   next: NextVersion,
+  signal?: AbortSignal,
 ): Promise<void> {
   const filesOf = async (tree: BlobHash) =>
     unlessUnusable(storedIgnoreFiles(await TreeReader.open(nodes, tree), blobs));
   const name = formatPath(latest.name);
   const relative = (path: string) => (next.path === '' ? path : path.slice(next.path.length + 1));
   let change: ExclusionChange | undefined;
+  let turnEnds = systemClock.monotonic() + turnMilliseconds;
   for await (const { before, after } of diffPath(nodes, latest.tree, next.tree, next.path)) {
     if (before !== undefined && after !== undefined) continue;
+    // The writers choose the patterns, so one node may take long.
+    if (systemClock.monotonic() > turnEnds) {
+      await yieldTurn(signal);
+      turnEnds = systemClock.monotonic() + turnMilliseconds;
+    }
     change ??= new ExclusionChange(
       { patterns: patternsIn('', latest.omissions?.patterns ?? []), files: await filesOf(latest.tree) },
       { patterns: patternsIn(next.path, next.patterns), files: await filesOf(next.tree) },

@@ -49,7 +49,8 @@ export async function refuseUnseen(
     throw new CairnError('failed_precondition', message, { reason: 'unseen_changes' });
   }
   if (replace || path !== '' || expectedVersion !== undefined) return;
-  if (latest !== undefined && (latest.lastEdit ?? 0) > baseVersion) throw unseenChanges(latest, path);
+  // A later version than the latest is from another history, as on another server.
+  if (latest?.lastEdit && (baseVersion < latest.lastEdit || baseVersion > latest.version)) throw unseenChanges(latest, path);
 }
 
 async function digestAt(nodes: NodeSource, latest: GuardedVersion | undefined, path: string): Promise<BlobHash> {
