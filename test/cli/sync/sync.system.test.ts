@@ -258,7 +258,16 @@ describe('sync', () => {
     const args = ['--exclude', '*.log', '--exclude', '!keep.log', '--exclude', 'node_modules/', '--exclude-from', list];
     const { stdout } = await run(args);
     expect((await itemsOf(stdout.trim())).map(({ path }) => path)).toEqual(['keep.log', 'src/a.js']);
-    const mistyped = await run(['--exclude', '*.log', '--exclude', 'scr/']);
+    const mistyped = await run([
+      '--exclude-from',
+      list,
+      '--exclude',
+      'node_modules',
+      '--exclude',
+      '*.log',
+      '--exclude',
+      'scr/',
+    ]);
     expect(mistyped.stderr).toMatch(/^warning: nothing matches "scr\/";/m);
     await writeFile(list, Buffer.from('/patterns\nSchlüssel/\n', 'latin1'));
     const refused = await run(['--exclude-from', list]);
