@@ -80,7 +80,7 @@ it('keeps local edits unless forced, and what the last sync excluded', async () 
   expect(await client.checkout(formatHash(tree), directory, { force: true, delete: true })).toMatchObject({
     written: 1,
   });
-  expect((await readdir(directory)).sort()).toEqual(['.env', 'added', 'edited']);
+  expect((await readdir(directory)).sort()).toEqual(['.cairn', '.env', 'added', 'edited']);
 });
 
 it('rejects arguments that could destroy files by mistake', async () => {

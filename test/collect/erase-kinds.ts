@@ -179,7 +179,7 @@ const contentCases: Readonly<Record<string, Plant>> = {
       await admin.follow('cairn trees rm-path NAME PATH', { NAME: 'data', PATH: 'key.pem' });
       for (const DIRECTORY of [directory, mirror]) {
         await admin.follow('cairn checkout NAME DIRECTORY --update', { NAME: 'data', DIRECTORY });
-        expect(await readdir(DIRECTORY)).toEqual(['notes']);
+        expect(await readdir(DIRECTORY)).toEqual(['.cairn', 'notes']);
       }
       const references = await admin.follow('cairn why --all DIGEST', { DIGEST: await admin.digestOf(content) });
       for (const [, NAME, VERSION] of references.matchAll(/the tree "(\w+)@(\d+)"/g))

@@ -45,7 +45,7 @@ async function expectWorkingCommand(command: string, PATH: string): Promise<void
 
   await cairn('sync', '../site', '--name', 'site', '--exclude', '*.log');
   await cairn('checkout', 'site', 'copy');
-  await run('diff', ['-r', '../site', 'copy'], [0], { cwd });
+  await run('diff', ['-r', '-x', '.cairn', '../site', 'copy'], [0], { cwd });
   expect(await cairn('gc')).toMatch(/^saved [1-9]/m);
   const [digest] = /blake3:\w+/.exec(await cairn('ls', 'site', 'large'))!;
   expect(await cairn('get', digest, '--range', '3000000:40')).toBe(large.slice(3_000_000, 3_000_040));

@@ -60,7 +60,7 @@ async function expectCheckout(tree: string, name: string): Promise<void> {
   const { code, stderr } = await runCairn(['checkout', tree, copy], { server: server.url, env: cache() });
   expect(code, stderr).toBe(0);
   // Fails with a list of the differences.
-  execFileSync('diff', ['-r', '--no-dereference', source, copy]);
+  execFileSync('diff', ['-r', '-x', '.cairn', '--no-dereference', source, copy]);
 }
 
 describe('cairn sync of part of node_modules', () => {

@@ -95,7 +95,7 @@ itRandom('random directories round-trip, even over an earlier checkout', 1, asyn
   await run(['checkout', tree, over, '--delete']);
   const want = await snapshot(source);
   for (const copy of [fresh, over]) {
-    execFileSync('diff', ['-r', '--no-dereference', source, copy]);
+    execFileSync('diff', ['-r', '-x', '.cairn', '--no-dereference', source, copy]);
     expect(await snapshot(copy)).toEqual(want);
     expect((await run(['verify', tree, copy])).stdout).toBe('');
   }

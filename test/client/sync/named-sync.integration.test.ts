@@ -4,10 +4,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
-import { CairnError } from '../../../src/base/errors.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { NamedTreeClient } from '../../../src/client/services/named-tree-client.js';
-import { RetentionClient } from '../../../src/client/services/retention-client.js';
 import { syncWithName } from '../../../src/client/sync/named-sync.js';
 import { SyncReader } from '../../../src/client/sync/sync-reader.js';
 import { type SyncDeps, syncDirectory } from '../../../src/client/sync/sync-run.js';
@@ -59,13 +57,13 @@ function partsOf(name: string, files: readonly string[], over = client): SyncDep
 
 /** Runs a callback once, just before a tree is named. */
 async function beforeNaming<T>(intrude: () => Promise<unknown>, work: () => Promise<T>): Promise<[T, number]> {
-  const set = NamedTreeClient.prototype.set;
-  const naming = vi.spyOn(NamedTreeClient.prototype, 'set').mockImplementationOnce(async function (
+  const { replace } = NamedTreeClient.prototype;
+  const naming = vi.spyOn(NamedTreeClient.prototype, 'replace').mockImplementationOnce(async function (
     this: NamedTreeClient,
     ...args
   ) {
     await intrude();
-    return set.apply(this, args);
+    return replace.apply(this, args);
   });
   try {
     return [await work(), naming.mock.calls.length];
@@ -119,15 +117,6 @@ it('stores standalone blobs without a name, even if they were collectable', asyn
   await (await client.namedTrees()).delete('both');
   await all((await client.retention()).collect());
   expect((await client.checkTree(result.tree)).complete).toBe(true);
-});
-
-it('names a tree on a server without collectable blobs', async () => {
-  const unknown = new CairnError('unimplemented', 'no such method');
-  const hold = vi.spyOn(RetentionClient.prototype, 'holdParts').mockRejectedValueOnce(unknown);
-  const { named } = await syncWithName(partsOf('old', ['old']), 'old', undefined);
-  expect(named).toMatchObject({ name: 'old' });
-  expect(hold).toHaveBeenCalledOnce();
-  hold.mockRestore();
 });
 
 it('resumes after a server crash before the naming, and collects afterwards', async () => {

@@ -69,7 +69,7 @@ export const tree: Kind = {
   reads: {
     async checkout(via, name, version) {
       const directory = via.newPath();
-      await via.client.checkout(referenceTo(name, version), directory, { cache: false });
+      await via.client.checkout(referenceTo(name, version), directory, { cache: false, export: true });
       return readDirectory(directory);
     },
     async GET(via, name, version) {

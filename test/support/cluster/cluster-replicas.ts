@@ -32,7 +32,7 @@ export async function findMissing(url: string, ledger: Ledger, directory: string
   if (last === undefined) return missing;
   const [name, checksums] = last;
   const copy = join(directory, 'copy');
-  const { code, stderr } = await runCairn(['checkout', name, copy], { server: url });
+  const { code, stderr } = await runCairn(['checkout', name, copy, '--export'], { server: url });
   if (code !== 0) missing.push(`tree ${name} at ${url}: ${stderr}`);
   else {
     const extra = (await readdir(copy)).filter((file) => !checksums.has(file));
