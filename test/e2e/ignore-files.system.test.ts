@@ -130,10 +130,10 @@ describe('ignore files', () => {
   });
 
   it('withdraw an entry by a new line', async () => {
-    const directory = await publish('withdrawn', { '.cairnignore': '*.tmp', '.env': '' });
+    const directory = await publish('withdrawn', { '.cairnignore': '*.tmp', '.env': '', rows: '' });
     writeFileSync(join(directory, '.cairnignore'), '*.tmp\n.env');
     await client.sync(directory, { name: 'withdrawn' });
-    expect(await filesOf('withdrawn')).toEqual(['.cairnignore']);
+    expect(await filesOf('withdrawn')).toEqual(['.cairnignore', 'rows']);
   });
 
   it('keep `checkout --delete` from the notes in one folder of a data set', async () => {
