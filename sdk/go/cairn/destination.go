@@ -12,6 +12,7 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"time"
 )
 
@@ -20,11 +21,13 @@ type destination struct {
 	CheckoutOptions
 	root    *os.Root
 	ignored patterns
-	// omitted matches what the syncs of the tree and of the previous one left out.
+	// omitted matches what the syncs of the tree, of the previous one and of the directory left out.
 	omitted []matcher
 	// excludedByVersion matches what the caller of the tree's sync chose to leave out. It is nil with DeleteExcluded.
 	excludedByVersion matcher
-	previous          []Entry
+	// base is that of the record. known also has the states of Previous.
+	base  directoryBase
+	known knownStates
 	// directories has the location of each visited path: itself, one that is staged, or "" if it may not be written to.
 	directories map[string]string
 	staged      []replacement
@@ -40,6 +43,15 @@ type change struct {
 
 func (d *destination) excludes(name string, isDirectory bool) bool {
 	return d.Exclude != nil && d.Exclude(name) || d.ignored.match(name, isDirectory)
+}
+
+func (d *destination) excludesAtOrAbove(name string, isDirectory bool) bool {
+	for above := name; above != "."; above = path.Dir(above) {
+		if d.excludes(above, isDirectory || above != name) {
+			return true
+		}
+	}
+	return false
 }
 
 func (d *destination) warn(message string) {
@@ -148,10 +160,9 @@ func (d *destination) matches(ctx context.Context, entry Entry, existing fs.File
 	return d.hasContent(ctx, entry, existing)
 }
 
-// isUntouched reports whether a file or link has the content that the previous tree gives it.
+// isUntouched reports whether a file or link has the content that a base gives it.
 func (d *destination) isUntouched(ctx context.Context, name string, existing fs.FileInfo) bool {
-	at, isFound := findEntry(d.previous, name)
-	return isFound && d.hasContent(ctx, d.previous[at], existing)
+	return slices.ContainsFunc(d.statesAt(name, existing), func(s pathState) bool { return d.hasContent(ctx, s.Entry, existing) })
 }
 
 // hasContent counts what it cannot read as different.

@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
-	"path"
 	"time"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
@@ -81,10 +80,8 @@ func (s *Store) lacksContent(ctx context.Context, entries []Entry, directory str
 }
 
 func (d *destination) needs(ctx context.Context, file Entry) bool {
-	for name := file.Path; name != "."; name = path.Dir(name) {
-		if d.excludes(name, name != file.Path) {
-			return false
-		}
+	if d.excludesAtOrAbove(file.Path, false) {
+		return false
 	}
 	if d.root == nil {
 		return true

@@ -6,29 +6,18 @@ package cairn
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"unicode/utf8"
 
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 )
 
-const (
-	ignoreFileName = ".cairnignore"
-	// stateDirectoryName marks the top of a working copy. Nothing publishes it, whatever the patterns say.
-	stateDirectoryName = ".cairn"
-)
-
-func isStateDirectory(name string, isDirectory bool) bool {
-	return isDirectory && path.Base(name) == stateDirectoryName
-}
+const ignoreFileName = ".cairnignore"
 
 // ignoreFiles returns the patterns of a folder's file, or nil if it has none. The top is ".".
 type ignoreFiles func(folder string) *patterns
@@ -53,16 +42,8 @@ type localIgnoreFiles struct {
 }
 
 func newLocalIgnoreFiles(directory string) *localIgnoreFiles {
-	directory = realPath(directory)
-	local := &localIgnoreFiles{top: directory, own: ".", files: map[string]*patterns{}}
-	for top, own := directory, "."; ; top, own = filepath.Dir(top), path.Join(filepath.Base(top), own) {
-		if isRealDirectory(filepath.Join(top, stateDirectoryName)) {
-			local.top, local.own = top, own
-			return local
-		} else if filepath.Dir(top) == top {
-			return local
-		}
-	}
+	top, own := workingCopyTop(realPath(directory))
+	return &localIgnoreFiles{top: top, own: own, files: map[string]*patterns{}}
 }
 
 // read takes a folder that is relative to the top.
@@ -98,7 +79,7 @@ func (l *localIgnoreFiles) refuseExcludedDirectory() error {
 func readLocalIgnoreFile(name string) (*patterns, error) {
 	info, err := os.Stat(name)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR):
+	case isAbsent(err):
 		return nil, nil
 	case err != nil:
 		return nil, err

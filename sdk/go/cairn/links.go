@@ -87,7 +87,7 @@ func (s *Store) linkWith(ctx context.Context, target wire.Message, lifetime time
 	request := target.Int(pb.CreateLinkRequestExpiresIn, int64(lifetime/time.Second))
 	err = s.unaryWith(ctx, "cairn.v1.AccessService/CreateLink", request, func(response wire.Fields, server string) error {
 		if hasOptions && !response.Has(pb.CreateLinkResponseHasAppliedOptions) {
-			return errorWithReason("unimplemented", "this server is too old for inline, named or stable links", "old_server")
+			return errorWithReason("unimplemented", "this server is too old for inline, named or stable links", ReasonOldServer)
 		}
 		link = Link{URL: server + "/" + response.Text(pb.CreateLinkResponsePath),
 			ExpiresAt: time.UnixMilli(response.Int(pb.CreateLinkResponseExpiresAtMs))}

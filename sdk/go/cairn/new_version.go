@@ -12,8 +12,7 @@ import (
 
 // VersionOptions describe and restrict the next version of a name. A broken restriction is CodeFailedPrecondition.
 type VersionOptions struct {
-	// Message says why the version exists, in at most 4 KiB. It is dropped if the tree is unchanged, and by a server
-	// before 0.11.0.
+	// Message says why the version exists, in at most 4 KiB. It is dropped if the tree is unchanged.
 	Message string
 	// ExpectedVersion, if set, must be the latest version. 0 requires a new name.
 	ExpectedVersion *int
@@ -52,31 +51,15 @@ func (s *Store) RemovePath(ctx context.Context, name, path string, options Versi
 func (s *Store) edit(
 	ctx context.Context, name, path string, change wire.Message, options VersionOptions,
 ) (NewVersion, error) {
+	host, _ := os.Hostname()
 	request := change.Text(pb.EditNamedTreeRequestName, name).Text(pb.EditNamedTreeRequestPath, path).
-		Text(pb.EditNamedTreeRequestMessage, options.Message).
+		Text(pb.EditNamedTreeRequestHost, host).Text(pb.EditNamedTreeRequestMessage, options.Message).
 		IntIfSet(pb.EditNamedTreeRequestExpectedVersion, options.ExpectedVersion).
 		IntIfSet(pb.EditNamedTreeRequestMaxRemoved, options.MaxRemoved)
 	response, err := s.unary(ctx, "cairn.v1.TreeService/EditNamedTree", request)
-	if CodeOf(err) == CodeUnimplemented {
-		const message = "this server is too old for editing a tree or counting removals: upgrade it to 0.11.0"
-		err = errorWithReason("unimplemented", message, "old_server")
-	}
 	return NewVersion{
 		Tree:         s.decodeNamedTree(response.Message(pb.EditNamedTreeResponseTree)),
 		Removed:      response.Int(pb.EditNamedTreeResponseRemovedCount),
 		RemovedPaths: response.Texts(pb.EditNamedTreeResponseRemovedPaths),
 	}, err
-}
-
-func (s *Store) setName(
-	ctx context.Context, name string, tree Hash, omissions wire.Message, options VersionOptions,
-) (NewVersion, error) {
-	// The server takes a tree without a host for a rollback or a copy, and does not check what it adds.
-	host, _ := os.Hostname()
-	request := wire.Message{}.Text(pb.SetNamedTreeRequestName, name).Bytes(pb.SetNamedTreeRequestTree, tree[:]).
-		Text(pb.SetNamedTreeRequestHost, cmp.Or(host, "unknown")).
-		Bytes(pb.SetNamedTreeRequestOmissions, omissions).Text(pb.SetNamedTreeRequestMessage, options.Message).
-		IntIfSet(pb.SetNamedTreeRequestExpectedVersion, options.ExpectedVersion)
-	response, err := s.unary(ctx, "cairn.v1.TreeService/SetNamedTree", request)
-	return NewVersion{Tree: s.decodeNamedTree(response.Message(pb.SetNamedTreeResponseTree))}, err
 }

@@ -1,6 +1,7 @@
 package cairn
 
 import (
+	"cmp"
 	"path"
 	"regexp"
 	"slices"
@@ -19,13 +20,16 @@ type Omissions struct {
 	Paths []string
 	// Incomplete means that the sync could not store an entry that it did not exclude, or could not store it intact.
 	Incomplete bool
+	// UnreadPaths are those of Paths that the sync could not read, and of which the tree has no earlier content. An empty
+	// one stands for those that did not fit.
+	UnreadPaths []string
 }
 
 // Omissions returns what the sync of a named tree left out.
 func (t Tree) Omissions() Omissions {
 	fields, _ := wire.Parse([]byte(t.omissions))
 	return Omissions{Patterns: fields.Texts(pb.TreeOmissionsPatterns), Paths: fields.Texts(pb.TreeOmissionsPaths),
-		Incomplete: fields.Int(pb.TreeOmissionsIncomplete) != 0}
+		Incomplete: fields.Int(pb.TreeOmissionsIncomplete) != 0, UnreadPaths: fields.Texts(pb.TreeOmissionsUnreadPaths)}
 }
 
 // exclusions are what the sync's caller chose to leave out.
@@ -83,27 +87,39 @@ func (o Omissions) matcher() matcher {
 	}
 }
 
-// recentVersions are the last versions with omissions that a Store has returned, for Checkout, which gets only a hash.
+// recentVersions are the last versions that a Store has returned, for Checkout, which gets only a hash.
 type recentVersions struct {
 	mutex sync.Mutex
-	trees []Tree
+	// Those with omissions also have a list of their own, so that no others displace them.
+	all, omitting []Tree
 }
 
 func (r *recentVersions) add(tree Tree) {
-	if tree.omissions == "" {
+	if tree.Hash == (Hash{}) {
 		return
 	}
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
-	r.trees = append(slices.DeleteFunc(r.trees, func(other Tree) bool { return other.Hash == tree.Hash }), tree)
-	r.trees = r.trees[max(0, len(r.trees)-recentVersionsMax):]
+	with := func(trees []Tree) []Tree {
+		trees = append(slices.DeleteFunc(trees, func(other Tree) bool { return other.Hash == tree.Hash }), tree)
+		return trees[max(0, len(trees)-recentVersionsMax):]
+	}
+	if r.all = with(r.all); tree.omissions != "" {
+		r.omitting = with(r.omitting)
+	}
 }
 
 func (r *recentVersions) find(hash Hash) Tree {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
-	if at := slices.IndexFunc(r.trees, func(tree Tree) bool { return tree.Hash == hash }); at >= 0 {
-		return r.trees[at]
+	in := func(trees []Tree) (found Tree) {
+		if at := slices.IndexFunc(trees, func(tree Tree) bool { return tree.Hash == hash }); at >= 0 {
+			found = trees[at]
+		}
+		return found
 	}
-	return Tree{Hash: hash}
+	omitting := in(r.omitting)
+	tree := cmp.Or(in(r.all), omitting, Tree{Hash: hash})
+	tree.omissions = omitting.omissions
+	return tree
 }

@@ -7,6 +7,18 @@ import (
 	"github.com/lumeofs/lumeofs-go-sdk/internal/bridge"
 )
 
+// Values of Error.Reason, which docs/reference/errors.md explains.
+const (
+	// ReasonUnseenChanges refuses a version that would drop changes which its directory has not seen.
+	ReasonUnseenChanges = "unseen_changes"
+	// ReasonShrinks refuses a version that would empty or halve what it replaces.
+	ReasonShrinks = "shrinks"
+	// ReasonNotStored fails a checkout of a version that lacks a path which its sync could not read.
+	ReasonNotStored = "not_stored"
+	// ReasonOldServer refuses a call that needs a later release of the server.
+	ReasonOldServer = "old_server"
+)
+
 // asLost converts ErrNotFound for a blob that a tree references, which would say that it was never written.
 func asLost(err error) error {
 	var missing *files.Error

@@ -7,10 +7,10 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
-	"strings"
 )
 
 // replacement is an entry that waits under a temporary name, because one of another type has its own.
@@ -62,7 +62,7 @@ func (d *destination) mayRemove(ctx context.Context, name string, isForced bool)
 	mustStay := func(child fs.DirEntry) bool {
 		return !d.mayRemove(ctx, path.Join(name, child.Name()), isForced && d.Delete)
 	}
-	return err == nil && (isForced || d.Previous != Hash{}) && !slices.ContainsFunc(children, mustStay)
+	return err == nil && (isForced || len(d.known) > 0) && !slices.ContainsFunc(children, mustStay)
 }
 
 // remove deletes an entry and everything below it, except what is preserved.
@@ -72,7 +72,7 @@ func (d *destination) remove(ctx context.Context, name string) (isGone bool, err
 		return existing == nil, err
 	}
 	if d.preserves(name, existing.IsDir()) {
-		d.warnOfWithdrawn(name, existing.IsDir())
+		d.warnOfWithdrawn(name, existing)
 		return false, nil
 	}
 	if existing.IsDir() {
@@ -81,22 +81,20 @@ func (d *destination) remove(ctx context.Context, name string) (isGone bool, err
 		}
 		return true, d.root.Remove(name)
 	}
-	_, wasWritten := findEntry(d.previous, name)
-	isEdited := d.OnWarning != nil && wasWritten && !d.isUntouched(ctx, name, existing)
+	isEdited := d.OnWarning != nil && len(d.statesAt(name, existing)) > 0 && !d.isUntouched(ctx, name, existing)
 	if err = d.root.Remove(name); err == nil && isEdited {
 		d.warn(fmt.Sprintf("removed %q, which was edited locally", name))
 	}
 	return true, err
 }
 
-// warnOfWithdrawn names a preserved entry of the previous tree, since its exclusion may withdraw a secret.
-func (d *destination) warnOfWithdrawn(name string, isDirectory bool) {
+// warnOfWithdrawn names a preserved entry of a base, since its exclusion may withdraw a secret.
+func (d *destination) warnOfWithdrawn(name string, existing fs.FileInfo) {
+	isDirectory := existing.IsDir()
 	if d.excludedByVersion == nil || !d.excludedByVersion(name, isDirectory) || d.excludes(name, isDirectory) {
 		return
 	}
-	_, wasWritten := findEntry(d.previous, name)
-	below, _ := findEntry(d.previous, name+"/")
-	if wasWritten || below < len(d.previous) && strings.HasPrefix(d.previous[below].Path, name+"/") {
+	if len(d.statesAt(name, existing)) > 0 {
 		d.warn(fmt.Sprintf("kept %q of an earlier version, because this version excludes it: "+
 			"delete it yourself if it was published by mistake", name))
 	}
@@ -128,8 +126,97 @@ func childrenByDirectory(entries []Entry) map[string][]string {
 	return children
 }
 
-// prune removes the paths below a directory that the tree lacks.
-func (d *destination) prune(ctx context.Context, directory string, wanted map[string][]string) error {
+// withdrawal is an entry that a base has, and the tree lacks.
+type withdrawal struct {
+	name     string
+	existing fs.FileInfo
+}
+
+// withdrawals are what a checkout finds among the entries that the tree lacks.
+type withdrawals struct {
+	// own has each directory after its contents.
+	own []withdrawal
+	// The paths of the states, in the spelling of the base. Foreign ones are of another name or folder.
+	ownPaths, foreignPaths []string
+}
+
+// removeExtras removes what the tree lacks, unless there is a conflict. It returns the paths that keep their old base.
+func (d *destination) removeExtras(ctx context.Context, entries []Entry) (left []string, err error) {
+	wanted := childrenByDirectory(entries)
+	var found withdrawals
+	if len(d.known) > 0 {
+		err = d.visitExtras(".", wanted, func(name string) error { return d.findWithdrawn(ctx, name, &found) })
+	}
+	if err != nil || len(d.conflicts) > 0 {
+		return slices.Concat(d.conflicts, found.ownPaths, found.foreignPaths), err
+	}
+	if d.Delete {
+		return nil, d.visitExtras(".", wanted, func(name string) error {
+			_, err := d.remove(ctx, name)
+			return err
+		})
+	}
+	for _, each := range found.own {
+		if err := d.withdraw(ctx, each); err != nil {
+			return nil, err
+		}
+	}
+	return found.foreignPaths, nil
+}
+
+// findWithdrawn examines an entry that the tree lacks. An edited file of the base is a conflict.
+func (d *destination) findWithdrawn(ctx context.Context, name string, found *withdrawals) error {
+	existing, err := d.lstat(name)
+	if err = cmp.Or(err, ctx.Err()); err != nil || existing == nil {
+		return err
+	}
+	states := d.statesAt(name, existing)
+	// A local file in the place of the base's directory is not the base's, and neither is the reverse.
+	at := slices.IndexFunc(states, func(s pathState) bool { return s.source == "" && (s.Kind == EmptyDirectory) == existing.IsDir() })
+	switch {
+	case at < 0:
+		if at = slices.IndexFunc(states, func(s pathState) bool { return s.source != "" }); at >= 0 {
+			found.foreignPaths = append(found.foreignPaths, states[at].Path)
+		}
+		return nil
+	case d.preserves(name, existing.IsDir()):
+	case existing.IsDir():
+		children, err := d.list(name)
+		for _, child := range children {
+			err = cmp.Or(err, d.findWithdrawn(ctx, path.Join(name, child.Name()), found))
+		}
+		if err != nil {
+			return err
+		}
+	case !d.Overwrite && !d.Delete && !d.isUntouched(ctx, name, existing):
+		d.conflicts = append(d.conflicts, name)
+	}
+	found.own, found.ownPaths = append(found.own, withdrawal{name, existing}), append(found.ownPaths, states[at].Path)
+	return nil
+}
+
+// withdraw leaves a directory that still has contents.
+func (d *destination) withdraw(ctx context.Context, entry withdrawal) error {
+	switch current, err := d.lstat(entry.name); {
+	case err != nil || current == nil:
+		return err
+	case d.preserves(entry.name, current.IsDir()):
+	case current.IsDir():
+		if children, err := d.list(entry.name); err != nil || len(children) > 0 {
+			return err
+		}
+		return d.root.Remove(entry.name)
+	case !d.Overwrite && !isUnchanged(entry.existing, current):
+		return modifiedError(entry.name)
+	case !d.Overwrite:
+		return d.root.Remove(entry.name)
+	}
+	_, err := d.remove(ctx, entry.name)
+	return err
+}
+
+// visitExtras visits the topmost paths below a directory that the tree lacks.
+func (d *destination) visitExtras(directory string, wanted map[string][]string, visit func(name string) error) error {
 	children, err := d.list(directory)
 	if err != nil {
 		return err
@@ -143,7 +230,7 @@ func (d *destination) prune(ctx context.Context, directory string, wanted map[st
 	for _, name := range wanted[directory] {
 		existing, err := d.lstat(name)
 		if existing != nil && existing.IsDir() && !d.excludes(name, true) {
-			err = d.prune(ctx, name, wanted)
+			err = d.visitExtras(name, wanted, visit)
 		}
 		if err != nil {
 			return err
@@ -153,10 +240,10 @@ func (d *destination) prune(ctx context.Context, directory string, wanted map[st
 		}
 		delete(extras, name)
 	}
-	for name := range extras {
+	for _, name := range slices.Sorted(maps.Keys(extras)) {
 		existing, err := d.lstat(name)
 		if err == nil && !slices.ContainsFunc(respelled, func(other fs.FileInfo) bool { return os.SameFile(existing, other) }) {
-			_, err = d.remove(ctx, name)
+			err = visit(name)
 		}
 		if err != nil {
 			return err

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"path"
 	"strings"
+
+	"github.com/lumeofs/lumeofs-go-sdk/internal/pb"
+	"github.com/lumeofs/lumeofs-go-sdk/internal/wire"
 )
 
 // replacedVersion is empty for a new name, and for a caller that may only write.
@@ -33,6 +36,29 @@ func (s *Store) findReplaced(ctx context.Context, name, folder string) (replaced
 		err = folderError(name, folder)
 	}
 	return replacedVersion{latest, above}, err
+}
+
+// findGuards returns the directory's base, if that is of this name and folder, and the fields with which the server refuses
+// to drop what the directory has not seen.
+func findGuards(directory string, options SyncOptions) (base directoryBase, guards wire.Message, err error) {
+	found, err := findBase(realPath(directory))
+	// A directory that is no copy of the folder may only create it.
+	expected, isTree := Sum(nil).Hash, true
+	if found.Name == options.Name && found.Folder == options.Into {
+		base = found
+	}
+	guards = guards.Bool(pb.EditNamedTreeRequestReplace, options.Replace).Int(pb.EditNamedTreeRequestBaseVersion, int64(base.Version))
+	if found.Name != options.Name || !found.IsCheckout || options.Replace {
+		return base, guards, err
+	}
+	if base.IsCheckout {
+		expected, isTree = base.digest()
+	}
+	if !isTree {
+		err = errorWithReason("failed_precondition", fmt.Sprintf("the directory's checkout of %s is unfinished: "+
+			"repeat it, or set Replace to discard what the directory lacks", options.Name), ReasonUnseenChanges)
+	}
+	return base, guards.Bytes(pb.EditNamedTreeRequestExpectedDigest, expected[:]), err
 }
 
 // refuseExposed fails if the entries add a path that the version excludes, and that the caller has not included since.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -28,9 +29,14 @@ type SyncOptions struct {
 	Exclude func(path string) bool
 	// Ignore leaves out what matches these .gitignore patterns. They win over the .cairnignore files.
 	Ignore []string
+	// OnWarning is called if the tree is stored, but the directory's .cairn cannot be updated.
+	OnWarning func(message string)
 	// Into is the folder of the latest version that the directory replaces. The rest of that version stays.
 	// Into and the options below require Name.
 	Into string
+	// Replace allows a version that drops changes which the directory has not seen, or that empties or halves what it
+	// replaces. Without it, those are CodeFailedPrecondition, with ReasonUnseenChanges or ReasonShrinks.
+	Replace bool
 	// Message, ExpectedVersion and MaxRemoved are as in VersionOptions.
 	Message                     string
 	ExpectedVersion, MaxRemoved *int
@@ -40,21 +46,23 @@ type SyncOptions struct {
 // or that a tree cannot represent, such as a socket or a link that leads outside. It obeys the .cairnignore of every
 // folder. A named version records what Ignore and Exclude left out, up to 16 KiB. A sync that would add what the patterns
 // of the latest version excluded is CodeFailedPrecondition, unless a pattern such as "!/.env" includes it.
+//
+// Afterwards, the directory's .cairn has what was left out, and a named version as its base, unless it cannot be written.
 func (s *Store) Sync(ctx context.Context, directory string, options SyncOptions) (Tree, error) {
 	version, err := s.sync(ctx, directory, options, false)
 	return version.Tree, err
 }
 
-// SyncVersion is Sync for a Name, and also returns what the new version has removed. It needs a server of 0.11.0.
+// SyncVersion is Sync for a Name, and also returns what the new version has removed.
 func (s *Store) SyncVersion(ctx context.Context, directory string, options SyncOptions) (NewVersion, error) {
 	return s.sync(ctx, directory, options, true)
 }
 
 func (s *Store) sync(ctx context.Context, directory string, options SyncOptions, countsRemoved bool) (NewVersion, error) {
 	version := VersionOptions{options.Message, options.ExpectedVersion, options.MaxRemoved}
-	isNamed, isEdit := options.Name != "", countsRemoved || options.Into != "" || options.MaxRemoved != nil
-	if !isNamed && (isEdit || version != VersionOptions{}) {
-		return NewVersion{}, invalid("SyncVersion, Into, Message, ExpectedVersion and MaxRemoved require Name")
+	isNamed := options.Name != ""
+	if !isNamed && (countsRemoved || options.Into != "" || options.Replace || version != VersionOptions{}) {
+		return NewVersion{}, invalid("SyncVersion, Into, Replace, Message, ExpectedVersion and MaxRemoved require Name")
 	}
 	if err := cmp.Or(version.check(), checkFolder(options.Into)); err != nil {
 		return NewVersion{}, err
@@ -68,6 +76,17 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 	local := newLocalIgnoreFiles(directory)
 	if err := local.refuseExcludedDirectory(); err != nil {
 		return NewVersion{}, err
+	}
+	var base directoryBase
+	var guards wire.Message
+	if isNamed {
+		err := s.requireCurrentServer(ctx)
+		if err == nil {
+			base, guards, err = findGuards(directory, options)
+		}
+		if err != nil {
+			return NewVersion{}, err
+		}
 	}
 	latest, err := s.findReplaced(ctx, options.Name, options.Into)
 	if err != nil {
@@ -134,19 +153,37 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 			return NewVersion{}, err
 		}
 	}
-	if !isNamed {
-		if err := s.refuseEvicted(ctx, root.node.Hash); err != nil {
-			return NewVersion{}, err
+	stored := NewVersion{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}
+	if isNamed {
+		change := guards.Bytes(pb.EditNamedTreeRequestSourceTree, root.node.Hash[:]).
+			Text(pb.EditNamedTreeRequestSourcePath, options.Into).
+			Bytes(pb.EditNamedTreeRequestOmissions, encodeOmissions(options.Ignore, excluded))
+		stored, err = s.edit(ctx, options.Name, options.Into, change, version)
+	} else {
+		err = s.refuseEvicted(ctx, root.node.Hash)
+	}
+	if err != nil {
+		return NewVersion{}, err
+	}
+	recordSync(realPath(directory), base, stored.Tree, entries, excluded, options)
+	return stored, nil
+}
+
+// recordSync only warns of a failure, because the tree is stored. A directory that cannot be written simply has no record.
+func recordSync(directory string, base directoryBase, stored Tree, entries []Entry, excluded []string, options SyncOptions) {
+	warn := func(format string, err error) {
+		if err != nil && options.OnWarning != nil && (base.Name != "" || !isReadOnly(err)) {
+			options.OnWarning(fmt.Sprintf(format, err))
 		}
-		return NewVersion{Hash: root.node.Hash, EntryCount: root.entryCount, FileBytes: root.fileBytes}, nil
 	}
-	omissions := encodeOmissions(options.Ignore, excluded)
-	if !isEdit {
-		return s.setName(ctx, options.Name, root.node.Hash, omissions, version)
+	header := headerOf(stored, options.Into)
+	header.IsCheckout, header.IsSynced = base.IsCheckout, true
+	if stored.Name != "" && !base.isRecorded(header) {
+		warn("cannot record the version as the directory's base, so its next sync may be refused: %v",
+			base.replace(directory, header, statesBelow(statesOf(entries), options.Into)))
 	}
-	change := wire.Message{}.Bytes(pb.EditNamedTreeRequestSourceTree, root.node.Hash[:]).
-		Text(pb.EditNamedTreeRequestSourcePath, options.Into).Bytes(pb.EditNamedTreeRequestOmissions, omissions)
-	return s.edit(ctx, options.Name, options.Into, change, version)
+	warn("cannot save what this sync left out, so exclude it from a checkout too: %v",
+		saveOmissions(directory, rulesOf(options.Ignore), excluded))
 }
 
 // refuseEvicted fails if a cache has evicted the first files of a tree to admit the last.
