@@ -12,6 +12,7 @@ from .formats.digest import Digest
 from .formats.tree_entry import TreeEntry
 from .links import Link
 from .shapes import FileEntry, FileInfo
+from .trees.checkout import CheckoutResult
 from .trees.names import NamedTree
 from .trees.new_version import NewVersion
 from .trees.omissions import Omissions
@@ -22,6 +23,7 @@ __all__ = [
     "AsyncClient",
     "AsyncUploadSession",
     "CairnError",
+    "CheckoutResult",
     "Client",
     "ClientConfig",
     "Digest",

@@ -44,6 +44,8 @@ class Calls:
         self._retry_count = config.retry_count
         self._preferred = 0
         self._has_reached_server = False
+        self.is_server_current = False
+        """Whether a server has passed `require_current_server`."""
 
     @property
     def address(self) -> str:

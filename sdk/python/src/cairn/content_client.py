@@ -18,7 +18,7 @@ from .formats.protobuf import field
 from .formats.tree_entry import TreeEntry, check_path
 from .links import Link, create_link
 from .rpc import Listing, paged
-from .trees.checkout import check_out
+from .trees.checkout import CheckoutResult, check_out
 from .trees.checkout_plan import CheckoutOptions
 from .trees.names import NamedTree, iter_tree_versions, iter_trees, root_of
 from .trees.new_version import Naming, NewVersion, remove_path
@@ -30,6 +30,13 @@ from .trees.sync import SyncResult, store_tree
 _BLOBS = Listing(
     "BlobService/List", pb.LIST_REQUEST_PAGE_TOKEN, pb.LIST_RESPONSE_DIGESTS, pb.LIST_RESPONSE_NEXT_PAGE_TOKEN
 )
+
+
+def _check_flags(**flags: object) -> None:
+    """A value such as "false" must not destroy files."""
+    for name, flag in flags.items():
+        if not isinstance(flag, bool):
+            raise wrong_argument(name, "must be True or False")
 
 
 class ContentClient:
@@ -96,6 +103,7 @@ class ContentClient:
         message: str = "",
         expected_version: int | None = None,
         max_removed: int | None = None,
+        replace: bool = False,
     ) -> SyncResult:
         """
         Stores a directory as a tree, and as the next version of `name`. Returns the tree's digest.
@@ -107,12 +115,16 @@ class ContentClient:
 
         With `into`, the directory replaces only that folder of the latest version. `message` says why the version exists.
         The sync fails unless `expected_version` is the latest one, where 0 requires a new name, or if it would remove
-        more entries than `max_removed`.
+        more entries than `max_removed`. Without `replace`, it also fails if it would drop changes that the directory has
+        not seen (reason `unseen_changes`), or empty or halve what it replaces (`shrinks`).
+
+        Afterwards, the directory's `.cairn` has what was left out, and a named version as its base, if it can be written.
         """
+        _check_flags(replace=replace)
         folder = "" if into is None else check_path(into, "into")
-        naming = None if name is None else Naming(name, folder, message, expected_version, max_removed)
-        if naming is None and (folder or message or expected_version is not None or max_removed is not None):
-            raise wrong_argument("name", "is required with into, message, expected_version and max_removed")
+        naming = None if name is None else Naming(name, folder, message, expected_version, max_removed, replace)
+        if naming is None and (folder or message or replace or expected_version is not None or max_removed is not None):
+            raise wrong_argument("name", "is required with into, message, replace, expected_version and max_removed")
         if exclude is not None and not callable(exclude):
             raise wrong_argument("exclude", "must be a function of the path; for patterns, use `ignore`")
         return await store_tree(
@@ -143,26 +155,26 @@ class ContentClient:
         delete: bool = False,
         delete_excluded: bool = False,
         ignore: Iterable[str] = (),
-    ) -> list[str]:
+        export: bool = False,
+    ) -> CheckoutResult:
         """
         Writes the entries of a tree that the directory lacks, and returns their paths.
 
-        It replaces what still matches `previous`, the tree that the directory was last checked out from or synced to.
-        If anything else is in an entry's place, it raises `FileAlreadyExists` before it writes. `force` replaces that,
-        but a directory with contents only together with `delete`.
+        It replaces or removes the unchanged entries of the directory's base, and records the tree in `.cairn` as the new
+        base, unless `export` is set. `previous` is another base: a tree that the directory was checked out from or synced to.
+        If anything else is in an entry's place, or the tree lacks an edited file of a base, it raises `FileAlreadyExists`
+        before it writes. `force` discards that, but a directory with contents only together with `delete`. If the version
+        lacks a path that its sync could not read, it writes the rest, and fails with the reason `not_stored`.
 
-        `delete` removes the paths that the tree lacks, once all of it has been written. What the sync of either named
-        version left out stays, and so does what a `.cairnignore` lists, unless `delete_excluded` is set. What matches a
-        pattern in `ignore` is never touched.
+        `delete` removes all paths that the tree lacks, once all of it has been written. What the sync of the directory or of
+        either named version left out stays, and so does what a `.cairnignore` lists, unless `delete_excluded` is set.
+        What matches a pattern in `ignore` is never touched.
 
         With `path`, the directory gets only that folder of the tree, without the links that lead out of it.
         """
-        for name, flag in (("delete", delete), ("delete_excluded", delete_excluded)):
-            # A value such as "false" must not destroy files.
-            if not isinstance(flag, bool):
-                raise wrong_argument(name, "must be True or False")
+        _check_flags(delete=delete, delete_excluded=delete_excluded, export=export)
         folder = "" if path is None else check_path(path, "path")
-        options = CheckoutOptions(force, delete, delete_excluded, Patterns(ignore), folder)
+        options = CheckoutOptions(force, delete, delete_excluded, export, Patterns(ignore), folder)
         return await check_out(self._calls, tree, previous, Path(directory), options)
 
     async def iter_tree(self, tree: Digest | str, directory: str = "") -> AsyncGenerator[TreeEntry]:

@@ -2,6 +2,7 @@
 Writes a tree to a directory, as docs/reference/checkout.md defines it.
 
 The whole tree is validated, and compared with the directory, before the first write. Nothing is deleted before the last.
+The base covers each change before that is made, so an interruption never turns one into a local edit.
 """
 
 import logging
@@ -19,24 +20,39 @@ from ..blobs.node_cache import NodeCache
 from ..blobs.read import read_blobs, stream_blob
 from ..calls import Calls
 from ..errors import CairnError, error_of_name, referenced_content, with_reason
-from ..formats.digest import Digest, is_digest
+from ..formats.digest import Digest, hash_of, is_digest
 from ..formats.tree_entry import TreeEntry, leads_out
 from ..limits import BATCH_ITEM_BYTES_MAX, TRANSFERS_MAX
 from .check_ignore import check_ignore
+from .checkout_base import find_checkout_base, next_states
 from .checkout_plan import CheckoutOptions, CheckoutPlan
 from .destination import Destination, Write
+from .directory_base import NO_BASE, Header, State, overlaps
 from .ignore_file import find_above, read_stored
-from .names import resolve_tree
-from .omissions import NO_OMISSIONS, Omissions
+from .names import NamedTree, get_named_tree, resolve_tree
+from .omissions import NO_OMISSIONS, Omissions, matcher_of
 from .read_hold import ReadHold
 from .reader import TreeReader
+from .record_directory import is_in_record, read_saved_omissions, real_path
+
+
+class CheckoutResult(list[str]):
+    """The paths that a checkout has written."""
+
+    named: NamedTree | None = None
+    """The version that it has fetched, unless the tree was given by its digest."""
 
 
 async def check_out(
     calls: Calls, tree: Digest | str, previous: Digest | str | None, directory: Path, options: CheckoutOptions
-) -> list[str]:
-    """Returns the paths that it wrote."""
-    root, omissions = await resolve_tree(calls, tree)
+) -> CheckoutResult:
+    named = None if is_digest(tree) else await get_named_tree(calls, tree)
+    root, omissions = (hash_of(named.tree), named.omissions) if named else (hash_of(tree), NO_OMISSIONS)
+    name, version = (named.name, named.version) if named else (None, 0)
+    header = Header(name, version, root.hex(), options.folder, is_exact=True, is_checkout=True)
+    base = NO_BASE if options.export else await find_checkout_base(calls, directory, header)
+    is_destructive = options.delete or options.force
+    may_remove = is_destructive or previous is not None or (base.states and not base.is_recorded(header))
     hold = ReadHold(calls, root)
     async with hold:
         try:
@@ -45,24 +61,32 @@ async def check_out(
             if options.folder and not entries:
                 await _require_folder(reader, tree, options.folder)
             stored = None
-            if (options.delete or options.force) and not options.delete_excluded:
+            if may_remove and not options.delete_excluded:
                 inside = (replace(entry, path=join(options.folder, entry.path)) for entry in entries)
                 stored = await read_stored(calls, chain(await find_above(reader, options.folder), inside))
         except CairnError as error:
             if error.reason == "content_lost" and await _is_evictable(calls, tree):
                 raise _evicted(tree) from error
             raise
+        if not options.export and (found := next((each.path for each in entries if is_in_record(each.path)), None)):
+            message = f"the tree has {found!r}, where a working copy keeps its record: check it out with export=True"
+            raise error_of_name("failed_precondition", message)
         earlier, earlier_omissions = await _read_previous(calls, previous, options.folder)
         for path in outward_links:
             logging.getLogger(__name__).warning("did not create the link %r, which leads out of the folder", path)
         if omissions.incomplete:
             logging.getLogger(__name__).warning("%s is incomplete: its sync could not store every entry intact", tree)
-        is_destructive = options.delete or options.force
         await calls.wire.offload(
             lambda: check_ignore(options.ignore, directory, entries, "destroyed" if is_destructive else "kept")
         )
         destination = Destination(directory, options.force)
-        plan = CheckoutPlan(destination, options, earlier, omissions, earlier_omissions, outward_links)
+        # The directory may have such a link from the sync that has stored it.
+        preserved = [matcher_of(Omissions(paths=tuple({*outward_links} - {entry.path for entry in earlier})))]
+        if not options.delete_excluded:
+            saved = await calls.wire.offload(lambda: read_saved_omissions(directory))
+            preserved += matcher_of(saved), matcher_of(earlier_omissions, options.folder)
+        states = chain(base.states, map(State, earlier))
+        plan = await calls.wire.offload(lambda: CheckoutPlan(destination, options, states, omissions, preserved))
         if stored is not None:
             await calls.wire.offload(lambda: plan.obey_ignore_files(stored, entries))
         await calls.wire.offload(lambda: plan.compare(entries))
@@ -70,8 +94,38 @@ async def check_out(
         if plan.writes and await _is_evictable(calls, tree) and await _lacks_content(calls, plan.writes):
             raise _evicted(tree)
         await calls.wire.offload(lambda: directory.mkdir(parents=True, exist_ok=True))
+        left = Omissions(options.ignore.lines, (*outward_links, *plan.foreign))
+        is_exact = left == NO_OMISSIONS
+
+        def record(is_finished: bool) -> None:
+            if not options.export and not (is_exact and base.is_recorded(header)):
+                is_left = (lambda *_: False) if is_exact else matcher_of(left)
+                following = next_states(base, entries, is_left, is_finished=is_finished)
+                base.save_next(real_path(directory), header._replace(is_exact=is_exact and is_finished), following)
+
+        await calls.wire.offload(lambda: record(is_finished=False))
         await _apply(calls, plan, destination, hold)
-    return [write.entry.path for write in plan.writes]
+        await calls.wire.offload(lambda: record(is_finished=True))
+    if named:
+        _refuse_unread(named, options)
+    result = CheckoutResult(write.entry.path for write in plan.writes)
+    result.named = named
+    return result
+
+
+def _refuse_unread(named: NamedTree, options: CheckoutOptions) -> None:
+    """Fails if the version lacks a path of the checkout because its sync could not read it."""
+    folder = options.folder
+    for path in named.omissions.unread_paths:
+        own = path[len(folder) + 1 :] if folder else path
+        if path and folder and not overlaps(path, folder):
+            continue
+        if own and (options.ignore.match(own, False) or options.ignore.match(own, True)):
+            continue
+        what = repr(path) if path else "more paths than it can list"
+        advice = "use a complete version" + (f", or put {'/' + own!r} in ignore=" if own else "")
+        message = f"{named.name}@{named.version} lacks {what}, which its sync could not read: {advice}"
+        raise with_reason(error_of_name("failed_precondition", message), "not_stored")
 
 
 async def _read_previous(calls: Calls, tree: Digest | str | None, folder: str) -> tuple[list[TreeEntry], Omissions]:
@@ -84,9 +138,8 @@ async def _read_previous(calls: Calls, tree: Digest | str | None, folder: str) -
         if error.error_code != "not_found" and error.reason != "content_lost":
             raise
         message = (
-            f"the previous tree {tree} is gone, perhaps pruned, so nothing was written: omit previous=, and check out "
-            "into an empty directory or pass force=True, which also replaces local edits. "
-            "To keep a tree for later updates, give it a name of its own with `cairn trees set`"
+            f"the previous tree {tree} is gone, perhaps pruned, so nothing was written: omit previous=. If the "
+            "directory has no base, check out into an empty one or pass force=True, which also replaces local edits"
         )
         raise with_reason(type(error)(message, error.status, error.details), error.reason) from error
 

@@ -6,7 +6,6 @@ under a temporary name, and gets its own only when it is complete. Threads may w
 """
 
 import os
-import secrets
 import stat
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -18,6 +17,7 @@ from typing import BinaryIO, NamedTuple
 
 from ..formats.tree_entry import TreeEntry
 from .permissions import inherit_permissions, mode_of
+from .record_directory import temporary_name
 from .scan import read_entry
 
 
@@ -26,10 +26,6 @@ class Write(NamedTuple):
     location: str
     """The entry's path, unless it is staged."""
     replaces: os.stat_result | None
-
-
-def temporary_name() -> str:
-    return f".cairn-{secrets.token_hex(16)}.part"
 
 
 @dataclass(frozen=True)
@@ -48,6 +44,16 @@ class Destination:
     def is_directory(self, path: str) -> bool:
         status = self.status(path)
         return status is not None and stat.S_ISDIR(status.st_mode)
+
+    def is_same(self, path: str, other: str) -> bool:
+        """Whether the disk takes both spellings for one entry."""
+        if path == other:
+            return True
+        first, second = self.status(path), self.status(other)
+        return first is not None and second is not None and os.path.samestat(first, second)
+
+    def is_unchanged(self, path: str, before: os.stat_result) -> bool:
+        return _stamp(self.status(path)) == _stamp(before)
 
     def read(self, path: str, *, times: bool = False) -> TreeEntry | None:
         with self._parent(path) as (parent, name):

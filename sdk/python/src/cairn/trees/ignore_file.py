@@ -3,7 +3,6 @@ The `.cairnignore` files of a directory or a tree. Each applies below its folder
 decides, as in Git. Unlike in Git, they cannot exclude an ignore file: a checkout needs it to know what to preserve.
 """
 
-import os
 import stat
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -18,17 +17,16 @@ from ..formats.tree_entry import TreeEntry
 from ..limits import IGNORE_FILE_BYTES_MAX
 from .patterns import Patterns, with_parents
 from .reader import TreeReader
+from .record_directory import STATE_DIRECTORY_NAME, real_path, working_copy_top
 
 IGNORE_FILE_NAME = ".cairnignore"
-_STATE_DIRECTORY_NAME = ".cairn"
-"""It marks the top of a working copy. Nothing publishes it, whatever the patterns say."""
 
 type IgnoreFiles = Callable[[str], Patterns | None]
 """Returns the patterns of a folder's file, if it has one. The top is the empty folder."""
 
 
 def is_state_directory(path: str, is_directory: bool) -> bool:
-    return is_directory and basename(path) == _STATE_DIRECTORY_NAME
+    return is_directory and basename(path) == STATE_DIRECTORY_NAME
 
 
 def decide_by_files(files: IgnoreFiles, path: str, is_directory: bool) -> bool | None:
@@ -46,8 +44,8 @@ class LocalIgnoreFiles:
     """Those of a directory, and of its parents up to the top of the working copy. Each is read once, when it is needed."""
 
     def __init__(self, directory: Path) -> None:
-        real = Path(os.path.realpath(directory))
-        self._top = next((each for each in (real, *real.parents) if _is_top(each)), real)
+        real = real_path(directory)
+        self._top = working_copy_top(real)
         self._own = "/".join(real.relative_to(self._top).parts)
         self._files: dict[str, Patterns | None] = {}
 
@@ -66,7 +64,7 @@ class LocalIgnoreFiles:
         if with_parents(decide, self._own, True):
             raise exclusion_error(
                 f"the working copy {str(self._top)!r} excludes {self._own!r}: change its {IGNORE_FILE_NAME}, "
-                f"or make the directory a working copy of its own by creating {_STATE_DIRECTORY_NAME}/ in it"
+                f"or make the directory a working copy of its own by creating {STATE_DIRECTORY_NAME}/ in it"
             )
 
     def _read(self, folder: str) -> Patterns | None:
@@ -111,11 +109,6 @@ def _folders_above(path: str) -> Iterator[str]:
     while path:
         path = path.rpartition("/")[0]
         yield path
-
-
-def _is_top(directory: Path) -> bool:
-    state = directory / _STATE_DIRECTORY_NAME
-    return os.path.isdir(state) and not os.path.islink(state)
 
 
 def _read_local(path: Path) -> Patterns | None:

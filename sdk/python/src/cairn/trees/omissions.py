@@ -18,6 +18,8 @@ class Omissions:
     """Further paths that were left out, with everything below them."""
     incomplete: bool = False
     """The sync could not store an entry that it did not exclude, or could not store it intact."""
+    unread_paths: tuple[str, ...] = ()
+    """Those of `paths` that the sync could not read, and that the tree lacks. An empty one stands for further ones."""
 
 
 NO_OMISSIONS = Omissions()
@@ -40,6 +42,7 @@ def decode_omissions(message: Message) -> Omissions:
         tuple(message.texts(pb.TREE_OMISSIONS_PATTERNS)),
         tuple(message.texts(pb.TREE_OMISSIONS_PATHS)),
         bool(message.integer(pb.TREE_OMISSIONS_INCOMPLETE)),
+        tuple(message.texts(pb.TREE_OMISSIONS_UNREAD_PATHS)),
     )
 
 

@@ -5,8 +5,10 @@ The blobs of a named tree are collectable, and a hold protects them until the na
 trees, so a lost hold costs another round, and never data.
 """
 
-from collections.abc import Callable
-from contextlib import suppress
+import errno
+import logging
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -22,11 +24,15 @@ from ..formats.tree_entry import TreeEntry
 from ..formats.tree_nodes import build_tree
 from ..limits import SYNC_ROUNDS_MAX
 from ..rpc import hold, unary
+from ..server_release import require_current_server
+from .directory_base import NO_BASE, DirectoryBase, Header, State, find_base
 from .ignore_file import LocalIgnoreFiles
 from .names import root_of
-from .new_version import Naming, NewVersion, replace_path
+from .new_version import Naming, NewVersion, guards_of, replace_path
+from .omissions import Omissions
 from .patterns import Patterns
 from .reader import TreeReader
+from .record_directory import real_path, save_omissions
 from .replaced_version import find_replaced
 from .scan import scan
 
@@ -54,12 +60,16 @@ async def store_tree(
     ignore: Patterns,
     times: bool,
 ) -> SyncResult:
+    base, guards = NO_BASE, b""
+    if naming:
+        await require_current_server(calls)
+        base, guards = await calls.wire.offload(lambda: guards_of(naming, find_base(real_path(directory))))
     latest = await find_replaced(calls, naming.name, naming.path) if naming else None
     local = await calls.wire.offload(lambda: LocalIgnoreFiles(directory))
     above = latest.decide_above if latest and latest.above else None
     entries, omissions = await calls.wire.offload(lambda: scan(directory, exclude, ignore, times, local, above))
     sources: dict[Digest, bytes | Path] = {entry.digest: directory / entry.path for entry in entries if entry.digest}
-    folder = naming.path if naming else ""
+    folder, own_entries = naming.path if naming else "", entries
     if folder:
         # At their places in the whole tree, links may lead out of the folder.
         entries = [replace(entry, path=f"{folder}/{entry.path}") for entry in entries] or [TreeEntry(folder)]
@@ -80,6 +90,7 @@ async def store_tree(
         # A caller that may only write cannot check a tree.
         with suppress(PermissionDenied):
             await _refuse_evicted(calls, root)
+        await calls.wire.offload(lambda: _record(directory, base, None, own_entries, omissions))
         return SyncResult(root.hash, root.size)
     rounds = 0
     while True:
@@ -87,17 +98,42 @@ async def store_tree(
             for stage in stages:
                 await put_missing(calls, stage, bases, collectable=True)
             try:
-                named = await replace_path(calls, naming, root, omissions)
+                named = await replace_path(calls, naming, root, omissions, guards)
                 break
             except CairnError as error:
                 rounds += 1
-                is_final = error.reason in ("too_many_removed", "excluded_entry") or rounds == SYNC_ROUNDS_MAX
-                if error.status not in (404, 412) or is_final:
+                # GC has taken a blob, perhaps the root. A refusal by a guard has a reason.
+                is_incomplete = error.status == 404 or (error.status == 412 and error.reason is None)
+                if not is_incomplete or rounds == SYNC_ROUNDS_MAX:
                     raise
+    # The server withholds the root, as zeros, from a caller that may not read it.
+    tree = hash_of(named.tree).hex() if any(hash_of(named.tree)) else None
+    header = Header(named.name, named.version, tree, folder, tree is not None, base.header.is_checkout, is_synced=True)
+    await calls.wire.offload(lambda: _record(directory, base, header, own_entries, omissions))
     # A caller that may only write learns nothing of the whole tree, and keeps the digest of its own part.
     if folder and named.entry_count:
         root = (await with_sizes(calls, [named.tree]))[0] or root
     return SyncResult(root.hash, root.size, named)
+
+
+def _record(
+    directory: Path, base: DirectoryBase, header: Header | None, entries: list[TreeEntry], omissions: Omissions
+) -> None:
+    """The tree is stored, so a failure is only a warning. A directory that cannot be written simply has no record."""
+
+    @contextmanager
+    def warning(message: str) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            if base is not NO_BASE or error.errno not in (errno.EACCES, errno.EPERM, errno.EROFS):
+                logging.getLogger(__name__).warning("%s: %s", message, error)
+
+    if header and not base.is_recorded(header):
+        with warning("cannot record the version as the directory's base, so its next sync may be refused"):
+            base.save_next(real_path(directory), header, map(State, entries))
+    with warning("cannot save what this sync left out, so exclude it from a checkout too"):
+        save_omissions(real_path(directory), omissions)
 
 
 async def _refuse_evicted(calls: Calls, root: Digest) -> None:
