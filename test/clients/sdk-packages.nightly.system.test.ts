@@ -80,7 +80,7 @@ describeWith(
       for (const other of languages.filter((each) => each !== language)) {
         const copy = `${source}-to-${other}`;
         await call(other, 'checkout', language, copy);
-        await run('diff', ['-r', '--no-dereference', source, copy]);
+        await run('diff', ['-r', '--no-dereference', '--exclude', '.cairn', source, copy]);
         expect(await modesIn(copy)).toEqual(await modesIn(source));
       }
       expect(formatHash((await client.sync(source, { cache: false })).tree)).toBe(digest);
@@ -167,5 +167,5 @@ async function fill(directory: string, large: Uint8Array): Promise<void> {
 }
 
 async function modesIn(directory: string): Promise<string[]> {
-  return (await run('find', [directory, '-printf', '%P %M\n'])).stdout.split('\n').sort();
+  return (await run('find', [directory, '-name', '.cairn', '-prune', '-o', '-printf', '%P %M\n'])).stdout.split('\n').sort();
 }

@@ -74,7 +74,7 @@ function library<Client extends { close(): void }>(
 function program(path: string, ...args: string[]) {
   return async (
     given: string | Target,
-    ...steps: (Step | readonly ['sync' | 'like', nameOrBase: string, path: string])[]
+    ...steps: (Step | readonly ['sync' | 'checkout' | 'like', nameOrBase: string, path: string])[]
   ) => {
     const target = targetOf(given);
     const { stdout } = await run(path, [...args, JSON.stringify(target), ...steps.flat()]);
@@ -87,7 +87,7 @@ const python =
   async () =>
     program(await pythonProgram(), join(clientsDirectory, 'python/transfer.py'), ...flags);
 
-/** These also sync a directory, and put a blob that is like a base. */
+/** These also sync and check out `NAME` or `NAME#FOLDER`, and put a blob that is like a base. */
 export const sdkClients = [
   {
     client: 'Go',

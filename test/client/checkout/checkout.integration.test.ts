@@ -19,12 +19,14 @@ import { readProjectFile } from '../../support/runner/source-tree.js';
 
 type Entries = Readonly<Record<string, string>>;
 
-interface CheckoutCase extends Partial<Record<'delete' | 'deleteExcluded' | 'force' | 'fails', boolean>> {
+interface CheckoutCase extends Partial<Record<'delete' | 'deleteExcluded' | 'force' | 'export' | 'fails', boolean>> {
   readonly name: string;
   readonly previous?: Entries;
+  readonly previousName?: string;
   readonly tree: Entries;
   readonly syncIgnore?: string[];
   readonly skipped?: string[];
+  readonly unread?: string[];
   readonly lost?: string;
   readonly before: Entries;
   readonly ignore?: string[];
@@ -146,27 +148,34 @@ it.each(cases.ignoreFiles)('obeys .cairnignore: $name', async ({ name, own, top,
 it.each(cases.checkouts)('$name', async (each) => {
   const { previous, lost, skipped, force, deleteExcluded } = each;
   const name = lost === undefined ? each.name : undefined;
-  const { tree } = await client.sync(await directoryOf(each.tree), { name, exclude: each.syncIgnore });
+  const directory = await directoryOf(each.before);
+  if (previous !== undefined) {
+    const [earlier, copy] = [each.previousName ?? each.name, await directoryOf({})];
+    await client.sync(await directoryOf(previous), { name: earlier });
+    await client.checkout(earlier, copy);
+    await rename(join(copy, '.cairn'), join(directory, '.cairn'));
+  }
+  // A version that was complete never gets unread paths.
+  const syncOptions = { name: each.unread ? undefined : name, exclude: each.syncIgnore };
+  const { tree } = await client.sync(await directoryOf(each.tree), syncOptions);
   if (lost !== undefined) await client.delete([digestBlob(Buffer.from(lost)).hash]);
   if (skipped !== undefined) {
     await (await client.namedTrees()).set(each.name, tree, {
-      omissions: { patterns: [], paths: skipped, incomplete: true },
+      omissions: { patterns: [], paths: skipped, unreadPaths: each.unread, incomplete: true },
     });
   }
-  const directory = await directoryOf({});
-  if (previous !== undefined) await client.checkout((await client.sync(await directoryOf(previous))).tree, directory);
-  await rm(directory, { recursive: true });
-  await rename(await directoryOf(each.before), directory);
 
   const onWarning = vi.fn();
   const exclude = each.ignore && withPaths(each.ignore, directory);
-  const options = { delete: each.delete, exclude, force, deleteExcluded, onWarning };
+  const options = { delete: each.delete, exclude, force, deleteExcluded, export: each.export, onWarning };
   const checkout = client.checkout(name ?? tree, directory, options);
   if (each.fails) await expect(checkout).rejects.toHaveProperty('code');
   else {
     await checkout;
     expect(onWarning.mock.calls.flat()).toEqual(each.warning ? [expect.stringContaining(each.warning)] : []);
   }
+  if (!each.fails) expect((await readdir(directory)).includes('.cairn')).toBe(!each.export);
+  await rm(join(directory, '.cairn'), { recursive: true, force: true });
   expect(await snapshot(directory)).toEqual(each.after);
 });
 
@@ -200,7 +209,7 @@ it('keeps the mode, owner and group of a large file', async () => {
 it('preserves what the command left out: by its local record, and after a rename by the version', async () => {
   const directory = await directoryOf({ a: '644 a', '.env': '600 secret', python: '-> /nowhere' });
   await mkdir(Buffer.concat([Buffer.from(directory), Buffer.from('/Grüße', 'latin1')]));
-  const before = await readdir(directory);
+  const before = ['.cairn', ...(await readdir(directory))];
   const synced = await cairn('sync', directory, '--name', 'partial', '--exclude', '.env');
   expect(synced.code).toBe(exitCodes.failed);
   expect((await cairn('checkout', synced.stdout, directory, '--delete')).code).toBe(exitCodes.ok);

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -36,10 +37,13 @@ func (e entries) create(t *testing.T) string {
 	return directory
 }
 
+// entriesOf omits the directory's record.
 func entriesOf(directory string) entries {
 	found := entries{}
 	check(filepath.Walk(directory, func(path string, info fs.FileInfo, err error) error {
 		switch name := must(filepath.Rel(directory, path)); {
+		case name == ".cairn":
+			return fs.SkipDir
 		case must(info, err).Mode().IsRegular():
 			found[name] = fmt.Sprintf("%o %s", info.Mode().Perm(), must(os.ReadFile(path)))
 		case !info.IsDir():
@@ -61,26 +65,50 @@ func requestAsAdmin(t *testing.T, method, path string, body []byte) {
 	equal(t, response.StatusCode/100, 2)
 }
 
-func TestSharedCheckouts(t *testing.T) {
+func TestSharedCheckouts(t *testing.T) { runSharedCheckouts(t, false) }
+
+func TestSharedCheckoutsWithPrevious(t *testing.T) { runSharedCheckouts(t, true) }
+
+// runSharedCheckouts gives the previous tree as an option, or else as the directory's record.
+func runSharedCheckouts(t *testing.T, byOption bool) {
 	var cases struct {
 		Checkouts []struct {
-			Name, Lost, Warning                  string
-			Previous, Tree, Before, After        entries
-			SyncIgnore, Skipped, Ignore          []string
-			Force, Delete, DeleteExcluded, Fails bool
+			Name, Lost, Warning, PreviousName            string
+			Previous, Tree, Before, After                entries
+			SyncIgnore, Skipped, Unread, Ignore          []string
+			Force, Delete, DeleteExcluded, Export, Fails bool
 		}
 	}
 	check(json.Unmarshal(must(os.ReadFile("checkout-cases.json")), &cases))
 	writer := connect(t)
 	for _, c := range cases.Checkouts {
+		if byOption && (c.Previous == nil || c.PreviousName != "") {
+			continue
+		}
 		t.Run(c.Name, func(t *testing.T) {
 			reader, name := cas.New(writer.files), c.Name
 			if c.Lost != "" {
 				name = ""
 			}
-			tree := must(writer.Sync(ctx, c.Tree.create(t), cas.SyncOptions{Name: name, Ignore: c.SyncIgnore}))
+			directory := c.Before.create(t)
+			options := cas.CheckoutOptions{Overwrite: c.Force, Delete: c.Delete, DeleteExcluded: c.DeleteExcluded, Export: c.Export}
+			if c.Previous != nil {
+				previous := must(writer.Sync(ctx, c.Previous.create(t), cas.SyncOptions{Name: cmp.Or(c.PreviousName, name)}))
+				if earlier := t.TempDir(); byOption {
+					options.Previous = previous.Hash
+				} else {
+					check(writer.CheckoutVersion(ctx, previous, earlier, cas.CheckoutOptions{}))
+					check(os.Rename(earlier+"/.cairn", directory+"/.cairn"))
+				}
+			}
+			syncOptions := cas.SyncOptions{Name: name, Ignore: c.SyncIgnore}
+			if c.Unread != nil {
+				// A version that was complete never gets unread paths.
+				syncOptions.Name = ""
+			}
+			tree := must(writer.Sync(ctx, c.Tree.create(t), syncOptions))
 			if c.Skipped != nil {
-				omissions := map[string]any{"paths": c.Skipped, "incomplete": true}
+				omissions := map[string]any{"paths": c.Skipped, "unreadPaths": c.Unread, "incomplete": true}
 				version := must(json.Marshal(map[string]any{"name": name, "tree": tree.Hash[:], "omissions": omissions}))
 				requestAsAdmin(t, "POST", "/cairn.v1.TreeService/SetNamedTree", version)
 			}
@@ -91,20 +119,16 @@ func TestSharedCheckouts(t *testing.T) {
 				defer requestAsAdmin(t, "POST", "/cairn.v1.TreeService/DeleteNamedTree", fmt.Appendf(nil, `{"name":%q}`, name))
 			}
 			hasWarned := false
-			options := cas.CheckoutOptions{Overwrite: c.Force, Delete: c.Delete, DeleteExcluded: c.DeleteExcluded}
 			options.OnWarning = func(message string) {
 				hasWarned = true
 				equal(t, strings.Contains(message, c.Warning), true)
 			}
-			if c.Previous != nil {
-				options.Previous = must(writer.Sync(ctx, c.Previous.create(t), cas.SyncOptions{})).Hash
-			}
-			directory := c.Before.create(t)
 			options.Ignore = withPaths(c.Ignore, directory)
 			if err := reader.Checkout(ctx, tree.Hash, directory, options); (err != nil) != c.Fails {
 				t.Error("got the error", err)
 			}
 			equal(t, entriesOf(directory), c.After)
+			equal(t, c.Fails || (errorOf(os.Stat(directory+"/.cairn")) != nil) == c.Export, true)
 			equal(t, hasWarned, c.Warning != "")
 		})
 	}

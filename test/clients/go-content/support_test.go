@@ -128,10 +128,13 @@ func directoryOf(t *testing.T, files texts) string {
 	return directory
 }
 
+// textsOf omits the directory's record.
 func textsOf(directory string) texts {
 	files := texts{}
 	check(fs.WalkDir(os.DirFS(directory), ".", func(name string, entry fs.DirEntry, err error) error {
-		if must(entry, err).Type().IsRegular() {
+		if name == ".cairn" {
+			return fs.SkipDir
+		} else if must(entry, err).Type().IsRegular() {
 			files[name] = string(must(os.ReadFile(filepath.Join(directory, name))))
 		}
 		return nil

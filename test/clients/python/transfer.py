@@ -1,7 +1,8 @@
 """
 Transfers files with one client. With a flag, it only uploads.
 
-transfer.py [--async | --fsspec] TARGET_AS_JSON [put|batch|get|sync NAME PATH | cp NAME NEW_NAME | like BASE PATH]...
+transfer.py [--async | --fsspec] TARGET_AS_JSON
+    [put|batch|get NAME PATH | sync|checkout NAME[#FOLDER] PATH | cp NAME NEW_NAME | like BASE PATH]...
 """
 
 import asyncio
@@ -35,10 +36,13 @@ def check(result):
 def with_client():
     with cairn.connect(target["url"], **settings) as client:
         for action, name, path in steps:
+            tree, _, folder = name.partition("#")
             if action in ("put", "batch"):
                 check(upload(client, action, name, path))
             elif action == "sync":
-                client.sync(path, name=name)
+                client.sync(path, name=tree, into=folder or None)
+            elif action == "checkout":
+                client.checkout(tree, path, path=folder or None)
             elif action == "like":
                 client.put(Path(path), like=name)
             elif action == "cp":

@@ -1,6 +1,6 @@
 // This program transfers files with one client:
 //
-//	transfer TARGET_AS_JSON [put|batch|get|sync NAME PATH | cp NAME NEW_NAME | like BASE PATH]...
+//	transfer TARGET_AS_JSON [put|batch|get NAME PATH | sync|checkout NAME[#FOLDER] PATH | cp NAME NEW_NAME | like BASE PATH]...
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lumeofs/lumeofs-go-sdk/cairn"
@@ -26,6 +27,7 @@ func main() {
 		Token: target.Token, Timeout: target.TimeoutMilliseconds * time.Millisecond, RetryInterval: time.Millisecond,
 	}))
 	for step := range slices.Chunk(os.Args[2:], 3) {
+		name, folder, _ := strings.Cut(step[1], "#")
 		if step[0] == "put" {
 			options := cairn.UploadOptions{IfExists: target.IfExists, IfMatch: target.IfMatch}
 			must(client.UploadFrom(ctx, step[1], must(os.Open(step[2])), options))
@@ -33,7 +35,9 @@ func main() {
 			batch := []files.NamedContent{{FileName: step[1], Content: must(os.Open(step[2]))}}
 			must(0, must(client.UploadBatch(ctx, batch, target.IfExists))[0].Err)
 		} else if step[0] == "sync" {
-			must(client.Sync(ctx, step[2], cairn.SyncOptions{Name: step[1]}))
+			must(client.Sync(ctx, step[2], cairn.SyncOptions{Name: name, Into: folder}))
+		} else if step[0] == "checkout" {
+			must(0, client.CheckoutVersion(ctx, must(client.FindTree(ctx, name)), step[2], cairn.CheckoutOptions{Path: folder}))
 		} else if step[0] == "like" {
 			must(client.PutFrom(ctx, must(os.Open(step[2])), cairn.PutOptions{Like: must(cairn.ParseHash(step[1]))}))
 		} else if step[0] == "cp" {

@@ -8,5 +8,10 @@ def write(root, files):
     return root
 
 
+def paths_in(root):
+    """All but those of the directory's record."""
+    return [path for path in root.rglob("*") if path.relative_to(root).parts[0] != ".cairn"]
+
+
 def read(root):
-    return {str(path.relative_to(root)): path.read_bytes() for path in root.rglob("*") if path.is_file()}
+    return {str(path.relative_to(root)): path.read_bytes() for path in paths_in(root) if path.is_file()}

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from cairn.trees.patterns import Patterns
+from directories import paths_in
 from lumeofs import Digest, LumeoFSError
 
 CASES = json.loads((Path(__file__).parents[4] / "sdk/checkout-cases.json").read_bytes())
@@ -45,23 +46,37 @@ def test_patterns(case):
     assert [path for path in paths if patterns.match(path.rstrip("/"), path.endswith("/"))] == case["excluded"]
 
 
-@pytest.mark.parametrize("case", CASES["checkouts"], ids=lambda case: case["name"])
-def test_checkout(client, server, tmp_path, caplog, case):
-    name = None if "lost" in case else case["name"]
-    tree = client.sync(create(tmp_path / "tree", case["tree"]), name=name, ignore=case.get("syncIgnore", ()))
+@pytest.mark.parametrize(
+    ("case", "by_option"),
+    [(case, False) for case in CASES["checkouts"]]
+    + [(case, True) for case in CASES["checkouts"] if "previous" in case and "previousName" not in case],
+    ids=lambda value: value["name"] if isinstance(value, dict) else "previous=" * value,
+)
+def test_checkout(client, server, tmp_path, caplog, case, by_option):
+    name = None if "lost" in case else f"{case['name']} {by_option}"
+    root, previous = create(tmp_path / "directory", case["before"]), None
+    if "previous" in case:
+        earlier = case.get("previousName", name)
+        previous = client.sync(create(tmp_path / "previous", case["previous"]), name=earlier)
+        if not by_option:
+            client.checkout(earlier, tmp_path / "copy")
+            (tmp_path / "copy/.cairn").rename(root / ".cairn")
+            previous = None
+    # A version that was complete never gets unread paths.
+    source = create(tmp_path / "tree", case["tree"])
+    tree = client.sync(source, name=None if "unread" in case else name, ignore=case.get("syncIgnore", ()))
     if "lost" in case:
         server.request("DELETE", f"/blobs/{Digest.of(case['lost'].encode()).hash.hex()}")
     if "skipped" in case:
-        omissions = {"paths": case["skipped"], "incomplete": True}
+        omissions = {"paths": case["skipped"], "unreadPaths": case.get("unread", []), "incomplete": True}
         version = {"name": name, "tree": b64encode(tree.hash).decode(), "omissions": omissions}
         server.request("POST", "/cairn.v1.TreeService/SetNamedTree", version)
-    previous = client.sync(create(tmp_path / "previous", case["previous"])) if "previous" in case else None
-    root = create(tmp_path / "directory", case["before"])
-    options = {key: case[key] for key in ("force", "delete") if key in case}
+    options = {key: case[key] for key in ("force", "delete", "export") if key in case}
     options["ignore"] = with_paths(case.get("ignore", ()), root)
     with pytest.raises(LumeoFSError) if "fails" in case else nullcontext():
         client.checkout(name or tree, root, previous=previous, delete_excluded="deleteExcluded" in case, **options)
-    assert {str(path.relative_to(root)): describe(path) for path in root.rglob("*") if describe(path)} == case["after"]
+    assert {str(path.relative_to(root)): describe(path) for path in paths_in(root) if describe(path)} == case["after"]
+    assert "fails" in case or (root / ".cairn").exists() != ("export" in case)
     assert len(caplog.messages) == ("warning" in case)
     assert case.get("warning", "") in caplog.text
 
@@ -77,4 +92,4 @@ def test_keeps_what_a_function_excluded(client, tmp_path):
     create(tmp_path, {"a": "644 a", "Gr\udcfc\udcdfe/b": "644 b"})
     client.sync(tmp_path, name="by function", exclude=lambda path: path != "a")
     client.checkout("by function", tmp_path, delete=True)
-    assert len(os.listdir(tmp_path)) == 2
+    assert sorted(os.listdir(tmp_path)) == [".cairn", "Gr\udcfc\udcdfe", "a"]

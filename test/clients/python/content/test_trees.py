@@ -7,7 +7,7 @@ from random import Random
 import lumeofs
 import pytest
 from cairn.formats.tree_nodes import child_of, encode_node
-from directories import write
+from directories import paths_in, write
 from lumeofs import Digest, TreeEntry
 
 X = Digest.of(b"x")
@@ -20,7 +20,7 @@ def snapshot(root, times=False):
         status = path.stat()
         return path.is_file() and (path.read_bytes(), status.st_mode & 0o700, times and status.st_mtime_ns // 10**6)
 
-    return {str(path.relative_to(root)): describe(path) for path in root.rglob("*")}
+    return {str(path.relative_to(root)): describe(path) for path in paths_in(root)}
 
 
 def test_times_agree_with_the_command(client, server, tmp_path):
@@ -48,7 +48,7 @@ def test_failed_sync_stores_no_root(client, proxy, tmp_path):
 def test_named_trees(client, proxy, tmp_path):
     empty = client.sync(tmp_path, name="named")
     files = {"small": b"only in a named tree", "large": Random("named").randbytes(400_000)}
-    proxy.replacements["SetNamedTree"] = (400, "application/json", b'{"code": "failed_precondition"}')
+    proxy.replacements["EditNamedTree"] = (400, "application/json", b'{"code": "failed_precondition"}')
     tree = client.sync(write(tmp_path, files | {".git/a": b""}), name="named", exclude=lambda path: path == ".git")
     assert [each.tree for each in client.iter_tree_versions("named")] == [str(tree), str(empty)]
     assert ("named", 2, 2) in [(each.name, each.version, each.entry_count) for each in client.iter_trees()]
