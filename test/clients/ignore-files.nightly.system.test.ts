@@ -57,7 +57,7 @@ for (const { client: language, needs, prepare } of sdkClients)
     });
 
     it('has the server refuse to drop an entry that an unchanged ignore file lists', async () => {
-      const [directory, name] = [await jobWith({ '.cairnignore': '*.tmp', 'a.tmp': '' }), `${language} kept`];
+      const [directory, name] = [await jobWith({ '.cairnignore': '*.tmp', 'a.tmp': '', b: '' }), `${language} kept`];
       await client.sync(directory, { name, exclude: ['!a.tmp'], cache: false });
       await expect(sync(name, directory)).rejects.toThrow('would drop it');
     });

@@ -124,7 +124,12 @@ func (d *destination) record(directory string, header baseHeader, entries []Entr
 		add(entry, entry.Kind == EmptyDirectory)
 	}
 	for name, old := range before {
-		add(Entry{Path: name, Kind: absent}, old[0].Kind == EmptyDirectory)
+		if !isFinished && !d.Delete && old[0].source != "" {
+			// What another name or folder has left will stay.
+			states = append(states, old...)
+		} else {
+			add(Entry{Path: name, Kind: absent}, old[0].Kind == EmptyDirectory)
+		}
 	}
 	if err := d.base.replace(realPath(directory), header, states); err != nil {
 		return fmt.Errorf("cannot record the directory's base, which only a checkout with Export omits: %w", err)
