@@ -167,5 +167,7 @@ async function fill(directory: string, large: Uint8Array): Promise<void> {
 }
 
 async function modesIn(directory: string): Promise<string[]> {
-  return (await run('find', [directory, '-name', '.cairn', '-prune', '-o', '-printf', '%P %M\n'])).stdout.split('\n').sort();
+  return (await run('find', [directory, '-name', '.cairn', '-prune', '-o', '-printf', '%P %M\n'])).stdout
+    .split('\n')
+    .sort();
 }
