@@ -32,8 +32,7 @@ const command: Run = async (action, tree, directory) => {
 const publish = async (name: string, files: Record<string, string>) =>
   client.sync(await jobWith(files), { name, replace: true, cache: false });
 
-const pathsIn = async (directory: string) =>
-  Object.keys(await snapshot(directory)).filter((path) => !path.startsWith('.cairn/'));
+const pathsIn = async (directory: string) => Object.keys(await snapshot(directory));
 
 const baseOf = (directory: string) =>
   readFileSync(join(directory, '.cairn/base'), 'utf8')
@@ -79,6 +78,29 @@ describeWith('a working copy', `go and ${pythonCommand}`, installed('go') && ins
     rmSync(join(copy, 'd/c'));
     await first('sync', name, copy);
     expect(await filesOfTree(client, name)).toEqual(['a', 'd/b']);
+  });
+
+  it.each(['Go', 'Python'])('stays true when %s syncs, fetches again or copies a subfolder', async (language) => {
+    const [run, name, copy] = [clients[language]!, `subfolder ${language}`, await jobWith({})];
+    const day = join(copy, 'day');
+    await publish(name, { 'day/a': '1', other: '1' });
+    await run('checkout', name, copy);
+    await publish(name, { 'day/a': '1', other: '2' });
+    await run('sync', `${name}#day`, day);
+    await expect(run('sync', name, copy)).rejects.toThrow('that this directory lacks');
+    rmSync(day, { recursive: true });
+    await run('checkout', `${name}#day`, day);
+    await run('sync', `${name} copy`, day);
+    expect(existsSync(join(day, '.cairn'))).toBe(false);
+  });
+
+  it.each(['Go', 'Python'])('keeps the only copy of a deleted name in %s', async (language) => {
+    const [run, name, copy] = [clients[language]!, `deleted ${language}`, await jobWith({ only: '1' })];
+    await run('sync', name, copy);
+    await (await client.namedTrees()).delete(name);
+    await publish(name, { other: '1' });
+    await run('checkout', name, copy);
+    expect(await pathsIn(copy)).toEqual(['only', 'other']);
   });
 
   it('has the same base after each client, also of another name and of a failed checkout', async () => {

@@ -104,9 +104,9 @@ describe('a sync into a folder', () => {
     expect((await cairn('sync', directory, '--name', 'paths', '--into', 'file/a')).stderr).toContain(
       '"file" is a file',
     );
-    await expect(client.sync(await jobWith(), { name: 'paths', into: 'file', replace: true, maxRemoved: 0 })).rejects.toThrow(
-      'remove 1',
-    );
+    await expect(
+      client.sync(await jobWith(), { name: 'paths', into: 'file', replace: true, maxRemoved: 0 }),
+    ).rejects.toThrow('remove 1');
     expect(await latestOf('paths')).toMatchObject({ version: 1 });
   });
 

@@ -57,7 +57,10 @@ describe('a sync', () => {
     for (const flags of [[], ['--if-version', '1'], ['--if-version', '2'], ['--if-version', '1', '--replace']])
       expect(await cairn('sync', bob, '--name', 'moved', ...flags), `${flags}`).toMatchObject({ code: 1 });
     expect(await cairn('sync', bob, '--if-version', '1')).toMatchObject({ code: 2 });
-    expect(await client.sync(bob, { name: 'moved', replace: true })).toMatchObject({ version: 3, removedPaths: ['ann'] });
+    expect(await client.sync(bob, { name: 'moved', replace: true })).toMatchObject({
+      version: 3,
+      removedPaths: ['ann'],
+    });
     expect(await client.sync(bob, { name: 'moved' })).toMatchObject({ version: 3, removed: 0 });
   });
 

@@ -1,16 +1,7 @@
 // A working copy knows its base, and the plain commands lose nobody's work. data-set-model/ combines these cases at random.
 
 import { execFileSync } from 'node:child_process';
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, mkdirSync, realpathSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createRouterTransport } from '@connectrpc/connect';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -66,7 +57,9 @@ function write(directory: string, files: Files): void {
 }
 
 async function read(directory: string): Promise<Files> {
-  return Object.fromEntries(Object.entries(await snapshot(directory)).map(([path, it]) => [path, it.replace(/^\d+ /, '')]));
+  return Object.fromEntries(
+    Object.entries(await snapshot(directory)).map(([path, it]) => [path, it.replace(/^\d+ /, '')]),
+  );
 }
 
 /** Syncs a new directory, as a job in a fresh container does. */
@@ -173,7 +166,11 @@ describe('the base', () => {
   });
 
   it('cannot come from a tree, or lead out of the directory', async () => {
-    const [planted, directory, outside] = [await uploadTree(client, { 'a/.cairn/base': '{}' }), await jobWith(), await jobWith()];
+    const [planted, directory, outside] = [
+      await uploadTree(client, { 'a/.cairn/base': '{}' }),
+      await jobWith(),
+      await jobWith(),
+    ];
     await expect(client.checkout(planted, directory)).rejects.toThrow('--export');
     expect(await client.checkout(planted, directory, { export: true })).toMatchObject({ written: 1 });
     await job({ b: '1' });
@@ -201,7 +198,9 @@ describe('the base', () => {
     const origin = { isPartial: false, versions: [[name, 1, '', { tree: hashHex(tree) }]] };
     write('/', { [statCachePath(directory).replace(/memory$/, 'origin')]: JSON.stringify(origin) });
     await job({ a: '2', b: '1' });
-    await client.checkout(name, directory, { update: true }).catch((error) => expect(`${error}`).toContain('cannot tell'));
+    await client
+      .checkout(name, directory, { update: true })
+      .catch((error) => expect(`${error}`).toContain('cannot tell'));
     expect(await read(directory)).toEqual({ a: isSameDisk ? '2' : '1', b: 'mine' });
   });
 });
@@ -362,7 +361,10 @@ describe('a file that a sync cannot read', () => {
     vi.spyOn(SyncReader.prototype, 'read').mockImplementation(async function* (this: SyncReader, ...call) {
       for await (const run of readFiles.apply(this, call)) {
         const error = unreadable(path, Object.assign(new Error('EACCES'), { code: 'EACCES' }));
-        yield { ...run, outcomes: run.outcomes.map((each) => (each.file.absolute.endsWith(path) ? { file: each.file, error } : each)) };
+        yield {
+          ...run,
+          outcomes: run.outcomes.map((each) => (each.file.absolute.endsWith(path) ? { file: each.file, error } : each)),
+        };
       }
     });
   }
@@ -374,7 +376,10 @@ describe('a file that a sync cannot read', () => {
     expect(await latest()).toEqual({ a: '2', 'd/z': 'previous' });
     await job({ a: '3', 'e/1': '', 'f/1': '', 'f/z': 'unread' }, { onProblem() {} });
     const directory = await jobWith();
-    expect(await cairn('checkout', name, directory)).toMatchObject({ code: 1, stderr: expect.stringContaining('lacks f/z') });
+    expect(await cairn('checkout', name, directory)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('lacks f/z'),
+    });
     expect(await read(directory)).toEqual({ a: '3', 'e/1': '', 'f/1': '' });
     await client.checkout(name, directory, { exclude: ['/f/z'] });
     await checkedOut('e');

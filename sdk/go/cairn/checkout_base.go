@@ -4,19 +4,19 @@ package cairn
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/lumeofs/lumeofs-go-sdk/cairn/files"
 )
 
 // findCheckoutBase returns the base that a checkout may rely on. Only the states of other names and folders have a source.
 func (s *Store) findCheckoutBase(ctx context.Context, directory string, next baseHeader) (directoryBase, error) {
-	if _, err := os.Stat(directory); err != nil {
-		return directoryBase{}, nil
-	}
 	base, err := findBase(realPath(directory))
 	// The base of a working copy holds for a subfolder only if the checkout gives it that same folder.
 	if err != nil || base.outer != nil && base.source() != next.source() {
@@ -51,6 +51,9 @@ func (s *Store) hasLost(ctx context.Context, base baseHeader) (bool, error) {
 	same, err := s.FindTree(ctx, fmt.Sprintf("%s@%d", base.Name, base.Version))
 	if !isUnknown(err) {
 		return base.Tree != "" && headerOf(same, "").Tree != base.Tree, err
+	}
+	if failure, isKnown := errors.AsType[*files.Error](err); isKnown && failure.Reason == "tree_deleted" {
+		return true, nil
 	}
 	latest, err := s.FindTree(ctx, base.Name)
 	if isUnknown(err) {

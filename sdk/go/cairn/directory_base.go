@@ -184,13 +184,18 @@ func (b directoryBase) replace(directory string, header baseHeader, states []pat
 }
 
 func (b directoryBase) outerHeader(header baseHeader) baseHeader {
-	// A sync that directly follows the base has changed nothing else.
-	if !header.IsSynced || !b.IsExact || header.Version != b.Version+1 {
-		header.Version, header.Tree, header.IsExact = b.Version, "", false
+	// The parts now have different versions, so only their digest tells what the whole has seen. The version of a sync stays,
+	// because the name may lose it.
+	if b.IsSynced && !header.IsSynced {
+		header = b.baseHeader
 	}
-	header.Folder = b.outer.Folder
-	header.IsCheckout, header.IsSynced = header.IsCheckout || b.IsCheckout, header.IsSynced || b.IsSynced
+	header.Folder, header.IsExact, header.IsCheckout = b.outer.Folder, false, true
 	return header
+}
+
+// outlastsSyncTo is true for a checkout that is stored under another name, as for a safety copy. It stays based on its own.
+func (b directoryBase) outlastsSyncTo(name string) bool {
+	return b.IsCheckout && b.Name != "" && b.Name != name && (b.outer == nil || len(b.states) > 0)
 }
 
 func (b directoryBase) outerStates(states []pathState) []pathState {

@@ -40,8 +40,7 @@ func (s *Store) findReplaced(ctx context.Context, name, folder string) (replaced
 
 // findGuards returns the directory's base, if that is of this name and folder, and the fields with which the server refuses
 // to drop what the directory has not seen.
-func findGuards(directory string, options SyncOptions) (base directoryBase, guards wire.Message, err error) {
-	found, err := findBase(realPath(directory))
+func findGuards(found directoryBase, options SyncOptions) (base directoryBase, guards wire.Message, err error) {
 	// A directory that is no copy of the folder may only create it.
 	expected, isTree := Sum(nil).Hash, true
 	if found.Name == options.Name && found.Folder == options.Into {

@@ -77,12 +77,15 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 	if err := local.refuseExcludedDirectory(); err != nil {
 		return NewVersion{}, err
 	}
-	var base directoryBase
+	var found, base directoryBase
 	var guards wire.Message
 	if isNamed {
 		err := s.requireCurrentServer(ctx)
 		if err == nil {
-			base, guards, err = findGuards(directory, options)
+			found, err = findBase(realPath(directory))
+		}
+		if err == nil {
+			base, guards, err = findGuards(found, options)
 		}
 		if err != nil {
 			return NewVersion{}, err
@@ -165,7 +168,11 @@ func (s *Store) sync(ctx context.Context, directory string, options SyncOptions,
 	if err != nil {
 		return NewVersion{}, err
 	}
-	recordSync(realPath(directory), base, stored.Tree, entries, excluded, options)
+	recorded := stored.Tree
+	if found.outlastsSyncTo(options.Name) {
+		recorded = Tree{}
+	}
+	recordSync(realPath(directory), base, recorded, entries, excluded, options)
 	return stored, nil
 }
 

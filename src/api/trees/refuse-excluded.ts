@@ -19,10 +19,12 @@ export async function refuseExcluded(
   signal: AbortSignal,
 ): Promise<void> {
   if (latest === undefined) return;
-  await refuseExcludedEntries(callNodes(store, signal), blobsOf(store), latest, next, signal).catch((error: unknown) => {
-    // A new version must be able to replace a damaged one. The check of its own blobs follows.
-    if (!isDamage(error)) throw error;
-  });
+  await refuseExcludedEntries(callNodes(store, signal), blobsOf(store), latest, next, signal).catch(
+    (error: unknown) => {
+      // A new version must be able to replace a damaged one. The check of its own blobs follows.
+      if (!isDamage(error)) throw error;
+    },
+  );
 }
 
 /** Reads no more than the size that the tree states. */

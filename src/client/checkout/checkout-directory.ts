@@ -124,7 +124,9 @@ async function startOf(
   if (update && name === undefined)
     throw new CairnError('invalid_argument', 'an update needs the name of a tree, not a digest');
   const exists = existsSync(path);
-  const found = isExport ? undefined : await openBase(exists ? realpathSync(path) : withRealParents(resolve(path)), dryRun);
+  const found = isExport
+    ? undefined
+    : await openBase(exists ? realpathSync(path) : withRealParents(resolve(path)), dryRun);
   // The base of a working copy holds for a subfolder only if the checkout gives it that same folder.
   const isRelated = found?.outer === undefined || found.name === name;
   const folder = given ?? (update && exists && isRelated ? found?.folder : undefined) ?? '';

@@ -173,7 +173,9 @@ export async function saveBase(
   if (outer === undefined)
     return writeRecordFile(directory, 'base', linesOf(header, entries), header.isSynced ? 'sync' : 'checkout');
   const { base, path } = outer;
-  const others = [...base.entries()].filter((entry) => !isAtOrBelowPath(path, entry.path) && !isAtOrBelowPath(entry.path, path));
+  const others = [...base.entries()].filter(
+    (entry) => !isAtOrBelowPath(path, entry.path) && !isAtOrBelowPath(entry.path, path),
+  );
   async function* spliced(): AsyncGenerator<BaseEntry> {
     let next = 0;
     function* inOrder(entry: BaseEntry) {

@@ -65,7 +65,8 @@ export async function findReplaced(deps: Deps, name: string, isDryRun = false): 
     });
   }
   const isOtherCheckout = found?.isCheckout === true && found.name !== undefined && found !== ofName;
-  const keepsBase = isOtherCheckout && !ifUnmoved && (found.outer === undefined || Iterator.from(found.entries()).some(Boolean));
+  const keepsBase =
+    isOtherCheckout && !ifUnmoved && (found.outer === undefined || Iterator.from(found.entries()).some(Boolean));
   return { latest, base, guards, keepsBase };
 }
 

@@ -50,7 +50,8 @@ export async function refuseUnseen(
   }
   if (replace || path !== '' || expectedVersion !== undefined) return;
   // A later version than the latest is from another history, as on another server.
-  if (latest?.lastEdit && (baseVersion < latest.lastEdit || baseVersion > latest.version)) throw unseenChanges(latest, path);
+  if (latest?.lastEdit && (baseVersion < latest.lastEdit || baseVersion > latest.version))
+    throw unseenChanges(latest, path);
 }
 
 async function digestAt(nodes: NodeSource, latest: GuardedVersion | undefined, path: string): Promise<BlobHash> {

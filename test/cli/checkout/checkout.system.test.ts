@@ -122,7 +122,9 @@ describe('checkout', () => {
     expect(await snapshot(out())).toEqual({ ...manyOnDisk, 'deep.txt': '600 deep' });
     const after = await touches(out());
     const touched = Object.keys(after).filter((path) => before[path] !== after[path]);
-    expect(touched.filter((path) => !path.startsWith('.cairn')).sort()).toEqual(['.', 'README', 'bin/run', 'deep.txt', 'links', 'links/up'].sort());
+    expect(touched.filter((path) => !path.startsWith('.cairn')).sort()).toEqual(
+      ['.', 'README', 'bin/run', 'deep.txt', 'links', 'links/up'].sort(),
+    );
   });
 
   it('keeps extra entries unless --delete is given', async () => {

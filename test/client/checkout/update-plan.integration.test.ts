@@ -1,15 +1,6 @@
 // Checkouts of one folder, and three-way updates.
 
-import {
-  chmodSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { mib } from '../../../src/base/units.js';
@@ -91,11 +82,11 @@ async function warningsOf(options: CheckoutOptions): Promise<string> {
 }
 
 function interruptAfterWrites(): void {
-    const { place } = EntryWorkers.prototype;
-    vi.spyOn(EntryWorkers.prototype, 'place').mockImplementationOnce(async function (this: EntryWorkers, task) {
-      await place.call(this, task);
-      throw new Error('interrupted');
-    });
+  const { place } = EntryWorkers.prototype;
+  vi.spyOn(EntryWorkers.prototype, 'place').mockImplementationOnce(async function (this: EntryWorkers, task) {
+    await place.call(this, task);
+    throw new Error('interrupted');
+  });
 }
 
 const syncMine = () => client.sync(mine, { name });

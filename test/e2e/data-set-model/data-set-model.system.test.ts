@@ -35,7 +35,8 @@ itRandom(
     const failures = ['race', 'quota', 'write-once', 'rights', 'kill'].map((mishap) => `sync fails after ${mishap}`);
     const updates = ['succeeds', 'conflicts', 'mine', 'theirs'].map((outcome) => `update ${outcome}`);
     const moves = ['renamed', 'copied', 'swapped', 'tag', 'digest'];
-    const rare = rounds < 50 ? [] : [...failures, 'checkout fails after kill', 'sync succeeds after gc', ...updates, ...moves];
+    const rare =
+      rounds < 50 ? [] : [...failures, 'checkout fails after kill', 'sync succeeds after gc', ...updates, ...moves];
     expect([...events]).toEqual(
       expect.arrayContaining(['sync succeeds', 'checkout succeeds', 'checkout fails', ...rare]),
     );

@@ -150,13 +150,15 @@ class SharedDataSet {
     const before = copy.contents();
     const { isSuccess, version } = await this.#call(copy, mishap, {
       args: ['sync', copy.path, '--name', name, ...condition],
-      inLibrary: async (client) => (await client.sync(copy.path, { name, expectedVersion, ifUnmoved, replace, into })).version,
+      inLibrary: async (client) =>
+        (await client.sync(copy.path, { name, expectedVersion, ifUnmoved, replace, into })).version,
     });
     expect(copy.contents(), 'the directory after a sync').toEqual(before);
     const isGuarded = ifUnmoved || (copy.origin === 'checkout' && !replace);
     if (replace) this.#lastEdit = 0;
     // It may have stored its version, and recorded that.
-    if (mishap === 'kill' && !isSuccess) Object.assign(copy, { origin: isGuarded ? copy.origin : undefined, base: undefined });
+    if (mishap === 'kill' && !isSuccess)
+      Object.assign(copy, { origin: isGuarded ? copy.origin : undefined, base: undefined });
     if (!isSuccess) return false;
     const [stored, replaced] = [ledger.version(name, version!)!, ledger.version(name, version! - 1) ?? new Map()];
     expect(copy.partOf(stored), 'the version of a sync').toEqual(before);

@@ -17,7 +17,7 @@ from .record_directory import real_path
 
 async def find_checkout_base(calls: Calls, directory: Path, header: Header) -> DirectoryBase:
     """The base that a checkout of `header` may rely on. Only the states of other names and folders have a source."""
-    base = await calls.wire.offload(lambda: find_base(real_path(directory)) if directory.exists() else NO_BASE)
+    base = await calls.wire.offload(lambda: find_base(real_path(directory)))
     old = base.header
     # The base of a working copy holds for a subfolder only if the checkout gives it that same folder.
     if base.outer and old.source != header.source:
@@ -31,9 +31,12 @@ async def find_checkout_base(calls: Calls, directory: Path, header: Header) -> D
 
 async def _has_lost(calls: Calls, base: Header) -> bool:
     """Whether the name has lost the version other than by a prune of old ones. The directory may have the only copy."""
-    with suppress(FileNotFound, PermissionDenied, AuthenticationFailed):
+    try:
         same = await get_named_tree(calls, f"{base.name}@{base.version}")
         return base.tree not in (None, hash_of(same.tree).hex())
+    except (FileNotFound, PermissionDenied, AuthenticationFailed) as error:
+        if error.reason == "tree_deleted":
+            return True
     with suppress(FileNotFound, PermissionDenied, AuthenticationFailed):
         return (await get_named_tree(calls, base.name)).version < base.version
     return True

@@ -62,6 +62,10 @@ class DirectoryBase:
         """Whether the record already says all that it would say with this header."""
         return header.is_exact and header._replace(is_synced=self.header.is_synced) == self.header
 
+    def outlasts_sync_to(self, name: str) -> bool:
+        """A checkout that is stored under another name, as for a safety copy, stays based on its own."""
+        return self.header.is_checkout and self.header.name not in (None, name) and bool(self.states or not self.outer)
+
     def digest(self) -> bytes | None:
         """The root of the tree that has only these entries, in their folder. None while a checkout is unfinished."""
         header = self.header
@@ -78,15 +82,10 @@ class DirectoryBase:
         if self.outer:
             directory, outer, own = self.outer
             old = outer.header
-            # A sync that directly follows the base has changed nothing else.
-            if not (header.is_synced and old.is_exact and header.version == old.version + 1):
-                header = old._replace(
-                    tree=None,
-                    is_exact=False,
-                    is_checkout=header.is_checkout or old.is_checkout,
-                    is_synced=header.is_synced or old.is_synced,
-                )
-            header = header._replace(folder=old.folder)
+            # The parts now have different versions, so only their digest tells what the whole has seen. The version of a
+            # sync stays, because the name may lose it.
+            header = old if old.is_synced and not header.is_synced else header
+            header = header._replace(folder=old.folder, is_exact=False, is_checkout=True)
             # An empty directory has a state only while nothing is below it.
             others = (state for state in outer.states if not overlaps(state.entry.path, own))
             states = chain(

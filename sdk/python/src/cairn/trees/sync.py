@@ -60,10 +60,11 @@ async def store_tree(
     ignore: Patterns,
     times: bool,
 ) -> SyncResult:
-    base, guards = NO_BASE, b""
+    found, base, guards = NO_BASE, NO_BASE, b""
     if naming:
         await require_current_server(calls)
-        base, guards = await calls.wire.offload(lambda: guards_of(naming, find_base(real_path(directory))))
+        found = await calls.wire.offload(lambda: find_base(real_path(directory)))
+        base, guards = await calls.wire.offload(lambda: guards_of(naming, found))
     latest = await find_replaced(calls, naming.name, naming.path) if naming else None
     local = await calls.wire.offload(lambda: LocalIgnoreFiles(directory))
     above = latest.decide_above if latest and latest.above else None
@@ -109,7 +110,8 @@ async def store_tree(
     # The server withholds the root, as zeros, from a caller that may not read it.
     tree = hash_of(named.tree).hex() if any(hash_of(named.tree)) else None
     header = Header(named.name, named.version, tree, folder, tree is not None, base.header.is_checkout, is_synced=True)
-    await calls.wire.offload(lambda: _record(directory, base, header, own_entries, omissions))
+    recorded = None if found.outlasts_sync_to(naming.name) else header
+    await calls.wire.offload(lambda: _record(directory, base, recorded, own_entries, omissions))
     # A caller that may only write learns nothing of the whole tree, and keeps the digest of its own part.
     if folder and named.entry_count:
         root = (await with_sizes(calls, [named.tree]))[0] or root
