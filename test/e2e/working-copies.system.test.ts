@@ -346,7 +346,7 @@ describe('the guards', () => {
       service(ClusterService, { getTime: () => ({}) });
       service(TreeService, { editNamedTree });
     });
-    const replace = (options = {}) => new NamedTreeClient(transport).replace('sales', '', new Uint8Array(32), options);
+    const replace = (options = {}) => new NamedTreeClient(transport).replace('sales', '', digestBlob('').hash, options);
     await expect(replace()).rejects.toMatchObject({ reason: 'old_server' });
     expect(editNamedTree).not.toHaveBeenCalled();
     await replace({ replace: true });

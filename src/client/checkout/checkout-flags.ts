@@ -20,7 +20,7 @@ export interface CheckoutFlags {
   readonly mine?: readonly string[] | undefined;
   /** Like `mine`, for the version's state. */
   readonly theirs?: readonly string[] | undefined;
-  /** Neither read nor write the directory's record, so that it gets only the tree's entries. */
+  /** Neither use nor write the directory's base, so that it gets only the tree's entries. */
   readonly export?: boolean | undefined;
   /** Only report what would change. */
   readonly dryRun?: boolean | undefined;
