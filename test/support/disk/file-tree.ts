@@ -3,11 +3,11 @@
 import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Maps each entry below the directory to its kind and its content or target. Non-empty directories and `.cairn` are omitted. */
+/** Maps each entry below the directory to its kind and its content or target. Non-empty directories and its own `.cairn` are omitted. */
 export async function snapshot(directory: string, below = ''): Promise<Record<string, string>> {
   const found: Record<string, string> = {};
   for (const name of (await readdir(join(directory, below))).sort()) {
-    if (name === '.cairn') continue;
+    if (below === '' && name === '.cairn') continue;
     const path = below === '' ? name : `${below}/${name}`;
     const stats = await lstat(join(directory, path));
     if (stats.isDirectory()) {
