@@ -187,7 +187,7 @@ describeWith('the data tools', needs, hasPrograms || undefined, () => {
     const files = new Map<string, Buffer>();
     for (const name of await readdir(join(directory, local), { recursive: true }))
       if (name.endsWith('.parquet')) files.set(name, await readFile(join(directory, local, name)));
-    if (tool.language === 'sh') await shell(`diff -r copy ${local} && rm -r copy`);
+    if (tool.language === 'sh') await shell(`diff -r -x .cairn copy ${local} && rm -r copy`);
     else if (tool.name === 'obstore')
       expect(lines.sort()).toEqual([...files].map(([name, { length }]) => `${name} ${length}`).sort());
     else if (tool.name === 'boto3') {
@@ -332,7 +332,7 @@ describeWith('the data tools', needs, hasPrograms || undefined, () => {
         sleep 1 # S3 has times in whole seconds.
         printf other > aws/a.txt && cairn sync aws --name ml/aws
         ${code}
-        diff -r aws copy && rm -r copy`);
+        diff -r -x .cairn aws copy && rm -r copy`);
     });
 
     it('rclone sync deletes nothing when its version was removed', async () => {
@@ -377,7 +377,7 @@ describeWith('the data tools', needs, hasPrograms || undefined, () => {
 
     /** Fetches the folder into `stored/`, without S3. */
     const fetchStored = (folder: string) =>
-      asAdmin(`cairn file snapshot ml/${folder} ml/${folder} && cairn checkout ml/${folder} stored`);
+      asAdmin(`cairn file snapshot ml/${folder} ml/${folder} && cairn checkout ml/${folder} stored --export`);
 
     async function callCount(call: string): Promise<number> {
       const metrics = await asAdmin('curl -fsS --cacert ca.pem --oauth2-bearer $CAIRN_TOKEN $CAIRN_SERVER/metrics');

@@ -46,7 +46,7 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
   const measure = async () =>
     (await directoryBytes(deps.directory, { isExcluded: excludes?.isExcluded, followsLinks, signal })) +
     (await bytesBeside(deps, name));
-  await Promise.all([names.requireGuards({ signal }), names.checkQuota(name, measure, { signal })]);
+  await Promise.all([deps.replace || names.requireGuards({ signal }), names.checkQuota(name, measure, { signal })]);
   for (let round = 1; ; round++) {
     const replaced = await findReplaced(deps, name);
     const { latest } = replaced;
