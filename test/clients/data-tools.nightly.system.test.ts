@@ -310,7 +310,9 @@ describeWith('the data tools', needs, hasPrograms || undefined, () => {
         const put = (text: string) =>
           shell(`printf ${text} > '${from}/a b+c.txt' && cairn ${command} ${from} --name ml/${verb}`);
         const copied = async () => {
-          const log = await shell(`rclone ${verb} -v cairn:${bucket}/${key} ${to} 2>&1 && diff -r ${from} ${to}`);
+          const log = await shell(
+            `rclone ${verb} -v cairn:${bucket}/${key} ${to} 2>&1 && diff -r -x .cairn ${from} ${to}`,
+          );
           return [...log.matchAll(/INFO +: (.*): Copied/g)].map(([, name]) => name).sort();
         };
         await shell(`mkdir ${from} && echo same > ${from}/same.txt`);

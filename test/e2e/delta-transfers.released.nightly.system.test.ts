@@ -23,7 +23,10 @@ describeWith('a server of release 0.2.0', 'the whole git history', findRelease('
         const first = Buffer.from(seededRandom(1).bytes(2_000_000));
         for (const content of [first, spliced(first, 1_000_000, 'edited')]) {
           await writeFile(join(cwd, 'd/f'), content);
-          const uploads = ['sync d --name a', 'sync d', 'put d/f', 'file put d/f'];
+          const named = ['sync', 'd', '--name', 'a'];
+          expect((await runCairn(named, options)).stderr).toContain('older than 0.12.0');
+          expect(await runCairn(named, { ...options, program, ownProcess: true })).toMatchObject({ code: 0 });
+          const uploads = ['sync d', 'put d/f', 'file put d/f'];
           const downloads = ['checkout a copy', `get ${formatHash(hashBytes(content))} -o blob`, 'file get f -o file'];
           for (const line of [...uploads, ...downloads]) {
             const { code, stderr } = await runCairn(line.split(' '), options);

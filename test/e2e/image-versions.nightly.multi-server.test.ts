@@ -30,7 +30,7 @@ async function backUpImage(release: RunOptions = {}) {
     ownProcess: true,
   });
   onTestFinished(async () => void (await server.stop()));
-  const image = await syncImage(server.url, directory);
+  const image = await syncImage(server.url, directory, release);
   await succeed(['backup', repository], { ...release, server: server.url });
   return { directory, repository, image };
 }

@@ -6,6 +6,8 @@ export interface Endpoint {
   readonly url: string;
   /** An admin's token. Undefined if the server has no accounts. */
   readonly token: string | undefined;
+  /** The command of an earlier release, while the server runs that. */
+  readonly program?: string | undefined;
 }
 
 export function fetchFrom({ url, token }: Endpoint, path: string, init: RequestInit = {}): Promise<Response> {

@@ -63,8 +63,13 @@ async function post(server: Endpoint, path: string, init: RequestInit = {}): Pro
 }
 
 /** Undefined for "not found". */
-async function command(server: Endpoint, args: readonly string[], input?: Uint8Array): Promise<Buffer | undefined> {
-  const { code, bytes, stderr } = await runAt(server, args, { input });
+async function command(
+  server: Endpoint,
+  args: readonly string[],
+  input?: Uint8Array,
+  program?: string,
+): Promise<Buffer | undefined> {
+  const { code, bytes, stderr } = await runAt(server, args, { input, program, ownProcess: program !== undefined });
   if (code === exitCodes.ok) return bytes;
   if (code === exitCodes.notFound && input === undefined) return undefined;
   throw new Error(`cairn ${args.join(' ')}: ${code} ${stderr}`);
@@ -124,7 +129,8 @@ export const interfaces: readonly PublicInterface[] = [
       const directory = join(scratch, `tree-${name}`);
       await mkdir(directory, { recursive: true });
       await writeFile(join(directory, 'content'), bytes);
-      await command(server, ['sync', directory, '--name', `t${name}`, '--no-cache'], nothing);
+      // Today's command refuses a server without the guards of a sync.
+      await command(server, ['sync', directory, '--name', `t${name}`, '--no-cache'], nothing, server.program);
       return `t${name}`;
     },
     read: (server, name) => get(server, `/trees/@${name}/content`),

@@ -187,7 +187,8 @@ export class ClusterLoad {
       await writeFile(join(source, name), bytes);
       checksums.set(name, sha256Of(bytes));
       const env = { XDG_CACHE_HOME: join(directory, 'cache') };
-      const { code, stdout } = await runCairn(['sync', source, '--name', tree, '--json'], { server, env });
+      // Without --replace, the command would refuse a node of the last release.
+      const { code, stdout } = await runCairn(['sync', source, '--name', tree, '--replace', '--json'], { server, env });
       // The command's only server may have been lost meanwhile.
       if (code === 0 && stdout !== '') this.ledger.trees.set(tree, new Map(checksums));
       await pause(500);

@@ -30,10 +30,10 @@ export async function succeed(args: readonly string[], options: RunOptions = {})
 }
 
 /** Syncs 16 versions of 4 MiB as the tree `vm`. They take about a tenth of their size. */
-export async function syncImage(server: string, directory: string): Promise<Image> {
+export async function syncImage(server: string, directory: string, release: RunOptions = {}): Promise<Image> {
   const bytes = Buffer.from(seededRandom(1).bytes(4 * 2 ** 20));
   const [edited, digests] = [Buffer.from(bytes), [] as Digest[]];
-  const options = { server, cwd: directory, env: { XDG_CACHE_HOME: join(directory, 'cache') } };
+  const options = { ...release, server, cwd: directory, env: { XDG_CACHE_HOME: join(directory, 'cache') } };
   await mkdir(join(directory, 'vm'));
   for (let version = 0; version < 16; version++) {
     if (version > 0) edited.write(`edit ${version}`, version * 190_000);
