@@ -42,7 +42,7 @@ const exceptions: Record<string, readonly string[]> = {
 const ownPages = /^\/(|ui\/.*|docs\/.*|healthz|readyz|livez|metrics.*)$/;
 /** Every other field of bytes counts as content. */
 const hashOrKey =
-  /^(after|blake3|blob|copies|damaged|end|(expected_)?hash(es)?|hold_id|keys?|like|manifest|missing|(new_|old_|source_)?tree|padding|range_end|sha256|start|through|v6)$/;
+  /^(after|blake3|blob|copies|damaged|end|expected_digest|(expected_)?hash(es)?|hold_id|keys?|like|manifest|missing|(new_|old_|source_)?tree|padding|range_end|sha256|start|through|v6)$/;
 /** Their bytes are rows of the metadata, key records, hashes or schemas. */
 const metadataCalls = /\.(EventService|MetaService|ServerReflection)\/|(Notes|Keys|Parts|Sweep|RestoreUsers)$/;
 
