@@ -179,6 +179,7 @@ export const otherMethods = [
     'files namedTrees streams events retention access accounts cluster members scrub metadata blocks copies',
   ),
   ...under('files', 'equalsLocal traffic close'),
+  ...under('namedTrees', 'requireGuards'),
   ...under('retention', 'holdParts extendLease'),
   // These need an admin.
   ...under('files', 'recoverChunks startRebalance rebalanceStatus'),
