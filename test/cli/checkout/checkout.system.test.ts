@@ -295,6 +295,7 @@ describe('checkout', () => {
     await symlink('x', out('link'));
     const { code } = await runCairn(['checkout', tree, 'out/link'], { server: server.url, cwd: work });
     expect(code).toBe(exitCodes.ok);
+    await rm(out('x/.cairn'), { recursive: true });
     expect(await snapshot(out())).toEqual({ link: '-> x', 'x/a': '644 a' });
   });
 
