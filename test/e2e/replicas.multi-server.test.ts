@@ -177,7 +177,7 @@ describe('three servers with workers', () => {
     expect(await read(link)).toEqual(['two']);
     await writer.http(`DELETE /api/v1/files/${id}`);
     await (await writer.client.namedTrees()).delete('named');
-    expect([...(await reads()), ...(await read(link))]).toEqual([404, 404, 404]);
+    expect([...(await reads()), ...(await read(link))]).toEqual([404, 410, 404]);
   });
 
   it('store, copy and delete blobs after their workers have died in the middle of a write', async () => {
