@@ -3,6 +3,7 @@
 import { dateAt } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
+import { unreadErrors } from '../client/checkout/incomplete-warnings.js';
 import type { FileItem, TreeItem } from '../format/tree/tree-item.js';
 import type { CommandContext } from './command/command-context.js';
 import { readTree } from './command/read-tree.js';
@@ -20,7 +21,7 @@ export async function lsTree(
   flags: LsTreeFlags,
 ): Promise<void> {
   const { json, output } = context;
-  const { reader } = await readTree(context, text);
+  const { reader, ...source } = await readTree(context, text);
   const below = path?.replace(/\/+$/, '');
   let found = false;
   for await (const item of reader.items({ path: below })) {
@@ -29,7 +30,9 @@ export async function lsTree(
     else output.row(rowOf(item, flags), joinWithSpaces);
     await output.ready();
   }
-  if (!found && below !== undefined && below !== '') throw notInTree(below);
+  const unread = unreadErrors(source, below ?? '');
+  for (const error of unread.values()) context.fail(error);
+  if (!found && unread.size === 0 && below) throw notInTree(below);
 }
 
 export function notInTree(path: string): CairnError {

@@ -10,6 +10,7 @@ import { unstoredMessageWarning } from '../base/names/version-message.js';
 import { commandName } from '../base/node/command-name.js';
 import { folderArgument } from '../client/arguments.js';
 import { treeSource } from '../client/blobs/tree-source.js';
+import { unreadErrors } from '../client/checkout/incomplete-warnings.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
 import { changingVersions, type PathChange } from '../format/tree/path-history.js';
 import { checkTreeName, parseRemovedReference } from '../names/tree/tree-reference.js';
@@ -200,7 +201,10 @@ async function open(
   { overwrite }: { readonly overwrite?: boolean },
 ): Promise<void> {
   const { output, json, log, signal } = context;
-  const tree = formatHash((await readTree(context, text)).tree);
+  const source = await readTree(context, text);
+  const [unread] = unreadErrors(source, '').values();
+  if (unread !== undefined) throw unread;
+  const tree = formatHash(source.tree);
   const opening = withFileClient(context, (client) =>
     client.openTree(tree, folderPrefix(folder), { overwrite, signal }),
   );

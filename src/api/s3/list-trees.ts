@@ -17,7 +17,7 @@ import { namedTreeNameBytesMax, parseTreeReference } from '../../names/tree/tree
 import { authorizeName } from '../auth/principal.js';
 import type { ContentRequest } from '../http/open-content.js';
 import type { ReadBlobDeps } from '../http/read-blob.js';
-import { refusePartial, refuseSkipped } from '../http/trees/refuse-skipped.js';
+import { refusePartial, refuseSkipped } from '../http/refuse-skipped.js';
 import { callNodes } from '../trees/tree-nodes.js';
 import { afterWithin, type ObjectPage, readableNamespaces, type S3Object } from './bucket.js';
 import { S3Error } from './s3-error.js';

@@ -6,6 +6,7 @@ import { foldsCase } from '../../client/checkout/case-folding.js';
 import { compare } from '../../client/checkout/compare-tree.js';
 import type { Difference, Examined } from '../../client/checkout/entry-worker.js';
 import { EntryWorkers } from '../../client/checkout/entry-workers.js';
+import { unreadErrors } from '../../client/checkout/incomplete-warnings.js';
 import { type EntryKind, SafeDirectory } from '../../client/checkout/safe-directory.js';
 import { type Place, walkBeside } from '../../client/checkout/tree-walk.js';
 import { unreadable } from '../../client/local/file-chunks.js';
@@ -34,14 +35,15 @@ class Verification {
     const startedAt = clock.monotonic();
     let root: SafeDirectory | undefined;
     try {
-      const { tree, reader } = await readTree(this.context, text);
+      const { reader, ...source } = await readTree(this.context, text);
       root = openRoot(directory);
       await this.#compare(reader, root);
+      for (const [path, error] of unreadErrors(source, '')) this.context.fail(error, { path });
       const seconds = (clock.monotonic() - startedAt) / 1000;
       this.context.log(
         `${count(reader.itemCount, 'entry', 'entries')}: ${count(this.#differences, 'difference', 'differences')}, ` +
           `in ${seconds.toFixed(1)} s`,
-        { tree: formatHash(tree), entries: reader.itemCount, differences: this.#differences, seconds },
+        { tree: formatHash(source.tree), entries: reader.itemCount, differences: this.#differences, seconds },
       );
     } finally {
       await this.#workers.close();

@@ -22,6 +22,7 @@ import {
   contentOf,
   type DirectoryBase,
   entryOf,
+  isLocalFolder,
   isRecorded,
   itemOf,
   saveBase,
@@ -99,7 +100,10 @@ export async function checkoutInto(
 ): Promise<CheckoutSum> {
   const { client, signal } = context;
   const { base, folder } = await startOf(context, source, path, flags);
-  const rules = { mayLackFolder: flags.update && base?.folder === folder, allowsRecords: flags.export };
+  const rules = {
+    mayLackFolder: flags.update && base?.folder === folder && !isLocalFolder(base),
+    allowsRecords: flags.export,
+  };
   return withHeldTree({ client, signal, directory: path, folder, excludes, ...rules }, source, async (reader) => {
     const root = openRoot(path, flags);
     const workers = new EntryWorkers();
@@ -150,9 +154,9 @@ async function startOf(
 function isEmpty(path: string): boolean {
   try {
     return readdirSync(path).every((name) => name === stateDirectoryName);
-  } catch {
-    // The checkout will report why.
-    return true;
+  } catch (error) {
+    // The checkout will report that it is no directory.
+    return errorName(error) === 'ENOTDIR';
   }
 }
 
@@ -246,7 +250,7 @@ class Checkout {
     );
     for (const key of ['unchanged', 'extra', 'excluded', 'failed'] as const) this.#sum[key] += plan.counts[key];
     this.#sum.kept = plan.conflicts.size;
-    for (const [path, error] of unreadErrors(source, folder))
+    for (const [path, error] of unreadErrors(source, folder, { canExclude: true }))
       if (!excludes?.isExcluded(path, false) && !excludes?.isExcluded(path, true)) onProblem(path, error);
     for (const [path, error] of plan.failures) onProblem(path, error);
     for (const [path, reason] of plan.conflicts) onKept(path, reason);

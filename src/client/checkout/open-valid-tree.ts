@@ -4,8 +4,8 @@ import { hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
-import { folderReader } from '../../format/tree/folder-reader.js';
-import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import { folderReader, leadsOutside } from '../../format/tree/folder-reader.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
 import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
 import { isInRecord } from '../sync/record-directory.js';
@@ -63,16 +63,6 @@ async function refuseOtherThanFolder(reader: TreeReader, folder: string, shown: 
     'invalid_argument',
     `${formatPath(folder)} is not a folder of ${shown}: "cairn cat" reads a file`,
   );
-}
-
-/** Takes a valid entry of a tree, with its path in a folder. */
-function leadsOutside(item: TreeItem): boolean {
-  try {
-    if (item.kind === 'symlink') checkItem(item);
-    return false;
-  } catch {
-    return true;
-  }
 }
 
 /** Caches tree nodes in memory, up to a limit, so that they are fetched only once. */

@@ -59,6 +59,13 @@ export function sourceOf({ name = '', folder }: Pick<BaseHeader, 'name' | 'folde
   return `${name}@${folder}`;
 }
 
+/** Whether the directory is a subfolder that only the user has created in a working copy. */
+export function isLocalFolder({ outer }: DirectoryBase): boolean {
+  return (
+    outer !== undefined && !Iterator.from(outer.base.entries()).some(({ path }) => isAtOrBelowPath(path, outer.path))
+  );
+}
+
 export function entryOf(item: TreeItem): BaseEntry {
   if (item.kind !== 'file') return item;
   const { path, kind, digest, executable, readonly, modifiedAt } = item;

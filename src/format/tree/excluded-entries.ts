@@ -116,12 +116,12 @@ export class ExclusionChange {
 
 /** `path` is relative to the synced directory. */
 export function exposureRefusal(path: string, from: string): CairnError {
-  const message = `${formatPath(path)} was excluded from ${from}: add it to ${ignoreFileName}, or publish it with --exclude ${quoted('!', path)}`;
+  const message = `${formatPath(path)} was excluded from ${from}: add it to ${ignoreFileName}, or publish it with --exclude ${quotedPattern('!', path)}`;
   return new CairnError('failed_precondition', message, { reason: 'excluded_entry' });
 }
 
 /** A pattern for this path, as a shell takes it and a terminal can show it. */
-function quoted(negation: string, path: string): string {
+export function quotedPattern(negation: string, path: string): string {
   const pattern = `${negation}/${path.replace(/[\\*?[]| $/g, '\\$&')}`;
   return `'${pattern.replace(/\p{C}/gu, '?').replaceAll("'", "'\\''")}'`;
 }
@@ -180,7 +180,7 @@ export async function refuseExcludedEntries(
     if (before!.kind === 'directory' || !(await change.staysIgnored(before!.path, false))) continue;
     const path = relative(before!.path) || before!.path;
     const message = next.mayRead
-      ? `${name} has ${formatPath(path)} although a ${ignoreFileName} excludes it, and the new version would drop it: keep it with a "!" line in that file, or drop it with --exclude ${quoted('', path)}`
+      ? `${name} has ${formatPath(path)} although a ${ignoreFileName} excludes it, and the new version would drop it: keep it with a "!" line in that file, or drop it with --exclude ${quotedPattern('', path)}`
       : `the new version would drop an entry that ${name} has although a ${ignoreFileName} excludes it: a caller that may read is told which`;
     throw new CairnError('failed_precondition', message, { reason: 'excluded_entry' });
   }

@@ -1,6 +1,6 @@
 // One folder of a tree, read as if it were a tree of its own. Only the nodes of that folder and those above it are read.
 
-import type { TreeItem } from './tree-item.js';
+import { checkItem, type TreeItem } from './tree-item.js';
 import type { TreeReader } from './tree-reader.js';
 
 export interface FolderReader {
@@ -29,4 +29,14 @@ export function folderReader(reader: TreeReader, folder: string): FolderReader {
 /** Puts an entry of a folder at its place in a tree. */
 export function inFolder<Item extends TreeItem>(folder: string, item: Item): Item {
   return folder === '' ? item : { ...item, path: `${folder}/${item.path}` };
+}
+
+/** Takes a valid entry of a tree, with its path in a folder. */
+export function leadsOutside(item: TreeItem): boolean {
+  try {
+    if (item.kind === 'symlink') checkItem(item);
+    return false;
+  } catch {
+    return true;
+  }
 }

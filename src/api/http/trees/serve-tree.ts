@@ -48,13 +48,13 @@ import {
   type ReadBlobDeps,
   serveBlob,
 } from '../read-blob.js';
+import { refusePartial, refuseSkipped } from '../refuse-skipped.js';
 import { type HttpResponse, jsonResponse, type ResponseHeaders } from '../response.js';
 import { accepts } from '../router.js';
 import { archiveBytes } from '../tar-archive.js';
 import { decodePart } from '../v1/api-route.js';
 import { dispositionOf } from '../v1/download-file.js';
 import type { WriteBlobDeps } from '../write-blob.js';
-import { refusePartial, refuseSkipped } from './refuse-skipped.js';
 import { archiveItems, archiveVersion, refuseMissingFiles, selectItems } from './tree-archive.js';
 import { indexEntries, isRclone } from './tree-index.js';
 import { listDirectory } from './tree-listing.js';

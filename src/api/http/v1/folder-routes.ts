@@ -15,6 +15,7 @@ import type { ConversionDeps } from '../../trees/conversion-deps.js';
 import { openTree } from '../../trees/open-tree.js';
 import { snapshotFolder } from '../../trees/snapshot-folder.js';
 import { selectedPaths } from '../archive-selection.js';
+import { refusePartial } from '../refuse-skipped.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { digest, expiring, expiringData } from './file-shapes.js';
 import { folderArchive } from './folder-archive.js';
@@ -187,7 +188,9 @@ async function findTree({ treeNames }: ConversionDeps, principal: Principal, ref
   authorize(principal, 'read:blob');
   if (isHashText(reference)) return parseHash(reference);
   authorizeName(principal, 'read', parseTreeReference(reference).name);
-  return (await treeNames.find(reference)).tree;
+  const { tree, omissions } = await treeNames.find(reference);
+  refusePartial(omissions, ['']);
+  return tree;
 }
 
 /** Adds to an error how far the work had come. */

@@ -56,6 +56,19 @@ def test_zarr_does_not_read_a_skipped_chunk_as_zeros(fs, server, options, tmp_pa
     assert not fs.exists("trees/skipped/c/2")
 
 
+def test_no_listing_omits_an_unread_path(fs, server, tmp_path):
+    for folder in ("day", "day-2"):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "a.csv").write_text("1")
+    root = b64encode(fs.client.sync(tmp_path).hash).decode()
+    omissions = {"paths": ["day/b.csv"], "unreadPaths": ["day/b.csv"], "incomplete": True}
+    server.call("TreeService/SetNamedTree", {"name": "unread", "tree": root, "omissions": omissions})
+    for read, path in [(fs.ls, "day"), (fs.glob, "day/*.csv"), (fs.find, "")]:
+        with pytest.raises(OSError, match="lacks 'day/b.csv'"):
+            read(f"trees/unread/{path}")
+    assert fs.glob("trees/unread/day-2/*.csv") == ["trees/unread/day-2/a.csv"]
+
+
 def test_tree_with_a_lost_file_or_root(fs, server, tmp_path):
     (tmp_path / "a").write_bytes(b"soon lost")
     for blob in (lumeofs.Digest.of(b"soon lost"), fs.client.sync(tmp_path, name="lossy")):

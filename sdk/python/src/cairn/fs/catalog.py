@@ -16,7 +16,7 @@ from ..formats.tree_entry import TreeEntry
 from ..limits import FILE_IDS_CACHED_MAX, FILE_VERSIONS_CACHED_MAX
 from ..named_files import first_file, iter_folder
 from ..trees.names import NamedTree, get_named_tree, iter_trees
-from ..trees.omissions import NO_OMISSIONS, may_be_skipped
+from ..trees.omissions import NO_OMISSIONS, Omissions, describe_unread, may_be_skipped, unread_within
 from ..trees.reader import TreeReader
 from .empty_directories import EmptyDirectories
 from .infos import Info, directory_info, file_info, is_segment, tree_info
@@ -92,7 +92,7 @@ class Catalog:
         if path in ("", "files", "trees"):
             return directory_info(path)
         if top == "trees":
-            _, entry, stored_at = await self._resolve(path)
+            _, entry, stored_at, _ = await self._resolve(path)
             return tree_info(path, entry, stored_at)
         # An exact match sorts before every other name with this prefix.
         if top == "files" and (first := await first_file(self._calls, check_text(rest, "file_name"))):
@@ -166,7 +166,7 @@ class Catalog:
         self._contents[_version_key(info)] = dict(info)
         return info
 
-    async def _resolve(self, path: str) -> tuple[TreeReader, TreeEntry, datetime]:
+    async def _resolve(self, path: str) -> tuple[TreeReader, TreeEntry, datetime, Omissions]:
         tree, _, inner = path.removeprefix("trees/").partition("/")
         # Over HTTP, a name follows an @.
         tree, stored_at = unquote(tree).removeprefix("@"), datetime.fromtimestamp(0, UTC)
@@ -188,19 +188,25 @@ class Catalog:
             raise _Unavailable(f"{path}: {error}{advice}") from error
         if entry is None:
             raise FileNotFoundError(path)
-        return reader, entry, stored_at
+        return reader, entry, stored_at, omissions
 
     async def _list_tree(self, path: str) -> list[Info]:
-        reader, directory, stored_at = await self._resolve(path)
+        reader, directory, stored_at, omissions = await self._resolve(path)
         if directory.kind == "file":
             return [tree_info(path, directory, stored_at)]
+
+        def refuse_unread(within: str) -> None:
+            for unread in unread_within(omissions, within):
+                raise OSError(f"{path}: this version lacks {describe_unread(unread)}: read a complete version")
+
+        refuse_unread(directory.path)
         listed = []
         async for entry in reader.children(directory.path):
             name = f"{path}/{entry.path.rpartition('/')[2]}"
             if entry.target is None:
                 listed.append(tree_info(name, entry, stored_at))
             # Links to directories can form cycles, which a recursive listing would follow.
-            elif (target := await reader.resolve(entry.path)) and target.kind == "file":
+            elif (target := await reader.resolve(entry.path, refuse_unread)) and target.kind == "file":
                 listed.append(tree_info(name, target, stored_at))
         return listed
 

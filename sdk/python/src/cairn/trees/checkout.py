@@ -27,10 +27,10 @@ from .check_ignore import check_ignore
 from .checkout_base import find_checkout_base, next_states
 from .checkout_plan import CheckoutOptions, CheckoutPlan
 from .destination import Destination, Write
-from .directory_base import NO_BASE, Header, State, overlaps
+from .directory_base import NO_BASE, Header, State
 from .ignore_file import find_above, read_stored
 from .names import NamedTree, get_named_tree, resolve_tree
-from .omissions import NO_OMISSIONS, Omissions, matcher_of
+from .omissions import NO_OMISSIONS, Omissions, describe_unread, matcher_of, unread_within
 from .read_hold import ReadHold
 from .reader import TreeReader
 from .record_directory import is_in_record, read_saved_omissions, real_path
@@ -116,13 +116,11 @@ async def check_out(
 def _refuse_unread(named: NamedTree, options: CheckoutOptions) -> None:
     """Fails if the version lacks a path of the checkout because its sync could not read it."""
     folder = options.folder
-    for path in named.omissions.unread_paths:
+    for path in unread_within(named.omissions, folder):
         own = path[len(folder) + 1 :] if folder else path
-        if path and folder and not overlaps(path, folder):
-            continue
         if own and (options.ignore.match(own, False) or options.ignore.match(own, True)):
             continue
-        what = repr(path) if path else "more paths than it can list"
+        what = describe_unread(path)
         advice = "use a complete version" + (f", or put {'/' + own!r} in ignore=" if own else "")
         message = f"{named.name}@{named.version} lacks {what}, which its sync could not read: {advice}"
         raise with_reason(error_of_name("failed_precondition", message), "not_stored")

@@ -69,6 +69,20 @@ def may_be_skipped(omissions: Omissions, path: str) -> bool:
     return sum(len(text.encode()) + TREE_OMISSION_OVERHEAD_BYTES for text in texts) > TREE_OMISSIONS_BYTES_MAX
 
 
+def unread_within(omissions: Omissions, folder: str) -> list[str]:
+    """The unread paths that a read of the whole folder would omit."""
+    top = f"{folder}/"
+    return [
+        path
+        for path in omissions.unread_paths
+        if not path or not folder or f"{path}/".startswith(top) or top.startswith(f"{path}/")
+    ]
+
+
+def describe_unread(path: str) -> str:
+    return repr(path) if path else "more paths than it can list"
+
+
 def _replace_invalid(path: str) -> str:
     """A run of bytes that are not UTF-8 becomes one U+FFFD, because decoders differ in how many they write."""
     return re.sub(r"[\udc80-\udcff\ufffd]+", "\ufffd", path)
