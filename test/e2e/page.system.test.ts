@@ -7,6 +7,7 @@ import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { browserPath, expectAccessible, openPage, startBrowser } from '../support/browser/open-page.js';
+import { jobWith } from '../support/build-caches/cache-jobs.js';
 import { uploadTree } from '../support/content/upload-tree.js';
 import { freePorts } from '../support/network/free-ports.js';
 import { describeWith } from '../support/runner/shared.js';
@@ -28,6 +29,20 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
     await page.getByText(says).waitFor();
     await page.getByRole('button', { name: 'Dismiss' }).click();
   };
+
+  it('uploads neither what a folder’s ignore files list nor its record', () =>
+    withDirectory(async (directory) => {
+      const folder = await jobWith({ 'day/.cairnignore': '.env', 'day/.env': 'key', '.env': '', '.cairn/base': '' });
+      const { server, url } = await serve(undefined, { data: join(directory, 'data') });
+      try {
+        const { page } = await openPage(browser, `${url}/#/files`);
+        await page.getByLabel('Upload folder').setInputFiles(folder);
+        await page.getByText('2 files stored').waitFor();
+        expect(await page.getByText('left out').textContent()).toMatch(/1 file was left out .*day\/\.env/);
+      } finally {
+        await server.close();
+      }
+    }));
 
   it('uploads a folder, and downloads yesterday’s version of a file', () =>
     withDirectory(async (directory) => {

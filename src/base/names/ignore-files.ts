@@ -7,7 +7,7 @@ import { mib } from '../units.js';
 import { type Decide, folderOf, foldersAbove, IgnorePatterns, patternLines } from './ignore-patterns.js';
 
 export const ignoreFileName = '.cairnignore';
-const ignoreFileBytesMax = mib;
+export const ignoreFileBytesMax: number = mib;
 
 /** The directory that marks the top of a working copy. Nothing publishes it, whatever the patterns say. */
 export const stateDirectoryName = '.cairn';

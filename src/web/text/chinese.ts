@@ -143,6 +143,7 @@ export const chinese: Texts = {
     interrupted: (count, folder) => `${folder === '' ? '' : `到 ${folder} 的`}上传中断了，共 ${number(count)} 个文件`,
     interruptedAdvice: '重新选择相同的文件即可继续，已到达的内容不会重复发送。',
     forget: '不再提示',
+    ignored: (count, first) => `已按 .cairnignore 跳过 ${number(count)} 个文件（${first}${count > 1 ? ' 等' : ''}）。`,
     emptyFolders: (count, first) =>
       `已跳过 ${number(count)} 个空文件夹（${first}${count > 1 ? ' 等' : ''}）。文件夹只有包含文件时才存在。`,
     seconds: (count) => `${count} 秒`,

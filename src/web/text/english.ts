@@ -151,6 +151,8 @@ export const english = {
       `An upload of ${many(count, 'file', 'files')}${folder === '' ? '' : ` to ${folder}`} was interrupted`,
     interruptedAdvice: 'Select the same files again to resume. Data that the server already has is not uploaded again.',
     forget: 'Dismiss',
+    ignored: (count: number, first: string) =>
+      `${many(count, 'file was', 'files were')} left out by .cairnignore (${first}${count > 1 ? ', …' : ''}).`,
     emptyFolders: (count: number, first: string) =>
       `${many(count, 'empty folder was', 'empty folders were')} left out (${first}${count > 1 ? ', …' : ''}). A folder exists only while it has files.`,
     seconds: (count: number) => `${count} s`,

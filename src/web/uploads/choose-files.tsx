@@ -3,7 +3,7 @@
 import { useRef } from 'preact/hooks';
 import { useTexts } from '../state/preferences.js';
 import { chosenFiles } from './named-file.js';
-import { addUpload } from './uploads.js';
+import { uploadPicked } from './upload-picked.js';
 
 export function ChooseFiles({ folder }: { readonly folder: string }) {
   const texts = useTexts();
@@ -22,9 +22,10 @@ interface ChooserProps {
 }
 
 function Chooser({ label, folder, isForFolders = false }: ChooserProps) {
+  const texts = useTexts();
   const field = useRef<HTMLInputElement>(null);
   const take = ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) => {
-    addUpload(folder, chosenFiles(currentTarget.files ?? [], folder));
+    uploadPicked({ files: chosenFiles(currentTarget.files ?? [], folder), emptyFolders: [] }, folder, texts);
     // Reset the input, so that selecting the same files again fires a change event.
     currentTarget.value = '';
   };

@@ -1,10 +1,9 @@
 // Accepts files dropped anywhere in the window, and shows their destination folder.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { attempt, notice } from '../state/notice.js';
 import { useTexts } from '../state/preferences.js';
 import { droppedFiles } from './named-file.js';
-import { addUpload } from './uploads.js';
+import { uploadPicked } from './upload-picked.js';
 
 export function DropTarget({ folder }: { readonly folder: string }) {
   const texts = useTexts();
@@ -23,12 +22,7 @@ export function DropTarget({ folder }: { readonly folder: string }) {
       event.preventDefault();
       depth.current = 0;
       setOver(false);
-      const dropped = droppedFiles(event.dataTransfer, folder);
-      void attempt(async () => {
-        const { files, emptyFolders } = await dropped;
-        if (emptyFolders.length > 0) notice.value = texts.uploads.emptyFolders(emptyFolders.length, emptyFolders[0]!);
-        addUpload(folder, files);
-      });
+      uploadPicked(droppedFiles(event.dataTransfer, folder), folder, texts);
     };
     const listeners = { dragenter: enter(1), dragover: enter(0), dragleave: enter(-1), drop } as const;
     for (const [name, listener] of Object.entries(listeners)) addEventListener(name, listener as EventListener);
