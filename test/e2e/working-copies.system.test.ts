@@ -261,6 +261,29 @@ it('an update takes a folder that has vanished for empty', async () => {
   expect(await read(directory)).toEqual({ a: 'mine' });
 });
 
+it('an update of a subfolder that the version lacks fails only if the base lacks it too', async () => {
+  await job({ a: '1', 'old/a': '1' });
+  const directory = await checkedOut();
+  write(directory, { 'new/b': 'mine' });
+  await expect(client.checkout(name, join(directory, 'new'), { update: true })).rejects.toThrow('has no folder new');
+  expect(await client.sync(directory, { name })).toMatchObject({ version: 2 });
+  await (await client.namedTrees()).removePath(name, 'old');
+  for (const _ of [1, 2]) await client.checkout(name, join(directory, 'old'), { update: true });
+  expect(await read(join(directory, 'old'))).toEqual({});
+});
+
+it('a sync names the link that the checkout of its folder has skipped', async () => {
+  const source = await jobWith({ 'images/a': '1', 'labels/a': '1' });
+  symlinkSync('../images', join(source, 'labels/pictures'));
+  await client.sync(source, { name });
+  const labels = await checkedOut('labels');
+  const sync = () => client.sync(labels, { name, into: 'labels' });
+  await expect(sync()).rejects.toThrow('lacks the link pictures');
+  write(source, { 'labels/a': 'theirs' });
+  await client.sync(source, { name });
+  await expect(sync()).rejects.toThrow('has changes to a that');
+});
+
 describe.each(['reads', 'only writes'])('for a caller that %s, the server', (rights) => {
   const by = () => (rights === 'reads' ? client : writer);
 
@@ -312,6 +335,16 @@ describe.each(['reads', 'only writes'])('for a caller that %s, the server', (rig
     }
   });
 
+  it('protects the edits that a rollback keeps or brings back', async () => {
+    const stale = await jobWith({ readme: '1' });
+    await by().sync(stale, { name });
+    await job({ rows: '' }, { into: 'day' });
+    await job({ wrong: '' }, { replace: true });
+    expect(await cairn('trees', 'set', name, `${name}@2`)).toMatchObject({ code: 0 });
+    await expect(by().sync(stale, { name })).rejects.toMatchObject(unseen);
+    await expect(job({ rows: '' }, {}, by())).rejects.toThrow('--into FOLDER');
+  });
+
   it('accepts runners that take turns, repeated and parallel jobs, and a job after a rollback', async () => {
     const runners = [await jobWith(), await jobWith()];
     expect(await by().sync(runners[0]!, { name })).toMatchObject({ version: 1, files: 0 });
@@ -327,6 +360,14 @@ describe.each(['reads', 'only writes'])('for a caller that %s, the server', (rig
 });
 
 describe('the guards', () => {
+  it.each([true, false])('send no file whose folder has lost its ignore file, with a cache: %s', async (cache) => {
+    const directory = await jobWith({ 'day/.cairnignore': 'key', 'day/key': name, 'day/rows': '' });
+    await client.sync(directory, { name, cache });
+    rmSync(join(directory, 'day/.cairnignore'));
+    await expect(client.sync(directory, { name, cache })).rejects.toThrow('day/key was excluded');
+    expect(await client.missing([digestBlob(name)])).toHaveLength(1);
+  });
+
   it('apply to a snapshot, to a client of 0.11.0 and to a dry run', async () => {
     await job(numbered(30));
     await (await client.files()).upload(`${name}/one`, Buffer.from('1'));
@@ -383,6 +424,22 @@ describe('a file that a sync cannot read', () => {
     expect(await read(directory)).toEqual({ a: '3', 'e/1': '', 'f/1': '' });
     await client.checkout(name, directory, { exclude: ['/f/z'] });
     await checkedOut('e');
+  });
+
+  it('fails the other commands that would pass a part for the whole', async () => {
+    failToRead('/z');
+    await job({ 'e/1': '', 'f/1': '', 'f/z': 'unread' }, { onProblem() {} });
+    const directory = await jobWith({ 'e/1': '', 'f/1': '' });
+    const refusal = { code: 1, stderr: expect.stringContaining('lacks f/z') };
+    for (const args of [
+      ['ls', name],
+      ['ls', name, 'f/z'],
+      ['verify', name, directory],
+      ['trees', 'open', name, name],
+    ])
+      expect(await cairn(...args), `${args}`).toMatchObject(refusal);
+    await expect((await client.files()).openTree(name, `${name}/`)).rejects.toThrow('lacks "f/z"');
+    expect(await cairn('ls', name, 'e')).toMatchObject({ code: 0 });
   });
 
   it('is not a link that leads outside', async () => {

@@ -20,10 +20,10 @@ import { count, formatBytes, formatPath } from '../terminal/format.js';
 export async function dryRun(context: CommandContext, deps: PreviewDeps, name: string | undefined): Promise<void> {
   const { json, output, log } = context;
   const latest = name === undefined ? undefined : (await findReplaced(deps, name, true)).latest;
-  await refuseExposed(deps, latest);
+  const refuseNewFile = await refuseExposed(deps, latest);
   const named = name === undefined ? {} : { asParts: true, keepsUnread: true, keptFrom: latest?.tree };
   let [uploads, uploadBytes] = [0, 0];
-  const { files, tree, nodes } = await previewSync({ ...deps, ...named }, (path, bytes) => {
+  const { files, tree, nodes } = await previewSync({ ...deps, ...named, refuseNewFile }, (path, bytes) => {
     uploads++;
     uploadBytes += bytes;
     output.line(json ? JSON.stringify({ action: 'upload', path, size: bytes }) : `upload ${formatPath(path)}`);

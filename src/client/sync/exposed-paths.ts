@@ -27,9 +27,10 @@ type Deps = Pick<SyncDeps, 'client' | 'directory' | 'excludes' | 'followsLinks' 
 
 /**
  * Throws `failed_precondition`. `latest` is undefined if the sync has no version to compare with. It walks the directory only
- * if the sync lacks an earlier pattern, or the ignore file that the version has at the directory's top.
+ * if the sync lacks an earlier pattern, or the ignore file that the version has at the directory's top. A subfolder may lack
+ * its ignore file too, so the sync must pass its new files to the result.
  */
-export async function refuseExposed(deps: Deps, latest: NamedTree | undefined): Promise<void> {
+export async function refuseExposed(deps: Deps, latest: NamedTree | undefined): Promise<SyncDeps['refuseNewFile']> {
   const { directory, excludes, followsLinks, into = '', signal } = deps;
   const top = into === '' ? '' : `${into}/`;
   const reader = latest && (await TreeReader.open(treeSource(deps.client, signal), latest.tree).catch(unlessDamaged));
@@ -48,9 +49,15 @@ export async function refuseExposed(deps: Deps, latest: NamedTree | undefined): 
     );
   const [saved, recorded] = [savedPatterns(directory), latest?.omissions?.patterns ?? []];
   const isVersionAtRisk = isDropped(recorded) || ((await own(top)) === undefined && (await stored(top)) !== undefined);
-  const ofVersion = isVersionAtRisk ? changeFrom('', recorded) : undefined;
+  const ofVersion = changeFrom('', recorded);
+  const refuseByVersion = async (path: string, isDirectory = false) => {
+    const exposed = await ofVersion.exposed(top + path, isDirectory);
+    if (exposed === undefined || (await reader?.find(top + path).catch(unlessDamaged)) !== undefined) return;
+    if (exposed.length < top.length) throw folderRefusal(latest!.name, into);
+    throw exposureRefusal(exposed.slice(top.length), formatPath(`${latest!.name}@${latest!.version}`));
+  };
   const ofDirectory = isDropped(saved) ? changeFrom(into, saved) : undefined;
-  if (ofVersion === undefined && ofDirectory === undefined) return;
+  if (!isVersionAtRisk && ofDirectory === undefined) return reader && refuseByVersion;
   let count = 0;
   for (const entry of walk(directory, {
     isExcluded: excludes?.isExcluded,
@@ -59,15 +66,12 @@ export async function refuseExposed(deps: Deps, latest: NamedTree | undefined): 
     onWarning() {},
   })) {
     if (++count % entriesPerTurn === 0) await yieldTurn(signal);
-    const [path, isDirectory] = [top + entry.path, entry.kind === 'directory'];
-    let exposed = await ofVersion?.exposed(path, isDirectory);
-    if (exposed !== undefined && (await reader?.find(path).catch(unlessDamaged)) === undefined) {
-      if (exposed.length < top.length) throw folderRefusal(latest!.name, into);
-      throw exposureRefusal(exposed.slice(top.length), formatPath(`${latest!.name}@${latest!.version}`));
-    }
-    exposed = await ofDirectory?.exposed(path, isDirectory);
+    const isDirectory = entry.kind === 'directory';
+    if (latest !== undefined) await refuseByVersion(entry.path, isDirectory);
+    const exposed = await ofDirectory?.exposed(top + entry.path, isDirectory);
     if (exposed !== undefined) throw exposureRefusal(exposed.slice(top.length), "this directory's last sync");
   }
+  return undefined;
 }
 
 /** A sync must be able to replace a damaged version. */

@@ -50,13 +50,13 @@ export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash 
   for (let round = 1; ; round++) {
     const replaced = await findReplaced(deps, name);
     const { latest } = replaced;
-    if (round === 1 && last === undefined) await refuseExposed(deps, latest);
+    const refuseNewFile = round === 1 ? await refuseExposed(deps, latest) : undefined;
     const release = await joinHold(client, signal);
     let isNaming = false;
     try {
       const unfinishedPaths = relativeTo(into, await unfinishedIn(deps, latest));
       return await syncAndPublish(
-        { ...deps, name, unfinishedPaths, asParts: true, keepsUnread: true, keptFrom: latest?.tree },
+        { ...deps, name, refuseNewFile, unfinishedPaths, asParts: true, keepsUnread: true, keptFrom: latest?.tree },
         async (result, items) => {
           isNaming = true;
           const isOld = last !== undefined && hashesEqual(last, result.tree);

@@ -3,7 +3,7 @@
 import { type BlobHash, emptyDigest } from '../../base/digest.js';
 import { CairnError, errorCode, errorReason, withMessage } from '../../base/errors.js';
 import { formatPath } from '../../base/text/escape-controls.js';
-import { folderReader } from '../../format/tree/folder-reader.js';
+import { folderReader, leadsOutside } from '../../format/tree/folder-reader.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { refuseUnseen, unseenChanges, type VersionGuards } from '../../format/tree/version-guards.js';
 import { treeSource } from '../blobs/tree-source.js';
@@ -91,12 +91,20 @@ async function explainUnseen(
   if (latest === undefined) return unseenChanges({ name, version: base.version! }, into);
   const seen = Map.groupBy(base.entries(), ({ path }) => path);
   const paths: string[] = [];
+  let skippedLink: string | undefined;
   for await (const item of folderReader(await TreeReader.open(treeSource(client, signal), latest.tree), into).items()) {
-    if (!seen.get(item.path)?.every((state) => isSameState(state, entryOf(item)))) paths.push(item.path);
+    if (!seen.has(item.path) && leadsOutside(item)) skippedLink = item.path;
+    else if (!seen.get(item.path)?.every((state) => isSameState(state, entryOf(item)))) paths.push(item.path);
     seen.delete(item.path);
   }
   const all = [...paths, ...seen.keys()];
+  if (all.length === 0 && skippedLink !== undefined) {
+    const advice = `work on a checkout that also has its target, or drop it with --replace --if-version ${latest.version}`;
+    return refusal(
+      `the directory lacks the link ${formatPath(skippedLink)}, which leads out of ${part(into)}: ${advice}`,
+    );
+  }
   const shown = all.slice(0, unseenShownCountMax).map((path) => formatPath(path));
   const more = all.length > shown.length ? ` and ${all.length - shown.length} more` : '';
-  return unseenChanges(latest, into, all.length === 0 ? '' : ` to ${shown.join(', ')}${more}`);
+  return unseenChanges(latest, into, { where: all.length === 0 ? '' : ` to ${shown.join(', ')}${more}` });
 }

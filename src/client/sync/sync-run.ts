@@ -86,6 +86,8 @@ export interface SyncDeps extends Pick<SyncBasesDeps, 'like' | 'name' | 'into'>,
   readonly unfinishedPaths?: ReadonlySet<string> | undefined;
   /** Selects readable files that keep their state from the previous tree. */
   readonly isResting?: ((path: string, absolute: string) => boolean) | undefined;
+  /** Gets each file that the cache does not know, before it is read. */
+  readonly refuseNewFile?: ((path: string) => Promise<void>) | undefined;
   /** Called for an entry that was left out of the tree. */
   onProblem(path: string, error: CairnError): void;
   onWarning(path: string, message: string): void;
@@ -254,7 +256,7 @@ class SyncRun {
 
   /** Records the directory's entries, and yields batches of the files that must be read. */
   async *#walk(): AsyncGenerator<readonly Slot[]> {
-    const { directory, clock, signal, excludes, followsLinks, onDirectory, onWarning } = this.deps;
+    const { directory, clock, signal, excludes, followsLinks, onDirectory, onWarning, refuseNewFile } = this.deps;
     if (excludes !== undefined) await refuseMisreadExcludes({ excludes, directory, followsLinks, signal });
     const onProblem = (path: string, error: CairnError) => this.#problem(path, error);
     let turnEnds = clock.monotonic() + turnMilliseconds;
@@ -264,6 +266,7 @@ class SyncRun {
     for (const entry of walk(directory, options)) {
       const slot = this.#takeIn(entry);
       if (slot !== undefined) found.push(slot);
+      if (refuseNewFile && slot !== undefined && slot.before === undefined) await refuseNewFile(slot.path);
       if (++visited % entriesPerClockCheck !== 0) continue;
       if (found.length > 0) yield found;
       found = [];

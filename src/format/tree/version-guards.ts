@@ -51,7 +51,7 @@ export async function refuseUnseen(
   if (replace || path !== '' || expectedVersion !== undefined) return;
   // A later version than the latest is from another history, as on another server.
   if (latest?.lastEdit && (baseVersion < latest.lastEdit || baseVersion > latest.version))
-    throw unseenChanges(latest, path);
+    throw unseenChanges(latest, path, { mayBeFolder: baseVersion === 0 });
 }
 
 async function digestAt(nodes: NodeSource, latest: GuardedVersion | undefined, path: string): Promise<BlobHash> {
@@ -63,10 +63,11 @@ async function digestAt(nodes: NodeSource, latest: GuardedVersion | undefined, p
 export function unseenChanges(
   { name, version }: Pick<GuardedVersion, 'name' | 'version'>,
   path: string,
-  where = '',
+  { where = '', mayBeFolder = false } = {},
 ): CairnError {
   const folder = path === '' ? '' : ` --path ${formatPath(path)}`;
-  const advice = `run "cairn checkout ${formatPath(name)} DIRECTORY${folder} --update", or pass --replace to discard them`;
+  const into = mayBeFolder ? ', pass --into FOLDER if it is only one folder' : '';
+  const advice = `run "cairn checkout ${formatPath(name)} DIRECTORY${folder} --update"${into}, or pass --replace to discard them`;
   const message = `${formatPath(`${name}@${version}`)} has changes${where} that this directory lacks: ${advice}`;
   return new CairnError('failed_precondition', message, { reason: 'unseen_changes' });
 }

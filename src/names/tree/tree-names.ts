@@ -3,7 +3,7 @@
 
 import { NameLocks } from '../../base/async/name-locks.js';
 import { agreedTime, type Clock } from '../../base/clock.js';
-import { hashesEqual } from '../../base/digest.js';
+import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
@@ -65,8 +65,8 @@ export interface TreeNamesDeps {
 
 export interface NewNamedTree
   extends Omit<NamedTree, 'version' | 'storedAt' | 'wasComplete' | 'replacedAt' | 'follows' | 'lastEdit'> {
-  /** An edit becomes the name's `lastEdit`, and a replacement clears that. */
-  readonly effect?: 'edit' | 'replacement' | undefined;
+  /** An edit becomes the name's `lastEdit`, and a replacement clears that. A rollback takes that of the version with its tree. */
+  readonly effect?: 'edit' | 'replacement' | 'rollback' | undefined;
   /** Throws `failed_precondition` unless this is the newest version's number. 0 requires that the name is new. */
   readonly expectedVersion?: number | undefined;
 }
@@ -93,6 +93,8 @@ interface Removal {
 }
 
 const resolvedReferencesCountMax = 256;
+/** A rollback to an older version than these counts as a replacement. */
+const rollbackVersionsCountMax = 256;
 
 export class TreeNames {
   readonly #batches: PruneBatches<NamedTree>;
@@ -207,11 +209,21 @@ export class TreeNames {
     if (row !== undefined && rules.isWriteOnce(name)) throw overwriteRefusal(`the tree ${JSON.stringify(name)}`);
     const version = (row ?? deleted)!.last + 1;
     const storedAt = nextVersionTime(agreedTime(clock).now, row?.latest.storedAt);
-    const lastEdit = effect === undefined ? row?.latest.lastEdit : effect === 'edit' ? version : undefined;
+    const earlier = effect === 'rollback' && row ? await this.#recentVersionWith(name, tree) : undefined;
+    const lastEdit = effect === 'edit' ? version : (effect === undefined ? row?.latest : earlier)?.lastEdit;
     const latest = { ...added, version, storedAt, lastEdit, follows: row && followsOf(row) };
     const namedAt = row && nameTimeOfNew(latest.storedAt, latestOf(row));
     const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version, namedAt));
     return succeeded ? latest : undefined;
+  }
+
+  async #recentVersionWith(name: string, tree: BlobHash): Promise<NamedTree | undefined> {
+    const range = prefixRange(treeNameKeys.versions(name));
+    const items = await readRows(this.deps.kv, range, { limit: rollbackVersionsCountMax });
+    return items
+      .values()
+      .map(({ value }) => decodeVersion(value))
+      .find((each) => hashesEqual(each.tree, tree));
   }
 
   /**

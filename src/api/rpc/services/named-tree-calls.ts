@@ -105,7 +105,7 @@ async function setNamedTree(
   const next = { tree, path: '', patterns: omissions?.patterns ?? [], mayRead };
   // A tree that comes from no host is a rollback or a copy.
   const isGuarded = host !== '' && !isRestored;
-  const effect = isGuarded ? undefined : 'replacement';
+  const effect = isRestored ? 'replacement' : isGuarded ? undefined : 'rollback';
   const { named } = await names.edit(
     { name, host, omissions, writer, message, isRestored, effect, expectedVersion: expected, addsEqual: false },
     async (latest) => {
