@@ -21,6 +21,14 @@ export interface Target {
   readonly onProgress?: (bytes: number) => void;
 }
 
+/** What the target of a program in `sdkPrograms` may also have. A sync prints its version. */
+export interface DirectoryOptions {
+  readonly replace?: boolean;
+  readonly expectedVersion?: number | undefined;
+  readonly force?: boolean;
+  readonly delete?: boolean;
+}
+
 /** A library runs all steps with one client. The message of its failure has the error code. */
 export type Transfer = (target: string | Target, ...steps: Step[]) => Promise<unknown>;
 
@@ -82,28 +90,31 @@ function program(path: string, ...args: string[]) {
   };
 }
 
-const python =
-  (...flags: string[]) =>
-  async () =>
-    program(await pythonProgram(), join(clientsDirectory, 'python/transfer.py'), ...flags);
+const pythonTransfer = async () => [await pythonProgram(), join(clientsDirectory, 'python/transfer.py')] as const;
+const python = (flag: string) => async () => program(...(await pythonTransfer()), flag);
 
-/** These also sync and check out `NAME` or `NAME#FOLDER`, and put a blob that is like a base. */
-export const sdkClients = [
+/** These also sync and check out `NAME` or `NAME#FOLDER`, and put a blob that is like a base. `build` returns the command line. */
+export const sdkPrograms = [
   {
     client: 'Go',
     needs: 'go',
-    async prepare() {
+    async build(): Promise<readonly [string, ...string[]]> {
       const path = join(madeDirectory, 'go-transfer');
       await run('go', ['build', '-C', join(clientsDirectory, 'go-content'), '-o', path, './transfer']);
-      return program(path);
+      return [path];
     },
   },
-  {
-    client: 'Python',
-    needs: pythonCommand,
-    prepare: python(),
-  },
+  { client: 'Python', needs: pythonCommand, build: pythonTransfer },
 ] as const;
+
+export const sdkClients = sdkPrograms.map(({ client, needs, build }) => ({
+  client,
+  needs,
+  async prepare() {
+    const [path, ...args] = await build();
+    return program(path, ...args);
+  },
+}));
 
 export const transferClients: readonly TransferClient[] = [
   { client: 'command', needs: 'node', prepare: async () => command },

@@ -10,6 +10,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/feature/s3/manager v1.23.45
 	github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager v0.6.13
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.8
+	github.com/hanwen/go-fuse/v2 v2.12.1
 	google.golang.org/grpc v1.86.0
 )
 

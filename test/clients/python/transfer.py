@@ -40,9 +40,11 @@ def with_client():
             if action in ("put", "batch"):
                 check(upload(client, action, name, path))
             elif action == "sync":
-                client.sync(path, name=tree, into=folder or None)
+                guards = {"replace": target.get("replace", False), "expected_version": target.get("expectedVersion")}
+                print(client.sync(path, name=tree, into=folder or None, **guards).named.version)
             elif action == "checkout":
-                client.checkout(tree, path, path=folder or None)
+                flags = {flag: target.get(flag, False) for flag in ("force", "delete")}
+                client.checkout(tree, path, path=folder or None, **flags)
             elif action == "like":
                 client.put(Path(path), like=name)
             elif action == "cp":

@@ -1,6 +1,7 @@
-// One seed of the model: two or three people share a named tree. They edit, sync and check out, by the command and the library,
+// One seed of the model: two or three people share a named tree. They edit, sync and check out, by the command and the libraries,
 // while the server refuses syncs, commands are killed, and keep rules and GC run. They also check out tags and digests, rename
-// and copy their directories, use one path for several disks, and use one directory from two homes. After each command:
+// and copy their directories, use one path for several disks, and use one directory from two homes. On disks that ignore case,
+// they also change the case of names, which the rules disregard. After each command:
 //
 // 1. Unless it had `--force` or `--delete`, it has destroyed no local bytes that no version has ever had.
 // 2. A sync has changed nothing in its directory. If it succeeded, its version has exactly the directory's content.
@@ -10,11 +11,13 @@
 //    conflict. So does any sync with `--if-unmoved`. Any other whole sync has dropped no edit, unless it had `--if-version`.
 // 6. A sync with `--into` has changed nothing outside its folder.
 
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { formatHash } from '../../../src/base/digest.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { connect } from '../../../src/client/client.js';
+import type { DirectoryOptions } from '../../clients/transfer-clients.js';
 import type { Teams } from '../../support/access/teams.js';
 import { all } from '../../support/content/trees.js';
 import { startPausingProxy } from '../../support/network/pausing-proxy.js';
@@ -30,11 +33,13 @@ const turnsCountMax = 10;
 const refusals = ['race', 'quota', 'write-once', 'rights'] as const;
 type Mishap = (typeof refusals)[number] | 'kill' | 'gc';
 
-/** One call, as a command line and for the library. */
+/** One call, as a command line and for the libraries. */
 interface Call {
   readonly args: readonly string[];
   /** Returns the version. */
   inLibrary(client: ReturnType<typeof connect>): Promise<number | undefined>;
+  /** Absent if Go and Python have no such call. */
+  readonly inProgram?: { readonly tree: string; readonly options: DirectoryOptions } | undefined;
 }
 
 interface Outcome {
@@ -50,6 +55,10 @@ export interface ModelDeps {
   readonly ledger: VersionLedger;
   readonly directory: string;
   readonly random: SeededRandom;
+  /** The other clients, from `sdkPrograms`. */
+  readonly programs?: readonly { readonly client: string; readonly command: readonly string[] }[] | undefined;
+  /** If set, the working copies are below it, on a disk that ignores case. */
+  readonly foldingDirectory?: string | undefined;
   /** Called with the kind of each event that happens, so that a test can check its coverage. */
   onEvent(kind: string): void;
 }
@@ -63,6 +72,7 @@ export async function runSharedDataSet(deps: ModelDeps): Promise<void> {
 
 class SharedDataSet {
   readonly #name: string;
+  readonly #directory: string;
   readonly #copies: readonly WorkingCopy[];
   readonly #steps: string[] = [];
   /** The latest version that is known to be an edit. */
@@ -76,10 +86,11 @@ class SharedDataSet {
     private readonly token: string,
   ) {
     this.#name = `${namespace}/data`;
+    this.#directory = join(deps.foldingDirectory ?? deps.directory, namespace);
     const people = ['ann', 'bob', 'cy'].slice(0, deps.random.between(2, 3));
     this.#copies = people.map((person) => {
       const folder = person !== 'ann' && deps.random.chance(0.4) ? 'train' : '';
-      return new WorkingCopy(join(deps.directory, namespace, person), folder);
+      return new WorkingCopy(join(this.#directory, person), folder);
     });
   }
 
@@ -115,9 +126,9 @@ class SharedDataSet {
 
   /** Two disks that change places are like two machines that share a home. */
   #move(copy: WorkingCopy): void {
-    const { random, directory, onEvent } = this.deps;
+    const { random, onEvent } = this.deps;
     const [how, from] = [random.pick(['renamed', 'copied', 'swapped'] as const), copy.path];
-    copy.move(join(directory, this.namespace, `moved-${++this.#movesCount}`), how === 'copied');
+    copy.move(join(this.#directory, `moved-${++this.#movesCount}`), how === 'copied');
     if (how === 'swapped') {
       const other = this.#copies.find((each) => each !== copy)!;
       const { path } = other;
@@ -129,7 +140,10 @@ class SharedDataSet {
   }
 
   #edit(copy: WorkingCopy): void {
-    this.#steps.push(`${copy.path}: ${copy.edit(this.deps.random)}`);
+    const { random, foldingDirectory, onEvent } = this.deps;
+    const done = (foldingDirectory && random.chance(0.4) && copy.respell(random)) || copy.edit(random);
+    this.#steps.push(`${copy.path}: ${done}`);
+    onEvent(done.split(' ')[0]!);
   }
 
   async #sync(copy: WorkingCopy, mishap?: Mishap): Promise<boolean> {
@@ -152,6 +166,7 @@ class SharedDataSet {
       args: ['sync', copy.path, '--name', name, ...condition],
       inLibrary: async (client) =>
         (await client.sync(copy.path, { name, expectedVersion, ifUnmoved, replace, into })).version,
+      inProgram: ifUnmoved ? undefined : { tree: name, options: { expectedVersion, replace } },
     });
     expect(copy.contents(), 'the directory after a sync').toEqual(before);
     const isGuarded = ifUnmoved || (copy.origin === 'checkout' && !replace);
@@ -263,6 +278,7 @@ class SharedDataSet {
         ...(flags.delete ? ['--delete'] : []),
       ],
       inLibrary: (client) => client.checkout(reference, copy.path, flags).then(() => version),
+      inProgram: { tree: reference, options: flags },
     });
     const after = copy.contents();
     if (!flags.force && !flags.delete) {
@@ -296,8 +312,9 @@ class SharedDataSet {
   }
 
   /** Makes the call through a proxy, which lets the mishap happen at a random turn. */
-  async #call(copy: WorkingCopy, mishap: Mishap | undefined, { args, inLibrary }: Call): Promise<Outcome> {
-    const { random, teams, ledger, onEvent } = this.deps;
+  async #call(copy: WorkingCopy, mishap: Mishap | undefined, { args, inLibrary, inProgram }: Call): Promise<Outcome> {
+    const { random, teams, ledger, programs, onEvent } = this.deps;
+    const program = programs && inProgram && random.chance(0.5) ? random.pick(programs) : undefined;
     const [turn, usesLibrary] = [random.between(1, turnsCountMax), mishap !== 'kill' && random.chance(0.5)];
     let kill = () => {};
     let hasHappened = false;
@@ -308,20 +325,32 @@ class SharedDataSet {
       if (mishap === 'kill') kill();
       else await this.#cause(mishap, copy);
     });
-    this.#steps.push(`${usesLibrary ? 'library' : 'cairn'} ${args.join(' ')}`);
+    this.#steps.push(`${program?.client ?? (usesLibrary ? 'library' : 'cairn')} ${args.join(' ')}`);
+    const killable = (child: ChildProcessWithoutNullStreams) => {
+      kill = () => void child.kill('SIGKILL');
+      return finished(child);
+    };
     let outcome: Outcome;
-    if (usesLibrary) {
+    if (program !== undefined) {
+      const target = JSON.stringify({ url: proxy.url, token: this.token, ...inProgram!.options });
+      const [path, ...start] = program.command;
+      const step = [args[0]!, `${inProgram!.tree}#${copy.folder}`, copy.path];
+      const { code, stdout, stderr } = await killable(spawn(path!, [...start, target, ...step]));
+      outcome = { isSuccess: code === 0, said: stderr, version: Number(stdout) };
+      if (code === 0) onEvent(`${program.client} ${args[0]}`);
+    } else if (usesLibrary) {
       const client = connect(proxy.url, { token: this.token });
       outcome = await inLibrary(client).then((version) => ({ isSuccess: true, said: '', version }), failureOf);
       client.close();
     } else {
       const options = { server: proxy.url, env: { CAIRN_TOKEN: this.token } };
-      const child = mishap === 'kill' ? spawnCairn(args, options) : undefined;
-      kill = () => void child?.kill('SIGKILL');
-      const { code, stderr } = await (child === undefined ? runCairn(args, options) : finished(child));
+      const { code, stderr } = await (mishap === 'kill'
+        ? killable(spawnCairn(args, options))
+        : runCairn(args, options));
       outcome = { isSuccess: code === 0, said: stderr, version: Number(/ as .*@(\d+)/.exec(stderr)?.[1]) };
     }
     await proxy.close();
+    expect(outcome.said, 'a crash').not.toMatch(/Traceback|panic:|fatal error:|internal:/);
     await ledger.settled();
     if (hasHappened) await this.#undo(mishap!);
     this.#steps.push(`  ${outcome.isSuccess ? 'succeeds' : 'fails'}`);

@@ -6,6 +6,7 @@ import type { BlobHash } from '../../../src/base/digest.js';
 import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import type { CairnClient } from '../../../src/client/client.js';
 import { contentOf, entryOf } from '../../../src/client/sync/directory-base.js';
+import { ancestorsOf } from '../../../src/format/tree/tree-item.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
 import type { NamedTree } from '../../../src/names/tree/tree-name-rows.js';
 import { TreeNames } from '../../../src/names/tree/tree-names.js';
@@ -19,6 +20,8 @@ export class VersionLedger {
   readonly #emptyDirectories = new Map<string, Contents>();
   readonly #contents = new Set<string>();
   readonly #setting = new Set<Promise<unknown>>();
+  /** The other maps ignore case, so they would hide these paths. */
+  readonly collisions: string[] = [];
   readonly restore: () => void;
 
   /** `client` may read everything. */
@@ -73,8 +76,12 @@ export class VersionLedger {
       contents.clear();
       directories.clear();
       const reader = await TreeReader.open(treeSource(this.client), tree);
-      for await (const item of reader.items())
-        (item.kind === 'directory' ? directories : contents).set(item.path, contentOf(entryOf(item)));
+      const spellings = new Map<string, string>();
+      for await (const item of reader.items()) {
+        (item.kind === 'directory' ? directories : contents).set(item.path.toLowerCase(), contentOf(entryOf(item)));
+        for (const path of [item.path, ...ancestorsOf(item.path)])
+          if (spellings.getOrInsert(path.toLowerCase(), path) !== path) this.collisions.push(path);
+      }
     }).then((result) => {
       const { name, version } = namedOf(result);
       this.#versions.set(`${name}@${version}`, contents);

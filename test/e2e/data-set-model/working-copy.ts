@@ -12,7 +12,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { contentOf, entryOf } from '../../../src/client/sync/directory-base.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { SeededRandom } from '../../support/simulation/random.js';
@@ -21,7 +21,7 @@ import type { SeededRandom } from '../../support/simulation/random.js';
 const paths = ['labels', 'notes', 'day', 'day/1', 'day/2', 'train/a', 'train/deep/b'];
 const pathsInFolder = ['a', 'c', 'deep', 'deep/b'];
 
-/** The files and links by path, each as `contentOf` describes it. */
+/** The files and links by their path in lower case, each as `contentOf` describes it. */
 export type Contents = ReadonlyMap<string, string>;
 
 export function differing(a: Contents, b: Contents): string[] {
@@ -68,6 +68,21 @@ export class WorkingCopy {
     return `${kind} ${path}`;
   }
 
+  /** Changes the case of a name, on a disk that ignores it. Returns what it has done, if anything. */
+  respell(random: SeededRandom): string | undefined {
+    // A sync into `train` would add that beside another spelling.
+    const existing = [...this.contents().keys()]
+      .flatMap((path) => [path, dirname(path)])
+      .filter((path) => !['.', 'train'].includes(path));
+    if (existing.length === 0) return undefined;
+    const path = random.pick(existing);
+    const parent = join(this.path, dirname(path));
+    const old = readdirSync(parent).find((name) => name.toLowerCase() === basename(path))!;
+    const name = old === basename(path) ? old.toUpperCase() : basename(path);
+    renameSync(join(parent, old), join(parent, name));
+    return `respell ${path} as ${name}`;
+  }
+
   /** Continues under another path. A copy gets new inodes and times. */
   move(to: string, isCopy: boolean): void {
     if (isCopy) cpSync(this.path, to, { recursive: true, verbatimSymlinks: true });
@@ -90,7 +105,7 @@ export class WorkingCopy {
       for (const name of readdirSync(join(this.path, below))) {
         // The record, and the temporary entries of a checkout that was killed.
         if (name.startsWith('.cairn')) continue;
-        const [path, absolute] = [join(below, name), join(this.path, below, name)];
+        const [path, absolute] = [join(below, name.toLowerCase()), join(this.path, below, name)];
         const stats = lstatSync(absolute);
         if (stats.isDirectory()) visit(path);
         else if (stats.isSymbolicLink())

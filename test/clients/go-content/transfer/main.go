@@ -6,6 +6,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"log"
 	"os"
 	"slices"
@@ -21,6 +22,8 @@ func main() {
 	var target struct {
 		URL, Token, IfExists, IfMatch string
 		TimeoutMilliseconds           time.Duration
+		Replace, Force, Delete        bool
+		ExpectedVersion               *int
 	}
 	must(0, json.Unmarshal([]byte(os.Args[1]), &target))
 	client := must(cairn.ConnectWith(target.URL, cairn.Config{
@@ -35,9 +38,15 @@ func main() {
 			batch := []files.NamedContent{{FileName: step[1], Content: must(os.Open(step[2]))}}
 			must(0, must(client.UploadBatch(ctx, batch, target.IfExists))[0].Err)
 		} else if step[0] == "sync" {
-			must(client.Sync(ctx, step[2], cairn.SyncOptions{Name: name, Into: folder}))
+			options := cairn.SyncOptions{Name: name, Into: folder, Replace: target.Replace, ExpectedVersion: target.ExpectedVersion}
+			fmt.Println(must(client.Sync(ctx, step[2], options)).Version)
 		} else if step[0] == "checkout" {
-			must(0, client.CheckoutVersion(ctx, must(client.FindTree(ctx, name)), step[2], cairn.CheckoutOptions{Path: folder}))
+			options := cairn.CheckoutOptions{Path: folder, Overwrite: target.Force, Delete: target.Delete}
+			if root, err := cairn.ParseHash(name); err == nil {
+				must(0, client.Checkout(ctx, root, step[2], options))
+			} else {
+				must(0, client.CheckoutVersion(ctx, must(client.FindTree(ctx, name)), step[2], options))
+			}
 		} else if step[0] == "like" {
 			must(client.PutFrom(ctx, must(os.Open(step[2])), cairn.PutOptions{Like: must(cairn.ParseHash(step[1]))}))
 		} else if step[0] == "cp" {
