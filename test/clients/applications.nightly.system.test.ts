@@ -186,7 +186,7 @@ describe('a project with tools', () => {
       export const dynamic = 'force-static';
       export async function GET() {
         const client = whole.connect(process.env.CAIRN_SERVER, { timeoutMilliseconds: 240000 });
-        const synced = await client.sync('site', { cache: false }).then(({ filesRead }) => filesRead, String);
+        const synced = await client.sync('site', { cache: false, exclude: ['!7'] }).then(({ filesRead }) => filesRead, String);
         client.close();
         return Response.json([await useContent(whole), await useContent(small), synced]);
       }`;

@@ -72,7 +72,7 @@ describeWith('round trips', "Linux's /proc", threadStates, () => {
     for (let i = 0; i < 64; i++) await writeFile(join(cwd, `source/${i}`), randomBytes(300 * kib));
     await expectFew(...up.split(' '));
     await expectFew(...down.split(' '));
-    expect(await readdir(join(cwd, 'target'))).toHaveLength(64);
+    expect((await readdir(join(cwd, 'target'))).filter((name) => name !== '.cairn')).toHaveLength(64);
   });
 
   describeWith('of grpcio', pythonCommand, installed(pythonCommand), () => {

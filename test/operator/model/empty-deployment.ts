@@ -15,6 +15,8 @@ const lastingPrefixes = [
   ...['auth/', 'file/count/', 'retain/epoch', 'retain/seen', 'cluster/event'],
   // They keep a returning node from bringing deleted blobs back.
   'retain/tombstones/',
+  // A deleted tree's counter, so that its numbers never mean other content.
+  'tree/deleted/',
   // For a day.
   'upload/done/',
   // The order of cache entries, until later saves clean it up.
