@@ -83,6 +83,8 @@ describe.each([0, 3])('with %i workers', (workers) => {
   }
 
   it.each(columns)('decides the calls that meet %s', async (_, steps, passes) => {
+    // GC would otherwise delete what the previous case has released, and so change the token.
+    await Array.fromAsync((await teams.root.client.retention()).collect());
     const accounts = await teams.root.client.accounts();
     const account = await addAccount(accounts);
     const changed = Promise.withResolvers<void>();

@@ -53,13 +53,16 @@ describe.each([1, 3])('jobs: %i', (jobsCount) => {
     const { link, token, coldTier } = await start(100);
     const text = await readFile(new URL(`../../bench/build-tools/${tool}.jsonl`, import.meta.url), 'utf8');
     const trace = parseToolTrace(text.replaceAll('"/v1/cache/', '"/nx/web/v1/cache/'));
-    const replay = ({ url }: { readonly url: string }, build: Build, job: string) =>
-      replayRequests(new URL(url), encodeBuild({ ...({ url } as ServerProcess), token }, trace, build, job));
+    const encode = (build: Build, job: string) =>
+      encodeBuild({ ...({ url: link.url } as ServerProcess), token }, trace, build, job);
     for (const [route, open] of [['direct', async () => link] as const, ['tier', coldTier] as const]) {
+      // Encoding blocks this thread, and with it the upstream, which a running tier would take for an outage.
+      const stores = Array.from({ length: jobsCount }, (_, job) => encode('store', `${route} ${job}`));
+      const [firstHits, lastHits] = [encode('hit', `${route} 0`), encode('hit', `${route} ${jobsCount - 1}`)];
       const [storing, hitting] = [await open(), await open()];
-      await times(jobsCount, (job) => replay(storing, 'store', `${route} ${job}`));
-      await times(jobsCount, () => replay(hitting, 'hit', `${route} 0`));
-      await replay(link, 'hit', `${route} ${jobsCount - 1}`);
+      await times(jobsCount, (job) => replayRequests(new URL(storing.url), stores[job]!));
+      await times(jobsCount, () => replayRequests(new URL(hitting.url), firstHits));
+      await replayRequests(new URL(link.url), lastHits);
     }
   });
 

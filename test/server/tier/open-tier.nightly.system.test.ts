@@ -9,6 +9,7 @@ import { type Digest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { ForwardingStore } from '../../../src/base/store/forwarding-store.js';
 import { connect } from '../../../src/client/connect.js';
+import { TierClient } from '../../../src/client/services/tier-client.js';
 import { DurableLeaseStore } from '../../../src/store/eviction/durable-lease-store.js';
 import { LeasingStore } from '../../../src/store/eviction/leasing-store.js';
 import { MemoryObjectStore } from '../../support/bucket/memory-object-store.js';
@@ -79,6 +80,12 @@ describe('while the upstream is reachable', () => {
   });
 
   it('serves no key that was overwritten or deleted upstream, also not in a later outage', async () => {
+    // A probe that reported the removal would withhold both keys, whatever the lookups have taught the tier.
+    const { info } = TierClient.prototype;
+    const probe = vi.spyOn(TierClient.prototype, 'info').mockImplementation(async function (this: TierClient) {
+      return { ...(await info.call(this)), keysRemovedAt: undefined };
+    });
+    onTestFinished(() => probe.mockRestore());
     const { central, tier, cut } = await startTiers();
     for (const path of [key, `${key}2`]) await tier.put(path, 'old');
     await central.put(key, 'new');
