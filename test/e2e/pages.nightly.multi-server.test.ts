@@ -72,6 +72,8 @@ describeWith('the examples of the manual', 'curl', curl, () => {
   afterAll(async () => {
     await server.stop();
     await rm(directory, { recursive: true, force: true });
+    // README syncs this folder of the project.
+    await rm(join(projectRoot, 'docs/.cairn'), { recursive: true, force: true });
   });
 
   function environment(server: string): NodeJS.ProcessEnv {
@@ -294,7 +296,9 @@ describeWith('the examples of the manual', 'curl', curl, () => {
 
   it("save README's directory after a miss, and then restore it", async () => {
     const job = exampleWith('cairn cache restore', 'README.md');
-    expect(await run('bash', strict, `${job}rm -r /tmp/built\n${job}diff -r docs /tmp/built`)).toBe('ci/v1\n');
+    expect(await run('bash', strict, `${job}rm -r /tmp/built\n${job}diff -r -x .cairn docs /tmp/built`)).toBe(
+      'ci/v1\n',
+    );
   });
 
   it('save and restore a directory', async () => {
