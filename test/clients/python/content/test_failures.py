@@ -64,7 +64,7 @@ def test_no_listing_omits_an_unread_path(fs, server, tmp_path):
     omissions = {"paths": ["day/b.csv"], "unreadPaths": ["day/b.csv"], "incomplete": True}
     server.call("TreeService/SetNamedTree", {"name": "unread", "tree": root, "omissions": omissions})
     for read, path in [(fs.ls, "day"), (fs.glob, "day/*.csv"), (fs.find, "")]:
-        with pytest.raises(OSError, match="lacks 'day/b.csv'"):
+        with pytest.raises(OSError, match=r"lacks 'day/b\.csv'"):
             read(f"trees/unread/{path}")
     assert fs.glob("trees/unread/day-2/*.csv") == ["trees/unread/day-2/a.csv"]
 
