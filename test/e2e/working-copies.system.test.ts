@@ -345,6 +345,17 @@ describe.each(['reads', 'only writes'])('for a caller that %s, the server', (rig
     await expect(job({ rows: '' }, {}, by())).rejects.toThrow('--into FOLDER');
   });
 
+  it('protects the edits after a rollback to a tag whose version was removed', async () => {
+    const stale = await jobWith({ readme: '1' });
+    await by().sync(stale, { name });
+    await job({ rows: '' }, { into: 'day' });
+    expect(await cairn('trees', 'set', `${name}-tag`, name)).toMatchObject({ code: 0 });
+    await job({ wrong: '' }, { into: 'next' });
+    await (await client.namedTrees()).delete(`${name}@2`);
+    expect(await cairn('trees', 'set', name, `${name}-tag`)).toMatchObject({ code: 0 });
+    await expect(by().sync(stale, { name })).rejects.toMatchObject(unseen);
+  });
+
   it('accepts runners that take turns, repeated and parallel jobs, and a job after a rollback', async () => {
     const runners = [await jobWith(), await jobWith()];
     expect(await by().sync(runners[0]!, { name })).toMatchObject({ version: 1, files: 0 });
@@ -364,7 +375,9 @@ describe('the guards', () => {
     const directory = await jobWith({ 'day/.cairnignore': 'key', 'day/key': name, 'day/rows': '' });
     await client.sync(directory, { name, cache });
     rmSync(join(directory, 'day/.cairnignore'));
-    await expect(client.sync(directory, { name, cache })).rejects.toThrow('day/key was excluded');
+    // A refused sync saves its progress in the cache.
+    for (const _ of [1, 2])
+      await expect(client.sync(directory, { name, cache })).rejects.toThrow('day/key was excluded');
     expect(await client.missing([digestBlob(name)])).toHaveLength(1);
   });
 

@@ -65,7 +65,7 @@ export interface TreeNamesDeps {
 
 export interface NewNamedTree
   extends Omit<NamedTree, 'version' | 'storedAt' | 'wasComplete' | 'replacedAt' | 'follows' | 'lastEdit'> {
-  /** An edit becomes the name's `lastEdit`, and a replacement clears that. A rollback takes that of the version with its tree. */
+  /** An edit becomes the name's `lastEdit`, and a replacement clears that. A rollback takes that of a recent version with its tree. */
   readonly effect?: 'edit' | 'replacement' | 'rollback' | undefined;
   /** Throws `failed_precondition` unless this is the newest version's number. 0 requires that the name is new. */
   readonly expectedVersion?: number | undefined;
@@ -93,7 +93,7 @@ interface Removal {
 }
 
 const resolvedReferencesCountMax = 256;
-/** A rollback to an older version than these counts as a replacement. */
+/** A rollback to an older version than these keeps the latest one's `lastEdit`. */
 const rollbackVersionsCountMax = 256;
 
 export class TreeNames {
@@ -210,7 +210,8 @@ export class TreeNames {
     const version = (row ?? deleted)!.last + 1;
     const storedAt = nextVersionTime(agreedTime(clock).now, row?.latest.storedAt);
     const earlier = effect === 'rollback' && row ? await this.#recentVersionWith(name, tree) : undefined;
-    const lastEdit = effect === 'edit' ? version : (effect === undefined ? row?.latest : earlier)?.lastEdit;
+    const lastEdit =
+      effect === 'edit' ? version : effect === 'replacement' ? undefined : (earlier ?? row?.latest)?.lastEdit;
     const latest = { ...added, version, storedAt, lastEdit, follows: row && followsOf(row) };
     const namedAt = row && nameTimeOfNew(latest.storedAt, latestOf(row));
     const { succeeded } = await rules.charge(name, rowCost(added.fileBytes), () => commit(latest, version, namedAt));
