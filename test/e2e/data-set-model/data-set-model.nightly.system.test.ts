@@ -27,7 +27,7 @@ describeWith('a shared data set', `root, /dev/fuse, go and ${pythonCommand}`, to
 
   itRandom(
     'no client loses a change of either side unasked',
-    30,
+    50,
     (random) => model.run(random, { programs, foldingDirectory: random.chance(1 / 3) ? disk!.directory : undefined }),
     () => {
       const failures = ['race', 'quota', 'write-once', 'rights', 'kill'].map((mishap) => `sync fails after ${mishap}`);
