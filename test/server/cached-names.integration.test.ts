@@ -2,10 +2,13 @@
 
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Links } from '../../src/api/auth/links.js';
+import { hashHex } from '../../src/base/digest.js';
 import type { LinkTarget } from '../../src/client/services/access-client.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { prefixRange } from '../../src/meta/keys.js';
 import { fileKeys } from '../../src/names/file/file-rows.js';
 import { NamedFiles } from '../../src/names/file/named-files.js';
+import { PublicContent } from '../../src/names/namespace/public-content.js';
 import { TreeNames } from '../../src/names/tree/tree-names.js';
 import { everything, startTeams, TeamCaller, type Teams } from '../support/access/teams.js';
 import { putNamed, rangeReader } from '../support/content/named-content.js';
@@ -136,6 +139,24 @@ it('serves a cached name only to the callers that may read it', async () => {
       expect([await asGuest(path), await asOther(path)].flat()).toEqual(isPublic ? ['one', 'one'] : [401, 403]);
     }
   }
+});
+
+it('serves a known public blob without the main thread until a public name changes', async () => {
+  const hasAll = vi.spyOn(PublicContent.prototype, 'hasAll');
+  onTestFinished(() => hasAll.mockRestore());
+  const { root, ann, asGuest } = await start({ hasOwnServer: true });
+  await (await root.client.access()).setNamespace({ namespace: 'open', isPublic: true });
+  const files = await root.client.files();
+  const { file_id: id } = await files.upload('open/logo', Buffer.from('red'));
+  const path = `/blobs/${hashHex(digestBlob('red').hash)}`;
+  expect(await asGuest(path)).toEqual(['red']);
+  expect(hasAll).toHaveBeenCalled();
+  hasAll.mockClear();
+  await putNamed(ann, 'web/private', 'two');
+  expect(await asGuest(path)).toEqual(['red']);
+  expect(hasAll).not.toHaveBeenCalled();
+  await files.rename(id, 'web/logo');
+  expect(await asGuest(path)).toEqual([401]);
 });
 
 it('ends a link when the server gets its first account', async () => {

@@ -78,6 +78,10 @@ export class NamespaceCatalog {
     return [...this.#all.filter((each) => each !== before), changed(before, changes)].sort(byNamespace);
   }
 
+  isPublic(name: string): boolean {
+    return this.#all.some(({ namespace, isPublic }) => isPublic && covers(namespace, name));
+  }
+
   isWriteOnce(name: string): boolean {
     return isWriteOnceIn(this.#all, name);
   }

@@ -150,7 +150,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     },
   });
   const writtenKeys = new Listeners<[Uint8Array]>();
-  const metadata = countingNameChanges(storage.metadata, numbers, writtenKeys);
+  const metadata = countingNameChanges(storage.metadata, numbers, writtenKeys, (name) =>
+    namespaces.catalog.isPublic(name),
+  );
   const { kv } = metadata;
   const afterStore = closers.reserve();
   closers.add(() => storage.store.close());

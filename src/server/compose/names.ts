@@ -34,7 +34,7 @@ import type { Retention } from '../../store/gc/retaining-store.js';
 import type { OpenedMetadata } from '../backend/open-metadata.js';
 import { readDocument } from '../documents.js';
 import { cachedLookup } from '../threads/cached-lookup.js';
-import { generationOf, nameBarrier, voidNames } from '../threads/name-generations.js';
+import { generationOf, type IsPublic, nameBarrier, voidNames } from '../threads/name-generations.js';
 import type { SharedNumbers } from '../threads/shared-numbers.js';
 import { version } from '../version.js';
 import { readUiDocument, readUiFile } from '../web-files.js';
@@ -73,12 +73,13 @@ export function countingNameChanges(
   metadata: OpenedMetadata,
   { nameGenerations }: SharedNumbers,
   writtenKeys: Listeners<[Uint8Array]>,
+  isPublic: IsPublic,
 ): OpenedMetadata {
   const prefixes = [fileKeys.all(), treeNameKeys.all()];
   return {
     ...metadata,
     kv: reportingKv(metadata.kv, prefixes, (written) => {
-      voidNames(nameGenerations, written);
+      voidNames(nameGenerations, written, isPublic);
       writtenKeys.emit(written.start);
     }),
   };
@@ -117,7 +118,8 @@ export async function composeNames(deps: NamesDeps): Promise<NamesComposition> {
     runs,
   };
   const [{ changedKeys }, { nameGenerations }] = [deps.metadata, deps.numbers];
-  const barrier = changedKeys && nameBarrier(nameGenerations, changedKeys);
+  const isPublic = (name: string) => deps.namespaces.catalog.isPublic(name);
+  const barrier = changedKeys && nameBarrier(nameGenerations, changedKeys, isPublic);
   // Workers have their own caches. Without them, this thread caches the rows that would come from the Raft thread.
   const isCaching = barrier !== undefined && config.workers === 0;
   const findByName = cachedLookup(

@@ -28,7 +28,7 @@ import { agentWrites } from '../../api/rpc/services/agent-service.js';
 import { involvesTransportToken } from '../../api/rpc/token-admission.js';
 import { tierWrites } from '../../api/tier/write-values.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
-import { formatHash, parseHash } from '../../base/digest.js';
+import { hashKey, hashOfKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
 import { WholeBlobs } from '../../base/node/whole-blobs.js';
@@ -51,7 +51,7 @@ import type { Runtime } from '../config/runtime.js';
 import { cachedLookup, keyedBy } from '../threads/cached-lookup.js';
 import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
-import { generationOf, generationOfAll } from '../threads/name-generations.js';
+import { generationOf, generationOfPublic } from '../threads/name-generations.js';
 import { finderProxy, holderService } from '../threads/open-upload-proxy.js';
 import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
 import { uploadProxy } from '../threads/upload-proxy.js';
@@ -92,6 +92,9 @@ export interface ComposeWorkerDeps extends Runtime {
   readonly tracer: CallTracer | undefined;
   connections(): number;
 }
+
+/** About 8 MB when full. A tree has many blobs for its one name. */
+const cachedPublicBlobsCountMax = 32_768;
 
 export interface WorkerComposition {
   readonly serving: ServingState;
@@ -144,15 +147,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   });
   const nameBarrier = config.meta === 'raft' ? channel.coalesce(channel.proxy('names').barrier) : undefined;
   // A change of a namespace's settings counts as one of the credentials.
-  const publicBlobs = cacheBy(() => generationOfAll(numbers.nameGenerations) + generation(), nameBarrier);
+  const publicBlobs = cacheBy(() => generationOfPublic(numbers.nameGenerations) + generation(), nameBarrier);
   const isPublic = cachedLookup(
-    publicBlobs,
-    async (hex) => (await auth.arePublic([parseHash(hex)], 'blob')) || undefined,
+    { ...publicBlobs, capacity: cachedPublicBlobsCountMax },
+    async (key) => (await auth.arePublic([hashOfKey(key)], 'blob')) || undefined,
   );
   const arePublic: typeof auth.arePublic = async (blobs, kind) =>
-    kind === 'blob' && blobs.length === 1
-      ? (await isPublic(formatHash(blobs[0]!))) === true
-      : auth.arePublic(blobs, kind);
+    kind === 'blob' && blobs.length === 1 ? (await isPublic(hashKey(blobs[0]!))) === true : auth.arePublic(blobs, kind);
   const thread = {
     ...calls,
     config,

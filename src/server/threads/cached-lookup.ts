@@ -16,6 +16,8 @@ export interface LookupCacheDeps {
   /** If set, the counters are current only after it. */
   readonly barrier?: (() => Promise<void>) | undefined;
   readonly clock: Pick<Clock, 'now'>;
+  /** In entries. */
+  readonly capacity?: number | undefined;
 }
 
 /** For keys that have more than the name, such as a version. */
@@ -31,12 +33,12 @@ interface Entry<Result> {
 
 /** `validUntil` returns when a result expires by itself, in Unix milliseconds. Callers share results, and must not change them. */
 export function cachedLookup<Result>(
-  { generationOf, barrier, clock }: LookupCacheDeps,
+  { generationOf, barrier, clock, capacity = cachedLookupsCountMax }: LookupCacheDeps,
   lookUp: (key: string) => Promise<Result>,
   validUntil: (result: Result) => number = () => Number.POSITIVE_INFINITY,
 ): (key: string) => Promise<Result> {
   if (generationOf === undefined) return lookUp;
-  const entries = boundedMap<string, Entry<Result>>(cachedLookupsCountMax);
+  const entries = boundedMap<string, Entry<Result>>(capacity);
   const load = (key: string) => {
     // Read before the call, so that a change during the call voids its result.
     const generation = generationOf(key);

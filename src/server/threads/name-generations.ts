@@ -1,6 +1,6 @@
 // Counters in shared memory that void the names that workers have cached. File names, file ids and tree names share the
 // counters by their hashes, so a change voids its own name, and rarely another. The first counter voids all, and the last one
-// counts every change.
+// counts the changes of public names.
 
 import { nextTurn } from '../../base/clock.js';
 import { compareKeys, prefixRange, textKey } from '../../meta/keys.js';
@@ -9,24 +9,26 @@ import type { ChangedKeys } from '../../meta/kv-state.js';
 
 export const nameCountersCount = 65_538;
 
+export type IsPublic = (name: string) => boolean;
+
 /** Changes whenever a row of this name or id may have changed. */
 export function generationOf(counters: Int32Array, name: string): number {
   return Atomics.load(counters, 0) + Atomics.load(counters, counterOf(name));
 }
 
-/** Changes whenever a row of any name may have changed. */
-export function generationOfAll(counters: Int32Array): number {
+/** Changes whenever the row of a public file's name, or a public tree's version, may have changed. */
+export function generationOfPublic(counters: Int32Array): number {
   return Atomics.load(counters, 0) + Atomics.load(counters, nameCountersCount - 1);
 }
 
 /** Call this after rows of files or trees were written, whether by their services or by a direct edit of the metadata. */
-export function voidNames(counters: Int32Array, written: KeyRange): void {
+export function voidNames(counters: Int32Array, written: KeyRange, isPublic: IsPublic): void {
   const key = Buffer.from(written.start).toString();
   // No cached result depends on these rows.
   if (written.end === undefined && /^(?:file\/count|tree\/deleted)\//.test(key)) return;
   const name = nameOf(key, written.end);
   Atomics.add(counters, name === undefined ? 0 : counterOf(name), 1);
-  Atomics.add(counters, nameCountersCount - 1, 1);
+  if (name !== undefined && isPublic(name)) Atomics.add(counters, nameCountersCount - 1, 1);
 }
 
 /**
@@ -36,6 +38,7 @@ export function voidNames(counters: Int32Array, written: KeyRange): void {
 export function nameBarrier(
   counters: Int32Array,
   changedKeys: (after: number) => Promise<ChangedKeys>,
+  isPublic: IsPublic,
 ): () => Promise<void> {
   let seen = 0;
   let current: Promise<void> | undefined;
@@ -43,7 +46,8 @@ export function nameBarrier(
   const round = async () => {
     const { revision, keys } = await changedKeys(seen);
     if (keys === undefined) Atomics.add(counters, 0, 1);
-    for (const key of keys ?? []) if (/^(file|tree)\//.test(key)) voidNames(counters, { start: textKey(key) });
+    for (const key of keys ?? [])
+      if (/^(file|tree)\//.test(key)) voidNames(counters, { start: textKey(key) }, isPublic);
     seen = revision;
   };
   const afterCurrent = async () => {

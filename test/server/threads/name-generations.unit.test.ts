@@ -5,6 +5,7 @@ import { fileKeys } from '../../../src/names/file/file-rows.js';
 import { treeNameKeys } from '../../../src/names/tree/tree-name-rows.js';
 import {
   generationOf,
+  generationOfPublic,
   nameBarrier,
   nameCountersCount,
   voidNames,
@@ -29,23 +30,41 @@ it.each([
   { name: 'all keys from a version on', written: { ...everyKey, start: fileKeys.versions('f_01') }, want: all },
 ])('voids the right names after a write to $name', ({ written, want }) => {
   const counters = new Int32Array(nameCountersCount);
-  voidNames(counters, written);
+  voidNames(counters, written, () => false);
   expect(all.filter((name) => generationOf(counters, name) > 0)).toEqual(want);
+});
+
+it.each([
+  { name: 'a public file', written: { start: fileKeys.byName('open/a') }, want: true },
+  { name: "a public tree's version", written: { start: treeNameKeys.version('open/a', 1) }, want: true },
+  { name: "all of a public tree's versions", written: prefixRange(treeNameKeys.versions('open/a')), want: true },
+  { name: 'a range of names', written: prefixRange(fileKeys.byName('o')), want: true },
+  { name: 'a private file', written: { start: fileKeys.byName('closed/a') }, want: false },
+  { name: "a private tree's version", written: { start: treeNameKeys.version('closed/a', 1) }, want: false },
+])('voids the public blobs after a write to $name: $want', ({ written, want }) => {
+  const counters = new Int32Array(nameCountersCount);
+  voidNames(counters, written, (name) => name.startsWith('open/'));
+  expect(generationOfPublic(counters) > 0).toBe(want);
 });
 
 it('lets the callers that arrive during a barrier share the next one', async () => {
   const counters = new Int32Array(nameCountersCount);
   const rounds: (PromiseWithResolvers<ChangedKeys> & { after: number })[] = [];
-  const barrier = nameBarrier(counters, (after) => {
-    rounds.push({ ...Promise.withResolvers<ChangedKeys>(), after });
-    return rounds.at(-1)!.promise;
-  });
+  const barrier = nameBarrier(
+    counters,
+    (after) => {
+      rounds.push({ ...Promise.withResolvers<ChangedKeys>(), after });
+      return rounds.at(-1)!.promise;
+    },
+    (name) => name === 'a/b',
+  );
   const voided = () => barrier().then(() => all.filter((name) => generationOf(counters, name) > 0));
   const first = voided();
   await expect.poll(() => rounds.length).toBe(1);
   const later = Promise.all([voided(), voided()]);
   rounds[0]!.resolve({ revision: 7, keys: ['cluster/node/a', 'file/name/a/b'] });
   expect(await first).toEqual(['a/b']);
+  expect(generationOfPublic(counters)).toBe(1);
   await expect.poll(() => rounds.map(({ after }) => after)).toEqual([0, 7]);
   rounds[1]!.resolve({ revision: 9000, keys: undefined });
   expect(await later).toEqual([all, all]);
