@@ -78,7 +78,8 @@ export function serveFastPathGet(
       };
       if (!isWholeBlob || !principal.isPublicOnly) return serve();
       const hash = hashOfHex(route.parts[0]!);
-      return hash !== undefined && authorizeBlobs(deps, principal, [hash]).then(serve, () => false);
+      const allowed = hash && attempt(() => andThen(authorizeBlobs(deps, principal, [hash]), () => true));
+      return andThen(allowed, (isAllowed) => isAllowed === true && serve());
     },
   );
 }

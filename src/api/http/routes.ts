@@ -1,6 +1,6 @@
 // The routes for blobs, trees, health and metrics. The file API is in `v1/api-v1.ts`.
 
-import type { Eventual } from '../../base/async/eventual.js';
+import { andThen, type Eventual } from '../../base/async/eventual.js';
 import { parseHash } from '../../base/digest.js';
 import { errorCode, errorCodeHeader } from '../../base/errors.js';
 import { namespacesOf } from '../auth/grants.js';
@@ -36,7 +36,7 @@ export function routes(deps: RoutesDeps): Route[] {
     <Request extends ContentRequest, Result>(read: (request: Request, hash: string) => Eventual<Result>) =>
     (request: Request, hash: string) =>
       request.principal.isPublicOnly
-        ? authorizeBlobs(deps, request.principal, [parseHash(hash)]).then(() => read(request, hash))
+        ? andThen(authorizeBlobs(deps, request.principal, [parseHash(hash)]), () => read(request, hash))
         : read(request, hash);
   return [
     {

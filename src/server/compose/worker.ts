@@ -5,6 +5,7 @@
 import type { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { unrestrictedPrincipal } from '../../api/auth/principal.js';
+import type { PublicBlobDeps } from '../../api/auth/public-blobs.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { TokenCache } from '../../api/auth/token-cache.js';
 import type { TrustedProxies } from '../../api/auth/trusted-proxies.js';
@@ -28,6 +29,7 @@ import { agentWrites } from '../../api/rpc/services/agent-service.js';
 import { involvesTransportToken } from '../../api/rpc/token-admission.js';
 import { tierWrites } from '../../api/tier/write-values.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
+import { andThen, atHand } from '../../base/async/eventual.js';
 import { hashKey, hashOfKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { accessLimits } from '../../base/limits/access.js';
@@ -152,8 +154,10 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     { ...publicBlobs, capacity: cachedPublicBlobsCountMax },
     async (key) => (await auth.arePublic([hashOfKey(key)], 'blob')) || undefined,
   );
-  const arePublic: typeof auth.arePublic = async (blobs, kind) =>
-    kind === 'blob' && blobs.length === 1 ? (await isPublic(hashKey(blobs[0]!))) === true : auth.arePublic(blobs, kind);
+  const arePublic: PublicBlobDeps['arePublic'] = (blobs, kind) =>
+    kind === 'blob' && blobs.length === 1
+      ? andThen(atHand(isPublic(hashKey(blobs[0]!))), Boolean)
+      : auth.arePublic(blobs, kind);
   const thread = {
     ...calls,
     config,

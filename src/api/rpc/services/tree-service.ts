@@ -30,7 +30,7 @@ import { namedTreeCalls, type TreeServiceDeps } from './named-tree-calls.js';
 export const treeMissingCountMax = 1000;
 
 export function treeService(deps: TreeServiceDeps): ServiceImpl<typeof TreeService> {
-  const mayRead = (context: HandlerContext, ...trees: Uint8Array[]) =>
+  const mayRead = async (context: HandlerContext, ...trees: Uint8Array[]) =>
     authorizeBlobs(deps, principalOf(context), trees, 'tree');
   return {
     statTree: (request, context) => mayRead(context, request.tree).then(() => statTree(deps, request, context.signal)),
