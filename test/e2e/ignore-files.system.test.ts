@@ -175,7 +175,7 @@ describe('an entry that was excluded', () => {
     const inDay = into === undefined ? 'day/' : '';
     for (const path of ['.env', 'a.pem', `${inDay}d/key`]) {
       const error = await writer.sync(await jobWith({ [path]: '' }), { name, into }).catch((error: Error) => error);
-      const advice = `add it to .cairnignore, or publish it with --exclude '!/${path}'`;
+      const advice = `add it to .cairnignore, or publish it with --exclude '!/${path}'. The server already has its content`;
       expect(error).toMatchObject({ ...refusal, message: `${path} was excluded from ${name}: ${advice}` });
     }
     expect((await latestOf(name)).version).toBe(1);

@@ -4,7 +4,7 @@
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { systemClock } from '../../base/clock.js';
 import { type BlobHash, type Digest, digestKey } from '../../base/digest.js';
-import { CairnError, lostContent } from '../../base/errors.js';
+import { CairnError, lostContent, withMessage } from '../../base/errors.js';
 import { boundedMap } from '../../base/memory/bounded-map.js';
 import {
   checkIgnoreFileSize,
@@ -175,7 +175,10 @@ export async function refuseExcludedEntries(
     if (after !== undefined) {
       const exposed = await change.exposed(after.path, after.kind === 'directory');
       if (exposed === undefined) continue;
-      throw relative(exposed) === '' ? folderRefusal(latest.name, next.path) : exposureRefusal(relative(exposed), name);
+      const refusal =
+        relative(exposed) === '' ? folderRefusal(latest.name, next.path) : exposureRefusal(relative(exposed), name);
+      // Only a client that may read can refuse before it uploads.
+      throw next.mayRead ? refusal : withMessage(refusal, `${refusal.message}. The server already has its content`);
     }
     if (before!.kind === 'directory' || !(await change.staysIgnored(before!.path, false))) continue;
     const path = relative(before!.path) || before!.path;
