@@ -4,37 +4,75 @@
 import { lstatSync } from 'node:fs';
 import { type BlobHash, digestKey } from '../../base/digest.js';
 import { errorCode, errorReason } from '../../base/errors.js';
+import { systemCode } from '../../base/node/system-error.js';
 import { folderReader } from '../../format/tree/folder-reader.js';
-import type { TreeItem } from '../../format/tree/tree-item.js';
+import { ancestorsOf, type TreeItem } from '../../format/tree/tree-item.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
 import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
+import type { Excludes } from './sync-excludes.js';
 
-/**
- * Returns the tree's entries at and below these paths, except files whose blobs the server lacks. With `into`, all paths are
- * relative to that folder, and an empty one stands for the folder's contents.
- */
-export async function keptEntries(
-  client: DirectoryClient,
-  tree: BlobHash,
-  paths: Iterable<string>,
-  {
-    signal,
-    asParts,
-    into = '',
-  }: { readonly signal: AbortSignal; readonly asParts?: boolean | undefined; readonly into?: string | undefined },
-): Promise<TreeItem[]> {
-  const items: TreeItem[] = [];
-  try {
-    const reader = folderReader(await TreeReader.open(treeSource(client, signal), tree), into);
-    for (const path of paths) for await (const item of reader.items({ path })) items.push(item);
-  } catch (error) {
-    // The tree, or one of its nodes, was deleted.
-    if (errorCode(error) !== 'not_found' && errorReason(error) !== 'content_lost') throw error;
+export interface KeptEntriesDeps {
+  readonly client: DirectoryClient;
+  readonly signal: AbortSignal;
+  readonly directory: string;
+  readonly excludes: Excludes | undefined;
+  readonly asParts?: boolean | undefined;
+  /** All paths are relative to this folder of the tree, and an empty one stands for the folder's contents. */
+  readonly into?: string | undefined;
+}
+
+export class KeptEntries {
+  readonly #paths = new Set<string>();
+  readonly #lacking = new Set<string>();
+
+  constructor(private readonly deps: KeptEntriesDeps) {}
+
+  /** The unreadable paths for which no content has been kept. */
+  get lackingPaths(): string[] {
+    return [...this.#lacking];
   }
-  const digests = items.flatMap((item) => (item.kind === 'file' ? [item.digest] : []));
-  const missing = new Set((await client.missing(digests, { signal, asParts })).map(digestKey));
-  return items.filter((item) => item.kind !== 'file' || !missing.has(digestKey(item.digest)));
+
+  /** For a file that is readable, but is not read in this run. */
+  addResting(path: string): void {
+    this.#paths.add(path);
+  }
+
+  /** `cause` is the file system's error. Returns false, and keeps nothing, if the path no longer exists. */
+  addUnreadable(path: string, cause: unknown): boolean {
+    if (isGone(`${this.deps.directory}/${path}`)) return false;
+    this.#paths.add(path);
+    // A link that cannot be followed has no content to miss.
+    if (!['ENOENT', 'ELOOP'].includes(systemCode(cause) ?? '')) this.#lacking.add(path);
+    return true;
+  }
+
+  /** Returns the tree's entries at and below the added paths, except excluded ones, and files whose blobs the server lacks. */
+  async takeFrom(tree: BlobHash | undefined): Promise<TreeItem[]> {
+    if (this.#paths.size === 0 || tree === undefined) return [];
+    const { client, signal, excludes, asParts } = this.deps;
+    const items = (await this.#read(tree)).filter(
+      ({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory'),
+    );
+    const digests = items.flatMap((item) => (item.kind === 'file' ? [item.digest] : []));
+    const missing = new Set((await client.missing(digests, { signal, asParts })).map(digestKey));
+    const kept = items.filter((item) => item.kind !== 'file' || !missing.has(digestKey(item.digest)));
+    for (const { path } of kept) for (const each of [path, ...ancestorsOf(path)]) this.#lacking.delete(each);
+    return kept;
+  }
+
+  async #read(tree: BlobHash): Promise<TreeItem[]> {
+    const { client, signal, into = '' } = this.deps;
+    const items: TreeItem[] = [];
+    try {
+      const reader = folderReader(await TreeReader.open(treeSource(client, signal), tree), into);
+      for (const path of this.#paths) for await (const item of reader.items({ path })) items.push(item);
+    } catch (error) {
+      // The tree, or one of its nodes, was deleted.
+      if (errorCode(error) !== 'not_found' && errorReason(error) !== 'content_lost') throw error;
+    }
+    return items;
+  }
 }
 
 /** Whether the path no longer exists. False if it is merely unreadable. */

@@ -11,11 +11,10 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
-import { systemCode } from '../../base/node/system-error.js';
 import { formatPath } from '../../base/text/escape-controls.js';
 import { mib } from '../../base/units.js';
 import { inFolder } from '../../format/tree/folder-reader.js';
-import { ancestorsOf, checkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { isDenied } from '../blobs/negotiate.js';
 import { type PutItem, type PutManyOptions, type PutOutcome, type PutPack, putMany } from '../blobs/put-many.js';
 import type { DirectoryClient } from '../directory-client.js';
@@ -32,7 +31,7 @@ import { inRunsOf } from '../transport/wire.js';
 import { refuseMisreadExcludes } from './check-excludes.js';
 import { CheckedOutFiles } from './checked-out-files.js';
 import { dryRunCalls } from './dry-run-calls.js';
-import { isGone, keptEntries } from './kept-entries.js';
+import { KeptEntries } from './kept-entries.js';
 import { mayBeUnfinished, untilQuiet, wasRewritten } from './rewritten-file.js';
 import { StatCache, writeStatCache } from './stat-cache.js';
 import { SyncBases, type SyncBasesDeps } from './sync-bases.js';
@@ -172,9 +171,7 @@ class SyncRun {
   #refused: Slot[] = [];
   /** The files that followed links lead to, by the path of the link. */
   readonly #realPaths = new Map<string, string>();
-  readonly #unread = new Set<string>();
-  /** The unreadable paths for which no content has been kept. */
-  readonly #lacking = new Set<string>();
+  readonly #kept: KeptEntries;
   readonly #missing = new Set<string>();
   readonly #skippedPaths: string[] = [];
   readonly #changedPaths: string[] = [];
@@ -191,6 +188,7 @@ class SyncRun {
     this.#entries = new SyncEntries((path) => this.#absolute(path), this.#memory, deps.times ?? false);
     this.#last = deps.last ?? (this.#memory?.storedFolder === (deps.into ?? '') ? this.#memory.storedTree : undefined);
     this.#bases = new SyncBases({ ...deps, last: this.#last });
+    this.#kept = new KeptEntries(deps);
   }
 
   async run<T extends Published>(publish: Publish<T>): Promise<T> {
@@ -292,7 +290,7 @@ class SyncRun {
       return undefined;
     }
     if (isFile && this.deps.last !== undefined && this.deps.isResting?.(path, absolute)) {
-      this.#unread.add(path);
+      this.#kept.addResting(path);
       return undefined;
     }
     if (!this.#isAllowed(isFile ? { kind: 'directory', path } : entry)) return undefined;
@@ -492,13 +490,9 @@ class SyncRun {
   }
 
   async #keepUnread(): Promise<void> {
-    const { client, excludes } = this.deps;
-    const previous = this.deps.last ?? this.deps.keptFrom ?? this.#last;
-    if (this.#unread.size === 0 || previous === undefined) return;
-    const found = await keptEntries(client, previous, this.#unread, this.deps);
-    const kept = found.filter(({ path, kind }) => !excludes?.isExcluded(path, kind === 'directory'));
+    const kept = await this.#kept.takeFrom(this.deps.last ?? this.deps.keptFrom ?? this.#last);
+    if (kept.length === 0) return;
     this.#entries.insert(kept);
-    for (const { path } of kept) for (const each of [path, ...ancestorsOf(path)]) this.#lacking.delete(each);
     const changed = new Set(this.deps.lastChangedPaths);
     for (const { path } of kept) if (changed.has(path)) this.#changedPaths.push(path);
   }
@@ -566,7 +560,7 @@ class SyncRun {
       ...this.#entries.sum(),
       problems: this.#skippedPaths.length,
       skippedPaths: this.#skippedPaths,
-      unreadPaths: [...this.#lacking],
+      unreadPaths: this.#kept.lackingPaths,
       changedPaths: this.#changedPaths,
       filesRead: this.#filesRead,
       blobsMissing: this.#missing.size,
@@ -582,12 +576,7 @@ class SyncRun {
 
   #problem(path: string, error: CairnError): void {
     // An error without a cause means that the entry is readable but not allowed in a tree.
-    if (this.deps.keepsUnread && error.cause !== undefined) {
-      if (isGone(`${this.deps.directory}/${path}`)) return;
-      this.#unread.add(path);
-      // A link that cannot be followed has no content to miss.
-      if (!['ENOENT', 'ELOOP'].includes(systemCode(error.cause) ?? '')) this.#lacking.add(path);
-    }
+    if (this.deps.keepsUnread && error.cause !== undefined && !this.#kept.addUnreadable(path, error.cause)) return;
     this.#skippedPaths.push(path);
     this.deps.onProblem(path, error);
   }
