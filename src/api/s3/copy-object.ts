@@ -21,7 +21,7 @@ import { type Bucket, type OpenObject, objectTag } from './bucket.js';
 import { asHttpRequest } from './get-object.js';
 import { partOf, partTag } from './multipart-upload.js';
 import { S3Error } from './s3-error.js';
-import { slowResponse } from './slow-response.js';
+import { resultResponse, slowResponse } from './slow-response.js';
 import { attributesOf, authorizeKey, optionsOf, type WriteRequest, withMissingKey } from './write-request.js';
 import { element } from './xml.js';
 
@@ -39,7 +39,7 @@ interface Source extends OpenObject {
   readonly namesVersion: boolean;
 }
 
-export function copyObject(deps: CopyDeps, request: WriteRequest): Promise<HttpResponse> {
+export async function copyObject(deps: CopyDeps, request: WriteRequest): Promise<HttpResponse> {
   const { files } = deps;
   const { exchange, key, amz } = request;
   authorizeKey(exchange, 'write', key);
@@ -47,6 +47,7 @@ export function copyObject(deps: CopyDeps, request: WriteRequest): Promise<HttpR
   if (directive !== 'COPY' && directive !== 'REPLACE')
     throw new CairnError('invalid_argument', 'x-amz-metadata-directive must be COPY or REPLACE');
   const replaced = directive === 'REPLACE' ? attributesOf(request) : undefined;
+  const { bucket } = sourceNameOf(request);
   const copying = withSource(deps, request, async (source) => {
     const { file, content } = source;
     const isOwnVersion = file?.name === key;
@@ -61,6 +62,8 @@ export function copyObject(deps: CopyDeps, request: WriteRequest): Promise<HttpR
     const headers = { 'x-amz-version-id': version, ...(file && { 'x-amz-copy-source-version-id': file.version }) };
     return { content: resultOf(objectTag({ hash: manifest }), modifiedAt), headers };
   });
+  // A copy of a file moves no bytes, so its status can wait, and name any error.
+  if (bucket === 'files') return resultResponse('CopyObjectResult', await copying);
   return slowResponse(exchange, 'CopyObjectResult', copying);
 }
 
@@ -92,17 +95,16 @@ export function uploadPartCopy(deps: CopyDeps, request: WriteRequest): Promise<H
 /** Opens the source as a GetObject of the caller would, checks its conditions, and holds a file against GC meanwhile. */
 async function withSource<T>(
   { bucketOf }: CopyDeps,
-  { exchange, amz }: WriteRequest,
+  request: WriteRequest,
   use: (source: Source) => Promise<T>,
 ): Promise<T> {
-  const [, path = '', versionId] = /^\/?(.*?)(?:\?versionId=([^?]*))?$/s.exec(amz.get('x-amz-copy-source')!)!;
-  const [, bucket, key] = /^([^/]+)\/(.+)$/s.exec(decodePart(Buffer.from(path, 'latin1').toString())) ?? [];
-  if (key === undefined) throw new CairnError('invalid_argument', 'x-amz-copy-source must have the form BUCKET/KEY');
+  const { exchange, amz } = request;
+  const { bucket, key, versionId } = sourceNameOf(request);
   const { principal, account, signal, clock } = exchange;
   const query = new URLSearchParams(versionId === undefined ? {} : { versionId });
   const admitted = exchange.admitted.bind(exchange);
   const read = { principal, account, admitted, signal, clock, query, method: 'GET', header: () => undefined };
-  const opened = await bucketOf(bucket!).open(read, key);
+  const opened = await bucketOf(bucket).open(read, key);
   const { source, content } = opened;
   const file = source !== undefined && 'info' in source ? source : undefined;
   const release = file?.hold();
@@ -115,6 +117,13 @@ async function withSource<T>(
     release?.();
     await closeSource(source);
   }
+}
+
+function sourceNameOf({ amz }: WriteRequest) {
+  const [, path = '', versionId] = /^\/?(.*?)(?:\?versionId=([^?]*))?$/s.exec(amz.get('x-amz-copy-source')!)!;
+  const [, bucket, key] = /^([^/]+)\/(.+)$/s.exec(decodePart(Buffer.from(path, 'latin1').toString())) ?? [];
+  if (key === undefined) throw new CairnError('invalid_argument', 'x-amz-copy-source must have the form BUCKET/KEY');
+  return { bucket: bucket!, key, versionId };
 }
 
 function wholeOf({ content }: Source): ByteRange {

@@ -188,8 +188,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(await outcome(s3.complete('own', uploadId, [part]))).toBe('200');
   });
 
-  if (workers > 0)
-    it('keeps the connection of a slow completion alive, and then sends its result or its error', async () => {
+    it('keeps the connection of a slow completion alive, and then sends its result or breaks off', async () => {
       const { complete } = UploadSessions.prototype;
       const slow = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(async function (
         this: UploadSessions,
@@ -201,8 +200,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
       onTestFinished(() => slow.mockRestore());
       const uploadId = await s3.begin('slow');
       const part = await s3.add('slow', uploadId, 1, { body: 'a' });
-      const [done, failed] = await Promise.all([uploadId, 'none'].map((id) => s3.complete('slow', id, [part])));
-      expect(done!.text).toMatch(/^<\?xml [^>]*>\n +<CompleteMultipartUploadResult/);
-      expect(outcomeOf(failed!)).toBe('200 NoSuchUpload');
+      const failing = expect(s3.complete('slow', 'none', [part])).rejects.toMatchObject({ code: 'ECONNRESET' });
+      const [done] = await Promise.all([s3.complete('slow', uploadId, [part]), failing]);
+      expect(done.text).toMatch(/^<\?xml [^>]*>\n +<CompleteMultipartUploadResult/);
     });
 });

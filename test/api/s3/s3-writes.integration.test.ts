@@ -3,8 +3,11 @@
 import { hash, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { setTimeout } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { s3KeysOf } from '../../../src/api/auth/s3-keys.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { NamedFiles } from '../../../src/names/file/named-files.js';
 import { startServer } from '../../../src/server/embedded-server.js';
 import { startTeams, type TeamCaller, type Teams } from '../../support/access/teams.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
@@ -229,6 +232,16 @@ describe.each([0, 2])('with %i workers', (workers) => {
       const replace = { 'x-amz-metadata-directive': 'REPLACE', 'x-amz-meta-a': '2', 'content-type': 'text/x-a' };
       expect(await outcome(s3.copy('copy/b', 'files/copy/b', replace))).toBe('200');
       expect(await s3.get('copy/b')).toMatchObject({ text: 'one', headers: { 'x-amz-meta-a': '2' } });
+    });
+
+    it('of a file that fails slowly has the status of its error', async () => {
+      await s3.put('copy/slow', 'a');
+      const slow = vi.spyOn(NamedFiles.prototype, 'addStored').mockImplementation(async () => {
+        await setTimeout(2500);
+        throw new CairnError('no_space', 'the disk is full');
+      });
+      onTestFinished(() => slow.mockRestore());
+      expect(await outcome(s3.copy('copy/refused', 'files/copy/slow'))).toBe('507 InsufficientStorage');
     });
 
     it('reads a tree', async () => {

@@ -18,7 +18,7 @@ export function fieldOf({ text }: Pick<S3Response, 'text'>, name: string): strin
   return new RegExp(`<${name}>(.*?)</${name}>`, 's').exec(text)?.[1]?.replace(/&quot;|&#34;/g, '"');
 }
 
-/** Such as `200` or `404 NoSuchKey`. A slow call has its error in a response with the status 200. */
+/** Such as `200` or `404 NoSuchKey`. MinIO may have an error in a response with the status 200. */
 export function outcomeOf(response: S3Response): string {
   const code = /^<\?xml[^>]*>\s*<Error>/.test(response.text) ? fieldOf(response, 'Code') : undefined;
   return code === undefined ? `${response.status}` : `${response.status} ${code}`;

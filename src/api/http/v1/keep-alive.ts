@@ -30,16 +30,16 @@ export interface SlowBody {
   readonly headers: ResponseHeaders;
   /** What is sent before the white space. */
   readonly start: string;
-  /** Must not reject. */
+  /** If it rejects, the response breaks off. */
   readonly rest: Promise<Uint8Array>;
 }
 
-/** Returns undefined if the rest is known in time for an ordinary response. */
+/** Returns undefined if the rest has settled in time for an ordinary response. */
 export async function keepAlive(exchange: Exchange, body: SlowBody): Promise<HttpResponse | undefined> {
-  let result: Uint8Array | undefined;
+  let isSettled = false;
   let wake = () => {};
-  const ended = body.rest.then((value) => {
-    result = value;
+  const ended = Promise.allSettled([body.rest]).then(() => {
+    isSettled = true;
     wake();
   });
   const wait = (milliseconds: number) =>
@@ -51,14 +51,14 @@ export async function keepAlive(exchange: Exchange, body: SlowBody): Promise<Htt
       };
     });
   if (body.afterMilliseconds > 0) await wait(body.afterMilliseconds);
-  if (result !== undefined) return undefined;
+  if (isSettled) return undefined;
   let isSent = false;
   const next = async () => {
     if (isSent) return undefined;
     if (exchange.bytesOut === 0) return Buffer.from(body.start);
-    if (result === undefined) await wait(body.everyMilliseconds);
-    isSent = result !== undefined;
-    return result ?? Buffer.from(' ');
+    if (!isSettled) await wait(body.everyMilliseconds);
+    isSent = isSettled;
+    return isSettled ? body.rest : Buffer.from(' ');
   };
   return { status: 200, headers: { 'x-accel-buffering': 'no', ...body.headers }, body: { next, close: () => ended } };
 }
