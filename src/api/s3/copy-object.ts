@@ -55,8 +55,9 @@ export async function copyObject(deps: CopyDeps, request: WriteRequest): Promise
       throw new S3Error('InvalidRequest', 'a copy of an object to itself must replace its metadata, or name a version');
     const attributes = replaced ?? { contentType: content.contentType, s3Headers: file?.s3Headers ?? {} };
     const options = { signal: exchange.signal, ...optionsOf(request, attributes) };
+    const isRestored = isOwnVersion && source.namesVersion;
     const storing = file
-      ? files.addStored(key, file.manifest, { isRestored: isOwnVersion && source.namesVersion, ...options })
+      ? files.addStored(key, file.manifest, { isRestored, addsEqual: true, ...options })
       : files.upload(key, bytesOf(exchange, source, wholeOf(source)), { expectedSize: content.size, ...options });
     const { manifest, version, modifiedAt } = await withMissingKey(files, request, storing);
     const headers = { 'x-amz-version-id': version, ...(file && { 'x-amz-copy-source-version-id': file.version }) };

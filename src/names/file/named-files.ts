@@ -40,7 +40,7 @@ import { type FoundVersion, type OpenFile, openFile } from './open-file.js';
 import { cursorPageSize } from './page.js';
 import { PendingVersion, type PendingVersionDeps, type UploadOptions, type VersionSink } from './pending-version.js';
 import { storedManifest } from './stored-manifest.js';
-import { type UploadFileDeps, uploadFile } from './upload-file.js';
+import { type UploadFileDeps, uploadFile, type WholeUploadOptions } from './upload-file.js';
 import type { Condition, NewVersion } from './version-adder.js';
 import { splitAttributes } from './version-attributes.js';
 import type { NoOptions, VersionOptions } from './version-options.js';
@@ -64,6 +64,10 @@ export interface WhichVersion {
   readonly version?: number | undefined;
 }
 
+interface AddStoredOptions extends VersionOptions, Pick<UploadOptions, 'signal'>, Pick<NewVersion, 'isRestored'> {
+  readonly addsEqual?: boolean | undefined;
+}
+
 export class NamedFiles {
   readonly mover: FileMover;
   readonly digests: FileDigests;
@@ -81,7 +85,7 @@ export class NamedFiles {
    * Stores a file, or a new version if the name exists, and resolves when it is durable. A streaming source may reuse
    * its buffer once the next piece is requested. A failed upload creates no version, and GC deletes its chunks.
    */
-  upload(name: string, source: BlobSource, options?: UploadOptions): Promise<StoredFile> {
+  upload(name: string, source: BlobSource, options?: WholeUploadOptions): Promise<StoredFile> {
     return uploadFile(this.#uploadDeps, name, source, options);
   }
 
@@ -96,13 +100,13 @@ export class NamedFiles {
   }
 
   /**
-   * Creates a file or version from a manifest whose blobs are already stored. Adds no version if the latest has the
-   * same manifest and type. Throws `failed_precondition` if a blob is missing, and `too_large` if the file exceeds the limits.
+   * Creates a file or version from a manifest whose blobs are already stored. Without `addsEqual`, adds no version if the
+   * latest has the same manifest and type. Throws `failed_precondition` if a blob is missing, and `too_large` if the file exceeds the limits.
    */
   async addStored(
     name: string,
     root: BlobHash,
-    { isRestored, ...options }: VersionOptions & Pick<UploadOptions, 'signal'> & Pick<NewVersion, 'isRestored'> = {},
+    { isRestored, addsEqual, ...options }: AddStoredOptions = {},
   ): Promise<FileInfo> {
     const { attributes, others } = splitAttributes(options);
     const { ifExists = 'version', when, idempotencyKey, copiesMin, expectedSha256, signal, ...rest } = others;
@@ -121,7 +125,7 @@ export class NamedFiles {
       idempotencyKey,
       deletedCount,
       isRestored,
-      skipsIfEqualAfter: 0,
+      skipsIfEqualAfter: addsEqual ? undefined : 0,
     };
     // The quota already counts the version that a retry repeats.
     const retried = await this.#catalog.findRetried(added);

@@ -234,6 +234,12 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(await s3.get('copy/b')).toMatchObject({ text: 'one', headers: { 'x-amz-meta-a': '2' } });
     });
 
+    it('onto itself adds a version, also with the same metadata', async () => {
+      await s3.put('copy/touched', 'a');
+      const { headers } = await s3.copy('copy/touched', 'files/copy/touched', { 'x-amz-metadata-directive': 'REPLACE' });
+      expect(headers['x-amz-version-id']).toBe('2');
+    });
+
     it('of a file that fails slowly has the status of its error', async () => {
       await s3.put('copy/slow', 'a');
       const slow = vi.spyOn(NamedFiles.prototype, 'addStored').mockImplementation(async () => {
