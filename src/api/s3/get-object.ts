@@ -20,8 +20,6 @@ import { xmlResponse } from './xml.js';
 /** The headers that a parameter `response-NAME` replaces. */
 const overridable = ['content-type', ...contentHeaderNames];
 
-export const objectParameters = ['versionId', 'partNumber', ...overridable.map((name) => `response-${name}`)];
-
 export async function getObject(
   deps: HeldResponseDeps,
   exchange: Exchange,

@@ -13,28 +13,6 @@ import { element, xmlResponse } from './xml.js';
 /** Longest prefix, delimiter or marker, in UTF-8: more than any key, and less than the metadata's limit. */
 const listingTextBytesMax = 6000;
 
-export const listingParameters = [
-  'list-type',
-  'prefix',
-  'delimiter',
-  'max-keys',
-  'encoding-type',
-  'marker',
-  'start-after',
-  'continuation-token',
-  'fetch-owner',
-];
-
-export const versionListingParameters = [
-  'versions',
-  'prefix',
-  'delimiter',
-  'max-keys',
-  'encoding-type',
-  'key-marker',
-  'version-id-marker',
-];
-
 /** What all listings have in common. */
 function readListing({ query }: Exchange, name: string) {
   const parameter = (key: string, pattern?: RegExp) => {

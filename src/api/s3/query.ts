@@ -1,5 +1,5 @@
-// S3 tells its calls apart by their query. So a request with a parameter that its call does not know is refused, instead of being
-// served as another call.
+// S3 tells its calls apart by their query. So a request with a parameter of another call is refused, instead of being served as the
+// wrong call. A write also refuses any parameter that it does not know, while a read ignores it.
 
 import { CairnError } from '../../base/errors.js';
 import type { Exchange } from '../http/exchange.js';
@@ -8,6 +8,14 @@ import type { RouteCall } from '../http/router.js';
 /** The parameters of signatures of both versions. S3 ignores those that begin with `x-`. */
 const neutralParameter = /^(x-|(AWSAccessKeyId|Signature|Expires)$)/i;
 
+/** The parameters that select a call of Amazon S3, or of MinIO, on GET. */
+const selectingParameters = new Set([
+  ...['abac', 'accelerate', 'acl', 'analytics', 'attributes', 'cors', 'encryption', 'events', 'intelligent-tiering', 'inventory'],
+  ...['lambdaArn', 'legal-hold', 'lifecycle', 'location', 'logging', 'metadataConfiguration', 'metadataTable', 'metrics'],
+  ...['notification', 'object-lock', 'ownershipControls', 'policy', 'policyStatus', 'publicAccessBlock', 'replication'],
+  ...['requestPayment', 'retention', 'session', 'tagging', 'torrent', 'uploadId', 'uploads', 'versioning', 'versions', 'website'],
+]);
+
 /** Amazon's limit. */
 const partsCountMax = 10_000;
 
@@ -15,11 +23,18 @@ export function hasParameter(name: string): RouteCall['matches'] {
   return ({ url = '' }) => url.includes('?') && new URLSearchParams(url.slice(url.indexOf('?'))).has(name);
 }
 
-export function refuseOtherCalls({ query }: Pick<Exchange, 'query'>, known: readonly string[]): void {
-  if (query.size === 0) return;
-  const other = [...query.keys()].find((name) => !known.includes(name) && !neutralParameter.test(name));
-  if (other === undefined) return;
-  throw new CairnError('unimplemented', `Cairn does not implement the S3 call with ${JSON.stringify(`?${other}`)}`);
+/** For a read. `own` is the parameter that has selected its call. */
+export function refuseOtherCalls({ query }: Pick<Exchange, 'query'>, own?: string): void {
+  for (const name of query.keys()) if (name !== own && selectingParameters.has(name)) throw unknownCall(name);
+}
+
+/** For a write. */
+export function refuseOtherParameters({ query }: Pick<Exchange, 'query'>, known: readonly string[]): void {
+  for (const name of query.keys()) if (!known.includes(name) && !neutralParameter.test(name)) throw unknownCall(name);
+}
+
+function unknownCall(parameter: string): CairnError {
+  return new CairnError('unimplemented', `Cairn does not implement the S3 call with ${JSON.stringify(`?${parameter}`)}`);
 }
 
 export function partNumberOf(text: string): number {

@@ -10,8 +10,8 @@ import type { Route, RouteMethod } from '../http/router.js';
 import { decodePart } from '../http/v1/api-route.js';
 import type { Bucket } from './bucket.js';
 import { type FilesBucketDeps, filesBucket } from './files-bucket.js';
-import { getObject, getObjectTags, objectParameters, openObject } from './get-object.js';
-import { listingParameters, listObjects, listVersions, versionListingParameters } from './list-objects.js';
+import { getObject, getObjectTags, openObject } from './get-object.js';
+import { listObjects, listVersions } from './list-objects.js';
 import type { TreesBucketDeps } from './list-trees.js';
 import { refuseOtherCalls } from './query.js';
 import { describeS3Error, S3Error } from './s3-error.js';
@@ -72,12 +72,12 @@ function s3Routes(deps: S3Deps, signatures: SignatureCheck): Route[] {
     inWorkers: true,
     handle(exchange, name, key) {
       const isTagging = exchange.query.has('tagging');
-      refuseOtherCalls(exchange, isTagging ? ['tagging', 'versionId'] : objectParameters);
+      refuseOtherCalls(exchange, 'tagging');
       const target = [bucketOf(name), decodePart(key)] as const;
       return isTagging ? getObjectTags(exchange, ...target) : getObject(deps, exchange, ...target);
     },
     openRange(request, name, key) {
-      refuseOtherCalls(request, objectParameters);
+      refuseOtherCalls(request);
       return key === '' ? undefined : openObject(request, bucketOf(name), decodePart(key));
     },
   };
@@ -95,7 +95,7 @@ const treesOnlyRead =
   'the bucket "trees" is read-only: write to the bucket "files", and turn that folder into a tree with `cairn file snapshot`';
 
 function listBuckets(exchange: Exchange, all: readonly string[]): HttpResponse {
-  refuseOtherCalls(exchange, ['max-buckets', 'continuation-token', 'prefix']);
+  refuseOtherCalls(exchange);
   const { query } = exchange;
   const countMax = query.get('max-buckets') ?? `${all.length}`;
   if (!/^[1-9]\d{0,4}$/.test(countMax))
@@ -114,7 +114,7 @@ function listBuckets(exchange: Exchange, all: readonly string[]): HttpResponse {
 /** HeadBucket, GetBucketLocation, or a listing. */
 function serveBucket(exchange: Exchange, name: string, bucket: Bucket): HttpResponse | Promise<HttpResponse> {
   const [isLocation, isVersions] = [exchange.query.has('location'), exchange.query.has('versions')];
-  refuseOtherCalls(exchange, isLocation ? ['location'] : isVersions ? versionListingParameters : listingParameters);
+  refuseOtherCalls(exchange, isLocation ? 'location' : 'versions');
   if (exchange.method === 'HEAD') return { status: 200, headers: { 'x-amz-bucket-region': s3Region } };
   if (isLocation) return xmlResponse('LocationConstraint', s3Region);
   return (isVersions ? listVersions : listObjects)(exchange, name, bucket);

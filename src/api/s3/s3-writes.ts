@@ -11,7 +11,7 @@ import { type CopyDeps, copyObject, uploadPartCopy } from './copy-object.js';
 import { deleteObject, deleteObjects } from './delete-objects.js';
 import { abortUpload, completeUpload, createUpload, type MultipartDeps, uploadPart } from './multipart-upload.js';
 import { putObject } from './put-object.js';
-import { hasParameter, refuseOtherCalls } from './query.js';
+import { hasParameter, refuseOtherParameters } from './query.js';
 import type { SignatureCheck } from './signature.js';
 import { readWriteRequest, type WriteRequest } from './write-request.js';
 
@@ -54,7 +54,7 @@ export function writeCalls(
       // S3 has its own error for an unknown parameter.
       parameters: 'unchecked',
       handle(exchange: Exchange, _bucket, key = '') {
-        refuseOtherCalls(exchange, parameters);
+        refuseOtherParameters(exchange, parameters);
         return serve(readWriteRequest(exchange, decodePart(key), signatures.payloadOf(exchange)));
       },
       ...rules,

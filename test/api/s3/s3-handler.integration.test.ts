@@ -397,7 +397,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
       for (const call of ['acl', 'versioning', 'uploads', 'uploadId', 'attributes'])
         expect(await as().outcome(target, { query: { [call]: '' } }), call).toBe('501 NotImplemented');
     }
-    expect((await as().send('files/ml/a.txt', { query: { 'x-id': 'GetObject' } })).text).toBe(content);
+    expect((await as().send('files/ml/a.txt', { query: { 'x-id': 'GetObject', v: '2' } })).text).toBe(content);
+    expect((await as().send('files', { query: { prefix: 'ml/a', metadata: 'true' } })).text).toContain('ml/a.txt');
   });
 
   describe('credentials', () => {
