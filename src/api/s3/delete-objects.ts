@@ -40,7 +40,11 @@ export async function deleteObject(files: Files, { exchange, key }: WriteRequest
 
 export async function deleteObjects(files: Files, request: WriteRequest): Promise<HttpResponse> {
   const { exchange, amz } = request;
-  const document = await readDocument(request, 'Delete', checksumsIn(amz));
+  const document = await readDocument(
+    request,
+    { root: 'Delete', entriesCountMax: deletedKeysCountMax },
+    checksumsIn(amz),
+  );
   const deletions = childrenNamed(document, 'Object').map(deletionOf);
   if (deletions.length === 0 || deletions.length > deletedKeysCountMax)
     throw new S3Error('MalformedXML', `the request must list from 1 to ${deletedKeysCountMax} objects`);

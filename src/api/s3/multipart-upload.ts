@@ -18,7 +18,7 @@ import { objectTag } from './bucket.js';
 import { type Checksums, checksumOf, checksumsIn, knownAlgorithm, wrongChecksum } from './checksums.js';
 import { combineCrcs, isCrc } from './combine-crcs.js';
 import { checksumHeaders, openPayload, readDocument } from './payload.js';
-import { partNumberOf } from './query.js';
+import { partNumberOf, partsCountMax } from './query.js';
 import { S3Error } from './s3-error.js';
 import { encodeKey } from './signature.js';
 import { slowResponse } from './slow-response.js';
@@ -89,7 +89,8 @@ export async function completeUpload({ files, sessions }: MultipartDeps, request
   authorizeKey(exchange, 'write', key);
   // In this call, the checksums in the headers are those of the object.
   const [checksums, when] = [checksumsIn(amz), whenFile(conditionsOf(exchange))];
-  const listed = listedParts(await readDocument(request, 'CompleteMultipartUpload', {}));
+  const shape = { root: 'CompleteMultipartUpload', entriesCountMax: partsCountMax };
+  const listed = listedParts(await readDocument(request, shape, {}));
   const statedSize = amz.get('x-amz-mp-object-size');
   const choice: PartsChoice = {
     name: key,

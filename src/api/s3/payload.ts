@@ -1,6 +1,7 @@
 // The content of a write, in each of S3's payload modes. It ends only if its size, and every signature and checksum that the request
 // states, are right. Otherwise it fails, so nothing commits it.
 
+import { isUtf8 } from 'node:buffer';
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { kib, mib } from '../../base/units.js';
@@ -25,6 +26,10 @@ import type { WriteRequest } from './write-request.js';
 const collectedBytesMax = 64 * kib;
 /** Enough for 10,000 parts with their checksums, or for 1,000 keys. */
 const documentBytesMax = 4 * mib;
+/** Two of these match each element, and one each attribute. */
+const markup = /<|\/>|=\s*["']/g;
+/** Enough for a part with several checksums. */
+const markupPerEntryCountMax = 16;
 
 const chunkedModes = [
   'STREAMING-AWS4-HMAC-SHA256-PAYLOAD',
@@ -60,15 +65,29 @@ export function checksumHeaders({ checksums }: Payload): ResponseHeaders {
   return Object.fromEntries(Object.entries(checksums).map(([name, value]) => [checksumPrefix + name, value]));
 }
 
-/** Reads a body of XML, which must have this root element and these checksums. */
-export async function readDocument(request: WriteRequest, root: string, checksums: Checksums): Promise<XmlElement> {
+export interface DocumentShape {
+  readonly root: string;
+  /** Of the parts or keys that it lists. */
+  readonly entriesCountMax: number;
+}
+
+/** Reads a body of XML, which must have these checksums. */
+export async function readDocument(
+  request: WriteRequest,
+  { root, entriesCountMax }: DocumentShape,
+  checksums: Checksums,
+): Promise<XmlElement> {
   const { memory, clock } = request.exchange;
   const held = new HeldBytes(memory.messageBudget, clock);
   void request.exchange.whenClosed.then(() => held.release());
   const { pieces } = openBody(request, checksums);
   const bytes = await holdBody(held, pieces, { what: 'the XML', bytesMax: documentBytesMax });
+  const text = isUtf8(bytes) ? new TextDecoder().decode(bytes) : '';
+  // The parser takes over 100 times the size of an empty element in memory.
+  if (text.matchAll(markup).drop((entriesCountMax + 1) * markupPerEntryCountMax).some(Boolean))
+    throw new S3Error('MalformedXML', `the XML has too many elements: it may list at most ${entriesCountMax} entries`);
   try {
-    const document = parseXml(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
+    const document = parseXml(text);
     if (document.name === root) return document;
   } catch {}
   throw new S3Error('MalformedXML', `the body must be XML in UTF-8, with the root ${root}`);

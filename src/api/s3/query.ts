@@ -10,14 +10,45 @@ const neutralParameter = /^(x-|(AWSAccessKeyId|Signature|Expires)$)/i;
 
 /** The parameters that select a call of Amazon S3, or of MinIO, on GET. */
 const selectingParameters = new Set([
-  ...['abac', 'accelerate', 'acl', 'analytics', 'attributes', 'cors', 'encryption', 'events', 'intelligent-tiering', 'inventory'],
-  ...['lambdaArn', 'legal-hold', 'lifecycle', 'location', 'logging', 'metadataConfiguration', 'metadataTable', 'metrics'],
+  ...[
+    'abac',
+    'accelerate',
+    'acl',
+    'analytics',
+    'attributes',
+    'cors',
+    'encryption',
+    'events',
+    'intelligent-tiering',
+    'inventory',
+  ],
+  ...[
+    'lambdaArn',
+    'legal-hold',
+    'lifecycle',
+    'location',
+    'logging',
+    'metadataConfiguration',
+    'metadataTable',
+    'metrics',
+  ],
   ...['notification', 'object-lock', 'ownershipControls', 'policy', 'policyStatus', 'publicAccessBlock', 'replication'],
-  ...['requestPayment', 'retention', 'session', 'tagging', 'torrent', 'uploadId', 'uploads', 'versioning', 'versions', 'website'],
+  ...[
+    'requestPayment',
+    'retention',
+    'session',
+    'tagging',
+    'torrent',
+    'uploadId',
+    'uploads',
+    'versioning',
+    'versions',
+    'website',
+  ],
 ]);
 
 /** Amazon's limit. */
-const partsCountMax = 10_000;
+export const partsCountMax = 10_000;
 
 export function hasParameter(name: string): RouteCall['matches'] {
   return ({ url = '' }) => url.includes('?') && new URLSearchParams(url.slice(url.indexOf('?'))).has(name);
@@ -34,7 +65,10 @@ export function refuseOtherParameters({ query }: Pick<Exchange, 'query'>, known:
 }
 
 function unknownCall(parameter: string): CairnError {
-  return new CairnError('unimplemented', `Cairn does not implement the S3 call with ${JSON.stringify(`?${parameter}`)}`);
+  return new CairnError(
+    'unimplemented',
+    `Cairn does not implement the S3 call with ${JSON.stringify(`?${parameter}`)}`,
+  );
 }
 
 export function partNumberOf(text: string): number {
