@@ -6,6 +6,7 @@
 import type { RequestListener } from '../../api/common/request-listener.js';
 import { createProtocolListener, type ProtocolListener } from '../../api/listener/protocol-listener.js';
 import { isScrape, outageMetrics, outageMetricsType } from '../../api/metrics/outage-metrics.js';
+import { describeS3Error } from '../../api/s3/s3-error.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCodeHeader } from '../../base/errors.js';
@@ -63,10 +64,16 @@ export class StartupListeners {
     this.#tls = config.tls && (await openTls(config.tls, clock, logger));
     const budget = new ByteBudget(memoryLimits.streamBudgetBytes);
     // Port 0 is skipped: no client can know a port that the system has yet to choose.
-    for (const { host, port } of config.listen.filter(({ port }) => port !== 0)) {
+    for (const { protocol, host, port } of config.listen.filter(({ port }) => port !== 0)) {
       // Whether there are accounts is not known yet, and a proxy must reach the probes.
       const originCheck = originChecksFor({ ...config, insecure: true })(host);
       const handler: RequestListener = (request, response) => {
+        if (protocol === 's3') {
+          const { headers, body } = describeS3Error('unavailable', 'the server is starting', undefined);
+          response.writeHead(503, { ...headers, [errorCodeHeader]: 'unavailable' });
+          response.end(body);
+          return;
+        }
         if (isScrape(request.method, request.url, request.headers.accept)) {
           response.writeHead(200, { 'content-type': outageMetricsType, 'cache-control': 'no-store' });
           response.end(outageMetrics([{ part: 'server', code: 'starting' }]));

@@ -24,9 +24,9 @@ it('names a missing certificate during a slow start, without a stack', async () 
 });
 
 /** Returns the URL of a server that is still starting. */
-async function startingServer(): Promise<string> {
+async function startingServer(protocol: 'all' | 's3' = 'all'): Promise<string> {
   const [clock, [port]] = [new ManualClock(), await freePorts(1)];
-  const listen = [{ protocol: 'all' as const, host: '127.0.0.1', port: port! }];
+  const listen = [{ protocol, host: '127.0.0.1', port: port! }];
   const config = { listen, tls: undefined, allowedHosts: [], corsOrigins: [] };
   const listeners = new StartupListeners({ config, clock, logger: createLogger('silent') });
   onTestFinished(() => listeners.close());
@@ -40,6 +40,12 @@ it('tells a scraper that the server is starting, and refuses the metrics to othe
   const read = (accept: string) => fetch(`${url}/metrics`, { headers: { accept } });
   await expect.poll(async () => (await read('text/plain;version=0.0.4')).text()).toContain('code="starting"');
   expect((await read('*/*')).status).toBe(503);
+});
+
+it('tells an S3 client in XML that the server is starting', async () => {
+  const url = await startingServer('s3');
+  const put = () => fetch(`${url}/files/a`, { method: 'PUT', body: 'a' });
+  await expect.poll(async () => (await put()).text()).toContain('<Code>ServiceUnavailable</Code>');
 });
 
 it('tells a gRPC client that the server is starting', async () => {
