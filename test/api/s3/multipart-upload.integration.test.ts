@@ -188,6 +188,14 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(await outcome(s3.complete('own', uploadId, [part]))).toBe('200');
   });
 
+  it('gives the result of a running completion to its retries', async () => {
+    const uploadId = await s3.begin('repeated');
+    const parts = await Promise.all([first, second].map((body, at) => s3.add('repeated', uploadId, at + 1, { body })));
+    const completions = Array.from({ length: 4 }, () => outcome(s3.complete('repeated', uploadId, parts)));
+    expect(await Promise.all(completions)).toEqual(['200', '200', '200', '200']);
+    expect((await s3.get('repeated', { method: 'HEAD' })).headers['x-amz-version-id']).toBe('1');
+  });
+
     it('keeps the connection of a slow completion alive, and then sends its result or breaks off', async () => {
       const { complete } = UploadSessions.prototype;
       const slow = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(async function (

@@ -5,6 +5,7 @@
 // A request that names its sender cannot complete or abort the session of another. Errors name no stored chunk, because
 // another sender may have sent it.
 
+import { NameLocks } from '../../../base/async/name-locks.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { agreedTime } from '../../../base/clock.js';
 import { type Digest, emptyDigest } from '../../../base/digest.js';
@@ -127,6 +128,7 @@ export class UploadSessions {
   readonly #expiresFrom: number;
   /** Deleting one session may make room for the others. */
   readonly #spaceChecks = new Semaphore(1);
+  readonly #joins = new NameLocks();
   #closed = false;
   #sweeps: Task | undefined;
 
@@ -412,7 +414,9 @@ export class UploadSessions {
    * A session whose content lacks the checksum with which it was created is deleted.
    */
   async complete(uploadId: string, options: CompleteUploadOptions = {}): Promise<CompletedUpload> {
-    return this.#working(uploadId, () => this.#completer.complete(uploadId, options));
+    const complete = () => this.#working(uploadId, () => this.#completer.complete(uploadId, options));
+    // Joining parts takes seconds. A client whose retry is refused meanwhile gives up, although its file is stored.
+    return options.parts === undefined ? complete() : this.#joins.hold(uploadId, complete);
   }
 
   /** See `UploadCompleter.findDone`. */
