@@ -14,7 +14,7 @@ import type { Exchange } from '../http/exchange.js';
 import { uploadOptions } from '../http/v1/upload-options.js';
 import { hashInTag, noSuchKey } from './bucket.js';
 import { S3Error } from './s3-error.js';
-import type { SignedPayload } from './signature.js';
+import { encodeKey, type SignedPayload } from './signature.js';
 
 /** Amazon's limit for the names and values of an object's user metadata. */
 const userMetadataBytesMax = 2048;
@@ -70,6 +70,11 @@ export function authorizeKey({ principal }: Exchange, operation: 'write' | 'dele
   authorizeName(principal, operation, key);
 }
 
+const storedForms: Partial<Record<string, (value: string) => string>> = {
+  'content-disposition': withEncodedFileName,
+  'content-encoding': withoutFraming,
+};
+
 /** The type and the headers that the request gives its object. */
 export function attributesOf({ exchange, amz }: WriteRequest): ObjectAttributes {
   const s3Headers: Record<string, string> = {};
@@ -86,7 +91,7 @@ export function attributesOf({ exchange, amz }: WriteRequest): ObjectAttributes 
     );
   for (const name of contentHeaderNames) {
     const given = exchange.header(name);
-    const value = name === 'content-encoding' ? withoutFraming(given) : given;
+    const value = given && (storedForms[name]?.(given) ?? given);
     if (value) s3Headers[name] = value;
   }
   checkS3Headers(s3Headers);
@@ -95,13 +100,27 @@ export function attributesOf({ exchange, amz }: WriteRequest): ObjectAttributes 
 
 /** RFC 2047, in which Amazon too returns a value that is not printable ASCII. */
 function encodedWord(value: string): string {
-  const bytes = Buffer.from(value, 'latin1');
-  return `=?UTF-8?B?${(isUtf8(bytes) ? bytes : Buffer.from(value)).toString('base64')}?=`;
+  return `=?UTF-8?B?${Buffer.from(textOfHeader(value)).toString('base64')}?=`;
 }
 
-function withoutFraming(codings: string | undefined): string | undefined {
+/** RFC 8187, for a name that is not ASCII. If the header already has that form too, only that stays. */
+function withEncodedFileName(disposition: string): string {
+  return disposition.replace(/;\s*filename=(?:"((?:[^"\\]|\\.)*)"|([^;]*))/i, (parameter, quoted?: string, bare?: string) => {
+    if (!/[\x80-\xff]/.test(parameter)) return parameter;
+    if (/;\s*filename\*=/i.test(disposition)) return '';
+    return `; filename*=UTF-8''${encodeKey(textOfHeader(quoted?.replace(/\\(.)/g, '$1') ?? bare!.trim())).replaceAll('/', '%2F')}`;
+  });
+}
+
+/** Writers send either UTF-8 or Latin-1. Each character of `value` is one byte. */
+function textOfHeader(value: string): string {
+  const bytes = Buffer.from(value, 'latin1');
+  return isUtf8(bytes) ? bytes.toString() : value;
+}
+
+function withoutFraming(codings: string): string {
   return codings
-    ?.split(',')
+    .split(',')
     .filter((coding) => coding.trim().toLowerCase() !== 'aws-chunked')
     .join(',')
     .trim();

@@ -167,6 +167,18 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(await outcome(s3.put('meta/d', '', { 'x-amz-meta-a': 'a'.repeat(2048) }))).toBe('400 MetadataTooLarge');
     });
 
+    it.each([
+      ['attachment; filename="Müller \\"1\\".pdf"; size=1', "attachment; filename*=UTF-8''M%C3%BCller%20%221%22.pdf; size=1"],
+      ['inline;filename=é', "inline; filename*=UTF-8''%C3%A9"],
+      [`inline; filename="é"; filename*=UTF-8''%C3%A9`, "inline; filename*=UTF-8''%C3%A9"],
+    ])('encodes the name in %s', async (given, want) => {
+      const url = clientOf(teams, teams.root).presign('files/named', { method: 'PUT' });
+      for (const value of [given, Buffer.from(given).toString('latin1')]) {
+        expect((await fetch(url, { method: 'PUT', body: 'a', headers: { 'content-disposition': value } })).status).toBe(200);
+        expect((await s3.get('named')).headers['content-disposition']).toBe(want);
+      }
+    });
+
     it('obeys its conditions, of which one of many wins', async () => {
       expect(await outcome(s3.put('if', 'a', { 'if-match': '"a"' }))).toBe('404 NoSuchKey');
       const race = async (headers: Record<string, string>) => {
