@@ -1,7 +1,7 @@
 // Runs every operation over every kind of data in the registry, through the CLI. A kind without a sample fails the
 // first test.
 
-import { createHash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import { cp, mkdir, open, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
@@ -124,7 +124,9 @@ const samples: Readonly<Record<string, Sample>> = {
   },
   'file from S3': {
     store: (server, content) => server.s3.put('object', content, s3Headers).then(() => 'object'),
-    isWhole: hasObject,
+    isWhole: async (server, content, key) =>
+      (await hasObject(server, content, key)) &&
+      (await server.s3.get(key)).headers.etag === `"${hash('md5', content)}"`,
     neededBy: /the file "object"/,
   },
   upload: {

@@ -7,6 +7,7 @@ import { type BlobHash, hashHex, hashOfHex } from '../../base/digest.js';
 import { type DelimitedPage, type DelimitedRequest, folderOf } from '../../base/names/delimited-listing.js';
 import { type NameTimes, nameSecond, nameTime } from '../../base/names/name-time.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
+import type { FileInfo } from '../../names/file/file-info.js';
 import type { S3Headers } from '../../names/file/s3-headers.js';
 import { namespacesOf } from '../auth/grants.js';
 import { authorizeName, type Principal } from '../auth/principal.js';
@@ -19,8 +20,8 @@ import { S3Error } from './s3-error.js';
 export interface S3Object extends NameTimes {
   readonly key: string;
   readonly size: number;
-  /** Changes with the content. */
-  readonly hash: BlobHash;
+  /** The ETag, with its quotes. */
+  readonly tag: string;
   /** Only a file has versions. */
   readonly version?: { readonly fileId: string; readonly number: number };
 }
@@ -51,8 +52,12 @@ export interface Bucket {
 }
 
 /** Tools take an ETag for the content's MD5 unless it has a dash, as that of an upload in parts does. */
-export function objectTag({ hash }: Pick<S3Object, 'hash'>): string {
+export function objectTag(hash: BlobHash): string {
   return `"${hashHex(hash)}-1"`;
+}
+
+export function fileTag({ manifest, s3Headers }: FileInfo): string {
+  return s3Headers?.etag ?? objectTag(manifest);
 }
 
 /** Undefined unless `objectTag` may have returned the tag. S3 accepts one without its quotes. */
@@ -76,7 +81,7 @@ export function objectContent(
   contentType: string,
   s3Headers?: S3Headers,
 ): ObjectContent {
-  const [tag, modifiedAt, namedAt] = [objectTag(object), nameSecond(object), nameTime(object)];
+  const [tag, modifiedAt, namedAt] = [object.tag, nameSecond(object), nameTime(object)];
   const headers = {
     etag: tag,
     'last-modified': formatHttpDate(objectTime(object, now)),

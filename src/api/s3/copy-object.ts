@@ -1,5 +1,8 @@
 // CopyObject and UploadPartCopy. A copy of a file lists the stored chunks again. A file of a tree is a blob, so its bytes are cut.
 
+import { createHash } from 'node:crypto';
+import type { UploadOptions } from '../../names/file/pending-version.js';
+import { tagOfMd5 } from '../../names/file/s3-headers.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { formatTime } from '../../base/clock.js';
@@ -17,7 +20,7 @@ import type { Exchange } from '../http/exchange.js';
 import { closeSource, streamParts } from '../http/open-content.js';
 import type { HttpResponse } from '../http/response.js';
 import { decodePart } from '../http/v1/api-route.js';
-import { type Bucket, type OpenObject, objectTag } from './bucket.js';
+import { type Bucket, fileTag, type OpenObject } from './bucket.js';
 import { asHttpRequest } from './get-object.js';
 import { partOf, partTag } from './multipart-upload.js';
 import { S3Error } from './s3-error.js';
@@ -53,19 +56,33 @@ export async function copyObject(deps: CopyDeps, request: WriteRequest): Promise
     const isOwnVersion = file?.name === key;
     if (isOwnVersion && replaced === undefined && !source.namesVersion)
       throw new S3Error('InvalidRequest', 'a copy of an object to itself must replace its metadata, or name a version');
-    const attributes = replaced ?? { contentType: content.contentType, s3Headers: file?.s3Headers ?? {} };
+    const { etag, ...kept } = file?.s3Headers ?? {};
+    const { contentType, s3Headers } = replaced ?? { contentType: content.contentType, s3Headers: kept };
+    const attributes = { contentType, s3Headers: { ...s3Headers, ...(etag && { etag }) } };
     const options = { signal: exchange.signal, ...optionsOf(request, attributes) };
     const isRestored = isOwnVersion && source.namesVersion;
     const storing = file
       ? files.addStored(key, file.manifest, { isRestored, addsEqual: true, ...options })
-      : files.upload(key, bytesOf(exchange, source, wholeOf(source)), { expectedSize: content.size, ...options });
-    const { manifest, version, modifiedAt } = await withMissingKey(files, request, storing);
-    const headers = { 'x-amz-version-id': version, ...(file && { 'x-amz-copy-source-version-id': file.version }) };
-    return { content: resultOf(objectTag({ hash: manifest }), modifiedAt), headers };
+      : uploadCopy(files, request, source, options);
+    const stored = await withMissingKey(files, request, storing);
+    const headers = { 'x-amz-version-id': stored.version, ...(file && { 'x-amz-copy-source-version-id': file.version }) };
+    return { content: resultOf(fileTag(stored), stored.modifiedAt), headers };
   });
   // A copy of a file moves no bytes, so its status can wait, and name any error.
   if (bucket === 'files') return resultResponse('CopyObjectResult', await copying);
   return slowResponse(exchange, 'CopyObjectResult', copying);
+}
+
+function uploadCopy(files: CopyDeps['files'], { exchange, key }: WriteRequest, source: Source, options: UploadOptions) {
+  const md5 = createHash('md5');
+  async function* hashed() {
+    for await (const piece of bytesOf(exchange, source, wholeOf(source))) {
+      md5.update(piece);
+      yield piece;
+    }
+  }
+  const md5Tag = () => tagOfMd5(md5.digest());
+  return files.upload(key, hashed(), { expectedSize: source.content.size, md5Tag, ...options });
 }
 
 export function uploadPartCopy(deps: CopyDeps, request: WriteRequest): Promise<HttpResponse> {

@@ -14,6 +14,7 @@ import { storedView } from '../http/stored-view.js';
 import {
   afterWithin,
   type Bucket,
+  fileTag,
   isTimeFinal,
   noSuchKey,
   type ObjectContent,
@@ -78,7 +79,7 @@ function openVersion(
 
 function objectOf(info: FileInfo): S3Object {
   const version = { fileId: info.fileId, number: info.version };
-  return { key: info.name, size: info.size, hash: info.manifest, version, ...timesOfFile(info) };
+  return { key: info.name, size: info.size, tag: fileTag(info), version, ...timesOfFile(info) };
 }
 
 /** A worker's cached version is the same object for all its requests. */

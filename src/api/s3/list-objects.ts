@@ -6,7 +6,7 @@ import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Exchange } from '../http/exchange.js';
 import type { HttpResponse } from '../http/response.js';
 import { decodePageToken, encodePageToken } from '../rpc/call/page-token.js';
-import { type Bucket, objectTag, objectTime, type S3Object } from './bucket.js';
+import { type Bucket, objectTime, type S3Object } from './bucket.js';
 import { encodeKey } from './signature.js';
 import { element, xmlResponse } from './xml.js';
 
@@ -103,6 +103,5 @@ export async function listVersions(exchange: Exchange, name: string, bucket: Buc
 
 function attributesOf(object: S3Object, now: number): string {
   const time = `${formatTime(objectTime(object, now)).slice(0, -1)}.000Z`;
-  const tag = objectTag(object);
-  return `<LastModified>${time}</LastModified><ETag>${tag}</ETag><Size>${object.size}</Size><StorageClass>STANDARD</StorageClass>`;
+  return `<LastModified>${time}</LastModified><ETag>${object.tag}</ETag><Size>${object.size}</Size><StorageClass>STANDARD</StorageClass>`;
 }

@@ -19,7 +19,7 @@ import type { ContentRequest } from '../http/open-content.js';
 import type { ReadBlobDeps } from '../http/read-blob.js';
 import { refusePartial, refuseSkipped } from '../http/refuse-skipped.js';
 import { callNodes } from '../trees/tree-nodes.js';
-import { afterWithin, type ObjectPage, readableNamespaces, type S3Object } from './bucket.js';
+import { afterWithin, type ObjectPage, objectTag, readableNamespaces, type S3Object } from './bucket.js';
 import { S3Error } from './s3-error.js';
 import { findVersion, latest, splitKey, type TreeKey } from './tree-keys.js';
 
@@ -95,13 +95,15 @@ class TreeListing {
       if (!isResumed && comparePaths(folder, after) < 0) continue;
       if (folderOf(folder, this.page) !== undefined) {
         // The listing shows only this key's folder, so the tree is not read.
-        if (!isResumed && items.push({ key: folder, size: 0, hash: tree.tree, storedAt, namedAt }) === count) break;
+        if (!isResumed && items.push({ key: folder, size: 0, tag: objectTag(tree.tree), storedAt, namedAt }) === count)
+          break;
         continue;
       }
       const from = isResumed ? after.slice(folder.length) : '';
       const files = filesIn(await this.#open(tree), tree.omissions, prefix.slice(folder.length), from);
       for await (const [path, { hash, size }] of files) {
-        if (items.push({ key: folder + path, size, hash, storedAt, namedAt }) === count) return { items, more: true };
+        if (items.push({ key: folder + path, size, tag: objectTag(hash), storedAt, namedAt }) === count)
+          return { items, more: true };
       }
     }
     return { items, more: items.length === count };

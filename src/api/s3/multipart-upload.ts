@@ -113,7 +113,7 @@ export async function completeUpload({ files, sessions }: MultipartDeps, request
     .catch((error: unknown) => Promise.reject(errorCode(error) === 'not_found' ? noSuchUpload(uploadId) : error));
   const result = withMissingKey(files, request, completing).then(({ manifest, version }) => ({
     content:
-      element('Location', `/files/${encodeKey(key)}`) + placeOf(key) + element('ETag', objectTag({ hash: manifest })),
+      element('Location', `/files/${encodeKey(key)}`) + placeOf(key) + element('ETag', objectTag(manifest)),
     headers: { 'x-amz-version-id': version },
   }));
   return slowResponse(exchange, 'CompleteMultipartUploadResult', result);

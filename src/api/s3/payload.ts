@@ -43,16 +43,18 @@ export interface Payload {
   readonly pieces: AsyncIterable<Uint8Array>;
   /** The `x-amz-checksum-` values. They are complete and verified once the pieces have ended. */
   readonly checksums: Checksums;
+  /** The digests that were computed, by algorithm, once the pieces have ended. */
+  readonly digests: ReadonlyMap<string, Buffer>;
 }
 
-/** The body of an object or a part. Reads nothing yet. */
-export function openPayload(request: WriteRequest): Payload {
+/** The body of an object or a part. Reads nothing yet. It computes the digests that the request states, and those of `wanted`. */
+export function openPayload(request: WriteRequest, wanted: readonly string[] = []): Payload {
   if (request.amz.has('x-amz-copy-source'))
     throw new CairnError('unimplemented', 'x-amz-copy-source must be a header, not a parameter');
   const checksums = checksumsIn(request.amz);
-  const { size, pieces } = openBody(request, checksums);
+  const { size, pieces, digests } = openBody(request, checksums, wanted);
   if (size === undefined) throw new S3Error('MissingContentLength', 'the request must state its Content-Length');
-  return { size, pieces, checksums };
+  return { size, pieces, checksums, digests };
 }
 
 /** The whole content if it is small, and otherwise its pieces. */
@@ -84,7 +86,12 @@ export async function readDocument(
   const bytes = await holdBody(held, pieces, { what: 'the XML', bytesMax: documentBytesMax });
   const text = isUtf8(bytes) ? new TextDecoder().decode(bytes) : '';
   // The parser takes over 100 times the size of an empty element in memory.
-  if (text.matchAll(markup).drop((entriesCountMax + 1) * markupPerEntryCountMax).some(Boolean))
+  if (
+    text
+      .matchAll(markup)
+      .drop((entriesCountMax + 1) * markupPerEntryCountMax)
+      .some(Boolean)
+  )
     throw new S3Error('MalformedXML', `the XML has too many elements: it may list at most ${entriesCountMax} entries`);
   try {
     const document = parseXml(text);
@@ -94,7 +101,7 @@ export async function readDocument(
 }
 
 /** Adds the checksums of the trailers to `checksums`. */
-function openBody({ exchange, amz, signed }: WriteRequest, checksums: Checksums) {
+function openBody({ exchange, amz, signed }: WriteRequest, checksums: Checksums, wanted: readonly string[] = []) {
   const mode = amz.get('x-amz-content-sha256') ?? signed?.payloadHash ?? 'UNSIGNED-PAYLOAD';
   const [isChunked, isHash] = [chunkedModes.includes(mode), /^[\da-f]{64}$/i.test(mode)];
   if (!isChunked && !isHash && mode !== 'UNSIGNED-PAYLOAD')
@@ -113,9 +120,11 @@ function openBody({ exchange, amz, signed }: WriteRequest, checksums: Checksums)
   const algorithms = new Set([
     ...Object.keys(checksums),
     ...trailed,
+    ...wanted,
     ...(md5 ? ['md5'] : []),
     ...(isHash ? ['sha256'] : []),
   ]);
+  const digests = new Map<string, Buffer>();
 
   async function* verified(): AsyncGenerator<Uint8Array> {
     const sums = new Map<string, Checksum>();
@@ -132,17 +141,17 @@ function openBody({ exchange, amz, signed }: WriteRequest, checksums: Checksums)
       yield piece;
     }
     if (received < (size ?? 0)) throw new S3Error('IncompleteBody', `the content has ${received} of its ${size} bytes`);
-    const actual = new Map([...sums].map(([algorithm, sum]) => [algorithm, sum.digest()]));
-    if (isHash && actual.get('sha256')!.toString('hex') !== mode.toLowerCase())
+    for (const [algorithm, sum] of sums) digests.set(algorithm, sum.digest());
+    if (isHash && digests.get('sha256')!.toString('hex') !== mode.toLowerCase())
       throw new S3Error('XAmzContentSHA256Mismatch', 'the content does not have the SHA-256 in x-amz-content-sha256');
     if (trailers.size !== trailed.length || !trailed.every((algorithm) => trailers.has(checksumPrefix + algorithm)))
       throw new S3Error('MalformedTrailerError', 'the trailers are not those that x-amz-trailer announces');
     const late = checksumsIn(trailers);
     for (const [algorithm, stated] of [checksums, late, md5 ? { md5 } : {}].flatMap(Object.entries<string>)) {
-      const value = actual.get(algorithm)!.toString('base64');
+      const value = digests.get(algorithm)!.toString('base64');
       if (value !== stated) throw wrongChecksum(algorithm, stated, value);
     }
     Object.assign(checksums, late);
   }
-  return { size, pieces: verified() };
+  return { size, pieces: verified(), digests };
 }

@@ -1,14 +1,12 @@
 // PutObject: a new version of a file, as from `PUT /files`.
 
-import { encodeLeaf } from '../../format/chunk/manifest-node.js';
-import { digestBlob } from '../../lib/blake3/hasher.js';
 import type { FileInfo } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { UploadOptions } from '../../names/file/pending-version.js';
-import type { S3Headers } from '../../names/file/s3-headers.js';
+import { type S3Headers, tagOfMd5 } from '../../names/file/s3-headers.js';
 import { allows, namespacesOf } from '../auth/grants.js';
 import type { HttpResponse, ResponseHeaders } from '../http/response.js';
-import { objectTag } from './bucket.js';
+import { fileTag } from './bucket.js';
 import { checksumHeaders, openPayload, sourceOf } from './payload.js';
 import { attributesOf, authorizeKey, optionsOf, type WriteRequest, withMissingKey } from './write-request.js';
 
@@ -16,16 +14,21 @@ type Files = Pick<NamedFiles, 'upload' | 'findByName'>;
 
 export async function putObject(files: Files, request: WriteRequest): Promise<HttpResponse> {
   const { exchange, key } = request;
-  const payload = openPayload(request);
+  const payload = openPayload(request, ['md5']);
   const options = optionsOf(request, attributesOf(request));
   // Tools write such an empty object for each folder above their files, again and again.
   const isMarker = key.endsWith('/') && payload.size === 0 && options.when === undefined && isEmpty(options.s3Headers);
   const isImplied = isMarker && leadsToOwnNamespace(request);
   if (!isImplied) authorizeKey(exchange, 'write', key);
   const source = await sourceOf(payload);
-  if (isImplied) return { status: 200, headers: { etag: objectTag(digestBlob(encodeLeaf([]))) } };
+  const md5Tag = () => tagOfMd5(payload.digests.get('md5')!);
+  if (isImplied) return { status: 200, headers: { etag: md5Tag() } };
   const upload = (more?: UploadOptions) =>
-    withMissingKey(files, request, files.upload(key, source, { expectedSize: payload.size, ...options, ...more }));
+    withMissingKey(
+      files,
+      request,
+      files.upload(key, source, { expectedSize: payload.size, md5Tag, ...options, ...more }),
+    );
   const file = await (isMarker ? putMarker(files, key, options, upload) : upload());
   return { status: 200, headers: { ...versionHeaders(file), ...checksumHeaders(payload) } };
 }
@@ -47,7 +50,7 @@ async function putMarker(
 }
 
 function isEmpty(headers: S3Headers = {}): boolean {
-  return Object.keys(headers).length === 0;
+  return Object.keys(headers).every((name) => name === 'etag');
 }
 
 /** Such a folder needs no marker, since the files of the namespace make it appear. */
@@ -56,6 +59,6 @@ function leadsToOwnNamespace({ exchange: { principal }, key }: WriteRequest): bo
   return namespacesOf(principal, 'write', key)?.some((namespace) => namespace.startsWith(key)) === true;
 }
 
-function versionHeaders({ manifest, version }: FileInfo): ResponseHeaders {
-  return { etag: objectTag({ hash: manifest }), 'x-amz-version-id': version };
+function versionHeaders(file: FileInfo): ResponseHeaders {
+  return { etag: fileTag(file), 'x-amz-version-id': file.version };
 }

@@ -12,7 +12,15 @@ import type { ContentRequest } from '../http/open-content.js';
 import { openBlobRange } from '../http/read-blob.js';
 import { findEntry } from '../http/trees/serve-tree.js';
 import { parseTreePath } from '../http/trees/tree-path.js';
-import { type Bucket, isTimeFinal, noSuchKey, type ObjectContent, type OpenObject, objectContent } from './bucket.js';
+import {
+  type Bucket,
+  isTimeFinal,
+  noSuchKey,
+  type ObjectContent,
+  type OpenObject,
+  objectContent,
+  objectTag,
+} from './bucket.js';
 import { listTrees, type TreesBucketDeps } from './list-trees.js';
 import { encodeKey } from './signature.js';
 import { findVersion, splitKey } from './tree-keys.js';
@@ -75,9 +83,10 @@ async function describeFile(
       encoded,
     );
     if (!('file' in found)) return undefined;
+    const { hash, size } = found.file;
     return {
-      hash: found.file.hash,
-      content: objectContent({ storedAt, namedAt, ...found.file }, now, contentTypeOf(path)),
+      hash,
+      content: objectContent({ storedAt, namedAt, size, tag: objectTag(hash) }, now, contentTypeOf(path)),
     };
   } catch (error) {
     if (errorCode(error) !== 'not_found') throw error;

@@ -105,11 +105,14 @@ function encodedWord(value: string): string {
 
 /** RFC 8187, for a name that is not ASCII. If the header already has that form too, only that stays. */
 function withEncodedFileName(disposition: string): string {
-  return disposition.replace(/;\s*filename=(?:"((?:[^"\\]|\\.)*)"|([^;]*))/i, (parameter, quoted?: string, bare?: string) => {
-    if (!/[\x80-\xff]/.test(parameter)) return parameter;
-    if (/;\s*filename\*=/i.test(disposition)) return '';
-    return `; filename*=UTF-8''${encodeKey(textOfHeader(quoted?.replace(/\\(.)/g, '$1') ?? bare!.trim())).replaceAll('/', '%2F')}`;
-  });
+  return disposition.replace(
+    /;\s*filename=(?:"((?:[^"\\]|\\.)*)"|([^;]*))/i,
+    (parameter, quoted?: string, bare?: string) => {
+      if (!/[\x80-\xff]/.test(parameter)) return parameter;
+      if (/;\s*filename\*=/i.test(disposition)) return '';
+      return `; filename*=UTF-8''${encodeKey(textOfHeader(quoted?.replace(/\\(.)/g, '$1') ?? bare!.trim())).replaceAll('/', '%2F')}`;
+    },
+  );
 }
 
 /** Writers send either UTF-8 or Latin-1. Each character of `value` is one byte. */
@@ -146,11 +149,11 @@ export function conditionsOf(exchange: Exchange): Preconditions | undefined {
   return { method: given.method, headers: { ...given.headers, ...headers } };
 }
 
-/** Translates a list of S3's ETags. One that Cairn has not issued stays, and matches nothing. */
+/** Translates a list of S3's ETags. An MD5 only gets its quotes, which S3 does not require: see `whenFile`. */
 export function fileTags(tags: string): string {
   const translate = (tag: string) => {
     const hash = hashInTag(tag.trim());
-    return hash === undefined ? tag : `"${formatHash(hash)}"`;
+    return hash === undefined ? tag.trim().replace(/^\w+$/, '"$&"') : `"${formatHash(hash)}"`;
   };
   return /^"?\*"?$/.test(tags) ? '*' : tags.split(',').map(translate).join(',');
 }

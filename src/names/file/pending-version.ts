@@ -38,8 +38,16 @@ export interface VersionSink extends ChunkSink {
    * Returns whether the name has a quota.
    */
   check(bytes: number): Promise<boolean>;
-  /** Stores the last chunks and the manifest, and then adds the version. For `chunksDigest`, see `checkChunksDigest`. */
-  commit(last: ChunkBatch, chunksDigest?: Digest): Promise<StoredFile>;
+  /** Stores the last chunks and the manifest, and then adds the version. */
+  commit(last: ChunkBatch, details?: CommitDetails): Promise<StoredFile>;
+}
+
+/** What is known of a version only at its end. */
+export interface CommitDetails {
+  /** See `checkChunksDigest`. */
+  readonly chunksDigest?: Digest | undefined;
+  /** The content's MD5, for the S3 headers. */
+  readonly etag?: string | undefined;
 }
 
 export interface PendingVersionDeps {
@@ -113,7 +121,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
     await super.reuse(chunks);
   }
 
-  async commit(last: ChunkBatch, chunksDigest?: Digest): Promise<StoredFile> {
+  async commit(last: ChunkBatch, { chunksDigest, etag }: CommitDetails = {}): Promise<StoredFile> {
     await this.#admit(last.bytes);
     const manifest = await this.finish(last);
     if (chunksDigest)
@@ -121,7 +129,9 @@ export class PendingVersion extends StoringSink implements VersionSink {
     // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
     const chunks = await firstChunksOfNew(this.store, manifest, this.builder);
     throwIfCanceled(this.options.signal);
-    const info = await this.#add({ manifest, ...this.#added });
+    const given = this.#added.attributes;
+    const attributes = etag === undefined ? given : { ...given, s3Headers: { ...given.s3Headers, etag } };
+    const info = await this.#add({ manifest, ...this.#added, attributes });
     this.#isCommitted = true;
     return { chunks, ...info };
   }

@@ -30,7 +30,7 @@ export async function uploadChanges(
     for await (const piece of pieces) await writer.add(piece);
     const last = await writer.finish();
     throwIfCanceled(options.signal);
-    return await sink.commit(last, chunksDigest);
+    return await sink.commit(last, { chunksDigest });
   } finally {
     await writer.close();
     await sink.close();

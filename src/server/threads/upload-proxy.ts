@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import type { Preconditions } from '../../api/http/conditions.js';
 import type { TusSessions } from '../../api/http/v1/tus-store.js';
 import { whenUpload } from '../../api/http/v1/upload-routes.js';
-import { type Digest, hashKey, hashOfKey, toDigest, toHash } from '../../base/digest.js';
+import { hashKey, hashOfKey, toDigest, toHash } from '../../base/digest.js';
 import { TransientMap } from '../../base/memory/transient-map.js';
 import { freeBuffer } from '../../base/node/buffers.js';
 import type { WriteResult } from '../../base/store/blob-store.js';
@@ -15,7 +15,7 @@ import type { ChunkBatch, ChunkSink } from '../../names/file/chunk-sink.js';
 import type { Tail } from '../../names/file/chunk-writer.js';
 import { placeChunks } from '../../names/file/list-chunks.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
-import type { UploadOptions, VersionSink } from '../../names/file/pending-version.js';
+import type { CommitDetails, UploadOptions, VersionSink } from '../../names/file/pending-version.js';
 import type { NewPart, NumberedPartSink, PartDetails } from '../../names/file/session/numbered-parts.js';
 import { type PartSink, type ReceivePartDeps, receivePart } from '../../names/file/session/receive-part.js';
 import type { UploadRepeats } from '../../names/file/session/upload-repeats.js';
@@ -83,7 +83,7 @@ export interface UploadService extends SessionCalls, Pick<BlobEdits, 'manifestOf
     id: number,
     bytes: ArrayBuffer,
     chunks: readonly SentChunk[],
-    chunksDigest?: Digest,
+    details?: CommitDetails,
   ): Promise<readonly [SentInfo, SentChunk[]]>;
   readTail(id: number, position: number): Promise<Uint8Array>;
   save(id: number, bytes: ArrayBuffer, chunks: readonly SentChunk[], tail: Tail | undefined): Promise<UploadInfo>;
@@ -172,9 +172,9 @@ export function uploadService({ files, sessions, edits }: SharedUploads): Upload
     endSpill: (id, sha256) => call(id, (sink) => sink.endSpill(sha256)),
     check: (id, bytes) => call(id, (sink: VersionSink) => sink.check(bytes)),
     reuse: (id, chunks) => call(id, (sink) => sink.reuse(chunks.map(receivedChunk))),
-    async commit(id, bytes, last, chunksDigest) {
+    async commit(id, bytes, last, details) {
       const committing = call(id, (sink: VersionSink) =>
-        withBatch(bytes, last, (batch) => sink.commit(batch, chunksDigest)),
+        withBatch(bytes, last, (batch) => sink.commit(batch, details)),
       );
       await close(id);
       const { chunks, ...info } = await committing;
@@ -244,9 +244,9 @@ export function uploadProxy(
     notifier.beginVersion(id, name, sent(options), sentCondition(options.when));
     return {
       check: (bytes) => remote.check(id, bytes),
-      async commit(last, chunksDigest) {
+      async commit(last, details) {
         isClosed = true;
-        const [info, chunks] = await remote.commit(id, memoryOf(last), last.chunks.map(sentChunk), chunksDigest);
+        const [info, chunks] = await remote.commit(id, memoryOf(last), last.chunks.map(sentChunk), details);
         return { chunks: placeChunks(chunks.map(receivedChunk)), ...receivedInfo(info) };
       },
       close: async () => (isClosed ? undefined : remote.close(id)),

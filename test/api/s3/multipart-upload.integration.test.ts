@@ -29,6 +29,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(code, stderr).toBe(0);
     return stdout;
   };
+  const manifestOf = async (name: string) => (await teams.root.http(`HEAD /files/${name}`)).headers.etag!;
   const collect = async () => all((await teams.root.client.retention()).collect());
 
   beforeAll(async () => {
@@ -57,7 +58,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
       bytes: content,
       headers: { etag, 'x-amz-meta-a': '1', 'content-type': 'text/x-a' },
     });
-    expect((await s3.put('whole', content)).headers.etag).toBe(etag);
+    await s3.put('whole', content);
+    expect(await manifestOf('joined')).toBe(await manifestOf('whole'));
     // Only a true retry gets the result again.
     expect(await s3.complete('joined', uploadId, [part, last])).toMatchObject({
       text: completed.text,
@@ -78,7 +80,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
   });
 
   it('copies ranges of a file into its own manifest', async () => {
-    const { etag } = (await s3.put('source', content)).headers;
+    await s3.put('source', content);
+    const manifest = await manifestOf('source');
     const uploadId = await s3.begin('copied');
     const copy = (range: string) => ({
       headers: { 'x-amz-copy-source': 'files/source', 'x-amz-copy-source-range': `bytes=${range}` },
@@ -88,7 +91,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
     const parts = await Promise.all(ranges.map((range, index) => s3.add('copied', uploadId, index + 1, copy(range))));
     await Promise.all([s3.delete('source'), s3.delete('whole')]);
     await collect();
-    expect(fieldOf(await s3.complete('copied', uploadId, parts), 'ETag')).toBe(etag);
+    expect(await outcome(s3.complete('copied', uploadId, parts))).toBe('200');
+    expect(await manifestOf('copied')).toBe(manifest);
     expect((await s3.get('copied')).bytes).toEqual(content);
   });
 

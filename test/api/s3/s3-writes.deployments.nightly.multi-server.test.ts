@@ -1,6 +1,6 @@
 // Writes through S3 to real processes with workers: on three replicas, of which some are killed, and on a bucket.
 
-import { randomBytes, randomUUID } from 'node:crypto';
+import { hash, randomBytes, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -170,7 +170,7 @@ describe('three nodes', () => {
       const etag = fieldOf(await nodes[(at + 2) % 3]!.complete(key, uploadId, await Promise.all(parts)), 'ETag');
       for (const s3 of nodes)
         expect((await expectContent(s3, key, content)).headers).toMatchObject({ etag, 'x-amz-meta-a': '1' });
-      expect((await creator.put(`${key}-whole`, content)).headers.etag).toBe(etag);
+      expect((await creator.put(`${key}-whole`, content)).headers.etag).toBe(`"${hash('md5', content)}"`);
     }
   });
 
@@ -208,9 +208,9 @@ describeWith('a server on a bucket', 'MinIO', minioProgram, (program) => {
     const store = ['--data', join(directory, 'bucket'), '--meta', 'level', '--store', 's3://cairn/writes'];
     const { writer, url, crash } = await startSingle(store, minio.variables);
     const [s3, content, headers] = [writer(), randomBytes(11 * mib), { 'x-amz-meta-a': '1' }];
-    const { etag } = (await s3.put('put', content, headers)).headers;
+    const md5Tag = (await s3.put('put', content, headers)).headers.etag;
     await s3.put('small', 'small');
-    await s3.putInParts('parts', content, partBytes, headers);
+    const etag = fieldOf(await s3.putInParts('parts', content, partBytes, headers), 'ETag');
     await s3.copy('copy', 'files/parts');
     const uploadId = await s3.begin('ranges', headers);
     const ranges = [`0-${6 * mib - 1}`, `${6 * mib}-${content.length - 1}`].map((range, index) => {
@@ -219,7 +219,10 @@ describeWith('a server on a bucket', 'MinIO', minioProgram, (program) => {
     });
     const parts = await Promise.all(ranges);
     for (const key of ['put', 'parts', 'copy']) {
-      expect((await expectContent(s3, key, content)).headers).toMatchObject({ etag, ...headers });
+      expect((await expectContent(s3, key, content)).headers).toMatchObject({
+        etag: key === 'put' ? md5Tag : etag,
+        ...headers,
+      });
       await s3.delete(key);
       expect(await runCairn(['gc'], { server: url() })).toMatchObject({ code: 0 });
     }

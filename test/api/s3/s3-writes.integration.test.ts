@@ -19,6 +19,7 @@ import { clientOf, storeTree } from './odd-names.js';
 const directory = suiteDirectory('s3-writes');
 const outcome = async (response: ReturnType<S3Writer['get']>) => outcomeOf(await response);
 const base64 = (hex: string) => Buffer.from(hex, 'hex').toString('base64');
+const md5Tag = (content: string | Buffer) => `"${hash('md5', content)}"`;
 /** The check values of the CRC catalogue, and the hashes of the same text. */
 const digits = '123456789';
 const checksums = {
@@ -53,13 +54,19 @@ describe.each([0, 2])('with %i workers', (workers) => {
   afterAll(() => teams.close());
 
   describe('a Put', () => {
-    it.each([0, 9, 70_000, 3 << 20])('of %i bytes adds the version that PUT /files would', async (size) => {
-      const [key, content] = [`put/${size} é+`, randomBytes(size)];
-      const { headers } = await teams.root.http(`PUT /files/${encodeURI(key)}`, content);
-      const etag = `${headers.etag}`.replace(/blake3:(\w+)/, '$1-1');
-      expect(await s3.put(key, content)).toMatchObject({ status: 200, headers: { etag, 'x-amz-version-id': '2' } });
-      expect(await s3.get(key)).toMatchObject({ bytes: content, headers: { etag } });
-    });
+    it.each([0, 9, 70_000, 3 << 20])(
+      'of %i bytes adds the version that PUT /files would, with its MD5 as its ETag',
+      async (size) => {
+        const [key, content] = [`put/${size} é+`, randomBytes(size)];
+        const { headers } = await teams.root.http(`PUT /files/${encodeURI(key)}`, content);
+        const [oldTag, etag] = [`${headers.etag}`.replace(/blake3:(\w+)/, '$1-1'), md5Tag(content)];
+        expect((await s3.get(key)).headers.etag).toBe(oldTag);
+        expect(await s3.put(key, content)).toMatchObject({ status: 200, headers: { etag, 'x-amz-version-id': '2' } });
+        expect(await s3.get(key)).toMatchObject({ bytes: content, headers: { etag } });
+        expect(fieldOf(await s3.client.send('files', { query: { prefix: key } }), 'ETag')).toBe(etag);
+        expect((await teams.root.http(`HEAD /files/${encodeURI(key)}`)).headers.etag).toBe(headers.etag);
+      },
+    );
 
     it.each(Object.entries(checksums))('verifies %s', async (name, value) => {
       const key = `checksum/${name}`;
@@ -153,7 +160,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(Object.keys((await s3.get('meta/a')).headers).filter((each) => each.includes('-meta-'))).toEqual([]);
       await cairn('file', 'restore', 'meta/a', '1');
       await cairn('file', 'mv', 'meta/a', 'meta/b');
-      for (const method of ['GET', 'HEAD']) expect((await s3.get('meta/b', { method })).headers).toMatchObject(kept);
+      for (const method of ['GET', 'HEAD'])
+        expect((await s3.get('meta/b', { method })).headers).toMatchObject({ etag: md5Tag('no gzip'), ...kept });
       // The stored time must not decide a condition.
       const headers = { 'if-unmodified-since': 'Sat, 01 Jan 2000 00:00:00 GMT' };
       expect(await outcome(s3.get('meta/b', { headers }))).toBe('412 PreconditionFailed');
@@ -168,13 +176,18 @@ describe.each([0, 2])('with %i workers', (workers) => {
     });
 
     it.each([
-      ['attachment; filename="Müller \\"1\\".pdf"; size=1', "attachment; filename*=UTF-8''M%C3%BCller%20%221%22.pdf; size=1"],
+      [
+        'attachment; filename="Müller \\"1\\".pdf"; size=1',
+        "attachment; filename*=UTF-8''M%C3%BCller%20%221%22.pdf; size=1",
+      ],
       ['inline;filename=é', "inline; filename*=UTF-8''%C3%A9"],
       [`inline; filename="é"; filename*=UTF-8''%C3%A9`, "inline; filename*=UTF-8''%C3%A9"],
     ])('encodes the name in %s', async (given, want) => {
       const url = clientOf(teams, teams.root).presign('files/named', { method: 'PUT' });
       for (const value of [given, Buffer.from(given).toString('latin1')]) {
-        expect((await fetch(url, { method: 'PUT', body: 'a', headers: { 'content-disposition': value } })).status).toBe(200);
+        expect((await fetch(url, { method: 'PUT', body: 'a', headers: { 'content-disposition': value } })).status).toBe(
+          200,
+        );
         expect((await s3.get('named')).headers['content-disposition']).toBe(want);
       }
     });
@@ -243,12 +256,14 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(await outcome(s3.copy('copy/b', 'files/copy/b'))).toBe('400 InvalidRequest');
       const replace = { 'x-amz-metadata-directive': 'REPLACE', 'x-amz-meta-a': '2', 'content-type': 'text/x-a' };
       expect(await outcome(s3.copy('copy/b', 'files/copy/b', replace))).toBe('200');
-      expect(await s3.get('copy/b')).toMatchObject({ text: 'one', headers: { 'x-amz-meta-a': '2' } });
+      expect(await s3.get('copy/b')).toMatchObject({ text: 'one', headers: { etag, 'x-amz-meta-a': '2' } });
     });
 
     it('onto itself adds a version, also with the same metadata', async () => {
       await s3.put('copy/touched', 'a');
-      const { headers } = await s3.copy('copy/touched', 'files/copy/touched', { 'x-amz-metadata-directive': 'REPLACE' });
+      const { headers } = await s3.copy('copy/touched', 'files/copy/touched', {
+        'x-amz-metadata-directive': 'REPLACE',
+      });
       expect(headers['x-amz-version-id']).toBe('2');
     });
 
@@ -267,7 +282,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
       await storeTree(teams.root, 'set', { large, empty: '' });
       for (const [path, text] of Object.entries({ large, empty: '' })) {
         expect(await outcome(s3.copy(`copy/${path}`, `trees/set@1/${path}`))).toBe('200');
-        expect((await s3.get(`copy/${path}`)).text === text).toBe(true);
+        const copy = await s3.get(`copy/${path}`);
+        expect([copy.text === text, copy.headers.etag]).toEqual([true, md5Tag(text)]);
       }
     });
 
