@@ -23,6 +23,7 @@ const allowedInMaintenance = [
   // These store nothing.
   ...['AbortFileUpload', 'CheckTreeQuota', 'CreateLink', 'StopStream', 'POST /api/v1/uploads/check'],
   ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch', 'S3 AbortMultipartUpload'],
+  ...['S3 ListMultipartUploads', 'S3 ListParts'],
   // These only name blobs that are stored already.
   ...['AddPin', 'SetNamedTree', 'WriteKeys', 'PUT /lfs/{repository...}/objects/{oid}'],
   // These write only metadata: a lock, and a stream without records.
@@ -66,7 +67,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
     await access.setNamespace({ namespace: 'logged', logsWrites: true });
     const grants = { logged: everything, open: ['read'] };
     const [member, stranger] = [await teams.scoped(grants), await teams.scoped({ other: everything })];
-    const rows = namedOperations.filter(({ rule, operation }) => rule.startsWith('S3 ') && operation !== 'read');
+    const rows = namedOperations.filter(({ rule, operation }) => /^S3 (?!List)/.test(rule) && operation !== 'read');
     const lines: string[] = [];
     const changes: string[] = [];
     const stopping = new AbortController();

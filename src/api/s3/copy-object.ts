@@ -1,11 +1,8 @@
 // CopyObject and UploadPartCopy. A copy of a file lists the stored chunks again. A file of a tree is a blob, so its bytes are cut.
 
 import { createHash } from 'node:crypto';
-import type { UploadOptions } from '../../names/file/pending-version.js';
-import { tagOfMd5 } from '../../names/file/s3-headers.js';
 import { inBatches } from '../../base/async/in-batches.js';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import { formatTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { ByteRange } from '../../base/range.js';
@@ -13,6 +10,8 @@ import type { BlobStore } from '../../base/store/blob-store.js';
 import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
+import type { UploadOptions } from '../../names/file/pending-version.js';
+import { tagOfMd5 } from '../../names/file/s3-headers.js';
 import { receiveNumberedPart } from '../../names/file/session/numbered-parts.js';
 import type { UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { checkConditions } from '../http/conditions.js';
@@ -26,7 +25,7 @@ import { partOf, partTag } from './multipart-upload.js';
 import { S3Error } from './s3-error.js';
 import { resultResponse, slowResponse } from './slow-response.js';
 import { attributesOf, authorizeKey, optionsOf, type WriteRequest, withMissingKey } from './write-request.js';
-import { element } from './xml.js';
+import { element, timeElement } from './xml.js';
 
 export interface CopyDeps {
   readonly store: Pick<BlobStore, 'open'>;
@@ -65,7 +64,10 @@ export async function copyObject(deps: CopyDeps, request: WriteRequest): Promise
       ? files.addStored(key, file.manifest, { isRestored, addsEqual: true, ...options })
       : uploadCopy(files, request, source, options);
     const stored = await withMissingKey(files, request, storing);
-    const headers = { 'x-amz-version-id': stored.version, ...(file && { 'x-amz-copy-source-version-id': file.version }) };
+    const headers = {
+      'x-amz-version-id': stored.version,
+      ...(file && { 'x-amz-copy-source-version-id': file.version }),
+    };
     return { content: resultOf(fileTag(stored), stored.modifiedAt), headers };
   });
   // A copy of a file moves no bytes, so its status can wait, and name any error.
@@ -171,5 +173,5 @@ async function* bytesOf(exchange: Exchange, { source }: Source, range: ByteRange
 }
 
 function resultOf(tag: string, time: number): string {
-  return element('LastModified', `${formatTime(time).slice(0, -1)}.000Z`) + element('ETag', tag);
+  return timeElement('LastModified', time) + element('ETag', tag);
 }

@@ -112,14 +112,13 @@ export async function completeUpload({ files, sessions }: MultipartDeps, request
     .then((file) => visibleUpload(exchange.principal, file, {}))
     .catch((error: unknown) => Promise.reject(errorCode(error) === 'not_found' ? noSuchUpload(uploadId) : error));
   const result = withMissingKey(files, request, completing).then(({ manifest, version }) => ({
-    content:
-      element('Location', `/files/${encodeKey(key)}`) + placeOf(key) + element('ETag', objectTag(manifest)),
+    content: element('Location', `/files/${encodeKey(key)}`) + placeOf(key) + element('ETag', objectTag(manifest)),
     headers: { 'x-amz-version-id': version },
   }));
   return slowResponse(exchange, 'CompleteMultipartUploadResult', result);
 }
 
-function placeOf(key: string): string {
+export function placeOf(key: string): string {
   return element('Bucket', 'files') + element('Key', key);
 }
 

@@ -61,7 +61,7 @@ function s3Routes(deps: S3Deps, signatures: SignatureCheck): Route[] {
   const route = (path: string, get: Omit<RouteMethod, 'need'>, calls?: WriteCalls): Route => ({
     path,
     methods: {
-      GET: { need: 'read:name', ...get },
+      GET: { need: 'read:name', calls: calls?.GET, ...get },
       PUT: { calls: calls?.PUT, ...refusal },
       POST: { calls: calls?.POST, ...refusal },
       DELETE: { calls: calls?.DELETE, ...refusal },

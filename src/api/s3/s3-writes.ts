@@ -1,4 +1,4 @@
-// The calls that change the bucket `files`, with the right that each needs. Workers serve those that carry content, and the
+// The calls of the writers of the bucket `files`, with the right that each needs. Workers serve those that carry content, and the
 // deletion of one key.
 
 import { assert, CairnError } from '../../base/errors.js';
@@ -9,6 +9,13 @@ import type { RouteCall, RouteMethod } from '../http/router.js';
 import { decodePart } from '../http/v1/api-route.js';
 import { type CopyDeps, copyObject, uploadPartCopy } from './copy-object.js';
 import { deleteObject, deleteObjects } from './delete-objects.js';
+import {
+  listParts,
+  listUploads,
+  partListParameters,
+  type UploadListDeps,
+  uploadListParameters,
+} from './list-uploads.js';
 import { abortUpload, completeUpload, createUpload, type MultipartDeps, uploadPart } from './multipart-upload.js';
 import { putObject } from './put-object.js';
 import { hasParameter, refuseOtherParameters } from './query.js';
@@ -19,15 +26,16 @@ export interface S3WriteDeps extends Pick<CopyDeps, 'store'> {
   readonly files: Pick<NamedFiles, 'upload' | 'findByName' | 'deleteByName'>;
   readonly sessions: CopyDeps['sessions'];
   /** Undefined in a worker. */
-  readonly inMainThread?: (Pick<CopyDeps, 'files'> & Pick<MultipartDeps, 'sessions'>) | undefined;
+  readonly inMainThread?: (Pick<CopyDeps, 'files'> & Pick<MultipartDeps, 'sessions'> & UploadListDeps) | undefined;
 }
 
-type WriteMethod = 'PUT' | 'POST' | 'DELETE';
+type WriteMethod = 'GET' | 'PUT' | 'POST' | 'DELETE';
 export type WriteCalls = Record<WriteMethod, readonly RouteCall[]>;
 
 interface Call extends Omit<RouteMethod, 'handle' | 'parameters'> {
-  /** The parameters of its query. A request must have all but `versionId`. */
+  /** The parameters that its query must have. */
   readonly parameters?: readonly string[];
+  readonly optional?: readonly string[];
   readonly isCopy?: true;
   serve(request: WriteRequest): HttpResponse | Promise<HttpResponse>;
 }
@@ -43,8 +51,8 @@ export function writeCalls(
     assert(inMainThread !== undefined, 'a worker forwards this call');
     return { store, bucketOf, ...inMainThread };
   };
-  const call = (name: string, { parameters = [], isCopy, serve, ...rules }: Call): RouteCall => {
-    const tests = parameters.filter((parameter) => parameter !== 'versionId').map(hasParameter);
+  const call = (name: string, { parameters = [], optional = [], isCopy, serve, ...rules }: Call): RouteCall => {
+    const [tests, known] = [parameters.map(hasParameter), [...parameters, ...optional]];
     return {
       name,
       matches: (request) =>
@@ -54,7 +62,7 @@ export function writeCalls(
       // S3 has its own error for an unknown parameter.
       parameters: 'unchecked',
       handle(exchange: Exchange, _bucket, key = '') {
-        refuseOtherParameters(exchange, parameters);
+        refuseOtherParameters(exchange, known);
         return serve(readWriteRequest(exchange, decodePart(key), signatures.payloadOf(exchange)));
       },
       ...rules,
@@ -65,6 +73,14 @@ export function writeCalls(
   const other = call('other', { need: 'public', serve: notImplemented });
   return {
     ofBucket: {
+      GET: [
+        call('ListMultipartUploads', {
+          need: 'write:name',
+          parameters: ['uploads'],
+          optional: uploadListParameters,
+          serve: (it) => listUploads(main(), it),
+        }),
+      ],
       PUT: [
         call('CreateBucket', { need: 'write:name', serve: () => ({ status: 200, headers: { location: '/files' } }) }),
       ],
@@ -75,6 +91,14 @@ export function writeCalls(
       DELETE: [other],
     },
     ofObject: {
+      GET: [
+        call('ListParts', {
+          need: 'write:name',
+          parameters: ['uploadId'],
+          optional: partListParameters,
+          serve: (it) => listParts(main(), it),
+        }),
+      ],
       PUT: [
         call('UploadPartCopy', {
           parameters: ofPart,
@@ -104,7 +128,7 @@ export function writeCalls(
         }),
         call('DeleteObject', {
           need: 'delete:name',
-          parameters: ['versionId'],
+          optional: ['versionId'],
           isConditional,
           inWorkers,
           serve: (it) => deleteObject(files, it),

@@ -1,5 +1,6 @@
 // Writes the XML documents of S3's responses.
 
+import { formatTime } from '../../base/clock.js';
 import { escapeXml } from '../../base/text/escape-xml.js';
 import type { HttpResponse, ResponseHeaders } from '../http/response.js';
 
@@ -14,6 +15,11 @@ export const xmlDeclaration = '<?xml version="1.0" encoding="UTF-8"?>\n';
 /** Empty for an undefined value. */
 export function element(name: string, value: string | number | boolean | undefined): string {
   return value === undefined ? '' : `<${name}>${typeof value === 'string' ? escapeXml(value) : value}</${name}>`;
+}
+
+/** In whole seconds. */
+export function timeElement(name: string, time: number): string {
+  return `<${name}>${formatTime(time).slice(0, -1)}.000Z</${name}>`;
 }
 
 /** `content` is XML. Errors have no namespace. */

@@ -141,7 +141,7 @@ export const uploadIdCharacters = 34;
 export const uploadKeys = {
   sessions: () => textKey('upload/session/'),
   session: (uploadId: string) => textKey(`upload/session/${uploadId}`),
-  entries: () => textKey('upload/name/'),
+  entries: (nameStart = '') => textKey(`upload/name/${nameStart}`),
   /** The prefixes of the entries of a namespace and of a file. The slash puts a file into the namespace of its own name. */
   within: (namespace: string) => textKey(`upload/name/${namespace}/`),
   ofName: (name: string) => textKey(`upload/name/${name}/\0`),

@@ -192,6 +192,66 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(await outcome(s3.complete('own', uploadId, [part]))).toBe('200');
   });
 
+  describe('a listing of uploads', () => {
+    const valuesOf = ({ text }: { text: string }, name: string) =>
+      text.match(new RegExp(`(?<=<${name}>)[^<]*`, 'g')) ?? [];
+    const list = (query: Record<string, string>, { client } = s3) =>
+      client.send('files', { query: { uploads: '', ...query } });
+
+    it('has pages and folders, also while the listed uploads are aborted', async () => {
+      const keys = ['list/a', 'list/a', 'list/a', 'list/a-b', 'list/a/1', 'list/a/2', 'list/b'];
+      const ids = await Promise.all([...keys, 'lisu'].map((key) => s3.begin(key)));
+      await (await teams.root.client.files()).createUploadSession('list/ordered', 1);
+      const all = await list({ prefix: 'list/' });
+      expect(valuesOf(all, 'Key')).toEqual(keys);
+      expect(valuesOf(all, 'UploadId').toSorted()).toEqual(ids.slice(0, -1).toSorted());
+      const seen: string[] = [];
+      for (let markers = {}, isTruncated = true; isTruncated;) {
+        const page = await list({ prefix: 'list/', delimiter: '/', 'max-uploads': '1', ...markers });
+        const [key, next] = [fieldOf(page, 'Key'), (name: string) => fieldOf(page, `Next${name}Marker`) ?? ''];
+        seen.push(key ?? valuesOf(page, 'Prefix')[1]!);
+        if (seen.length === 1) await s3.abort(key!, fieldOf(page, 'UploadId')!);
+        markers = { 'key-marker': next('Key'), 'upload-id-marker': next('UploadId') };
+        isTruncated = fieldOf(page, 'IsTruncated') === 'true';
+      }
+      expect(seen).toEqual([...keys.slice(0, 4), 'list/a/', 'list/b']);
+    });
+
+    it('shows a caller that only writes its own, and nobody those of a key that it may not write', async () => {
+      const { s3Writer: writer } = await teams.scoped({ inbox: ['write'], shown: ['read'] });
+      const { s3Writer: member } = await teams.scoped({ inbox: ['read', 'write'] });
+      await Promise.all([writer.begin('inbox/own'), s3.begin('shown/other')]);
+      const uploadId = await s3.begin('inbox/other');
+      const checksum = crcOf(Buffer.from('a')).toString('base64');
+      await s3.add('inbox/other', uploadId, 1, { body: 'a', headers: { 'x-amz-checksum-crc32': checksum } });
+      expect(valuesOf(await list({}, writer), 'Key')).toEqual(['inbox/own']);
+      expect(valuesOf(await list({}, member), 'Key')).toEqual(['inbox/other', 'inbox/own']);
+      expect(await outcome(list({ prefix: 'shown/' }, writer))).toBe('403 AccessDenied');
+      const checksums = async (by: S3Writer) =>
+        valuesOf(await by.get('inbox/other', { query: { uploadId } }), 'ChecksumCRC32');
+      expect([await checksums(writer), await checksums(member)]).toEqual([[], [checksum]]);
+    });
+
+    it('has the parts in pages, with the ETags that complete the upload', async () => {
+      const uploadId = await s3.begin('parted');
+      for (const number of [10_000, 2, 30]) await s3.add('parted', uploadId, number, { body: `${number}` });
+      const page = (query = {}) => s3.get('parted', { query: { uploadId, 'max-parts': '2', ...query } });
+      const one = await page();
+      const two = await page({ 'part-number-marker': fieldOf(one, 'NextPartNumberMarker') });
+      expect(
+        [one, two].map((each) => ['PartNumber', 'Size', 'IsTruncated'].flatMap((name) => valuesOf(each, name))),
+      ).toEqual([
+        ['2', '30', '1', '2', 'true'],
+        ['10000', '5', 'false'],
+      ]);
+      expect(await outcome(s3.get('other', { query: { uploadId } }))).toBe('404 NoSuchUpload');
+      expect(await outcome(s3.complete('parted', uploadId, [{ number: 10_000, etag: fieldOf(two, 'ETag')! }]))).toBe(
+        '200',
+      );
+      expect(await outcome(page())).toBe('404 NoSuchUpload');
+    });
+  });
+
   it('gives the result of a running completion to its retries', async () => {
     const uploadId = await s3.begin('repeated');
     const parts = await Promise.all([first, second].map((body, at) => s3.add('repeated', uploadId, at + 1, { body })));
@@ -200,20 +260,20 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect((await s3.get('repeated', { method: 'HEAD' })).headers['x-amz-version-id']).toBe('1');
   });
 
-    it('keeps the connection of a slow completion alive, and then sends its result or breaks off', async () => {
-      const { complete } = UploadSessions.prototype;
-      const slow = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(async function (
-        this: UploadSessions,
-        ...call
-      ) {
-        await new Promise((resolve) => setTimeout(resolve, 4500));
-        return complete.apply(this, call);
-      });
-      onTestFinished(() => slow.mockRestore());
-      const uploadId = await s3.begin('slow');
-      const part = await s3.add('slow', uploadId, 1, { body: 'a' });
-      const failing = expect(s3.complete('slow', 'none', [part])).rejects.toMatchObject({ code: 'ECONNRESET' });
-      const [done] = await Promise.all([s3.complete('slow', uploadId, [part]), failing]);
-      expect(done.text).toMatch(/^<\?xml [^>]*>\n +<CompleteMultipartUploadResult/);
+  it('keeps the connection of a slow completion alive, and then sends its result or breaks off', async () => {
+    const { complete } = UploadSessions.prototype;
+    const slow = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(async function (
+      this: UploadSessions,
+      ...call
+    ) {
+      await new Promise((resolve) => setTimeout(resolve, 4500));
+      return complete.apply(this, call);
     });
+    onTestFinished(() => slow.mockRestore());
+    const uploadId = await s3.begin('slow');
+    const part = await s3.add('slow', uploadId, 1, { body: 'a' });
+    const failing = expect(s3.complete('slow', 'none', [part])).rejects.toMatchObject({ code: 'ECONNRESET' });
+    const [done] = await Promise.all([s3.complete('slow', uploadId, [part]), failing]);
+    expect(done.text).toMatch(/^<\?xml [^>]*>\n +<CompleteMultipartUploadResult/);
+  });
 });

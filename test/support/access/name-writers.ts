@@ -671,5 +671,6 @@ export const storeNothing = [
   ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch'],
   ...['AbortFileUpload', 'DELETE /api/v1/tus/{upload_id}', 'DELETE /api/v1/uploads/{upload_id}'],
   ...['DELETE /links/upload/{token}/session', 'files.abortUploadSession', 'S3 AbortMultipartUpload'],
+  ...['S3 ListMultipartUploads', 'S3 ListParts'],
   ...['CreateLink', 'access.createLink', 'StopStream', 'streams.stop', 'namedTrees.removePath'],
 ];

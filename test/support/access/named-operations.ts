@@ -738,6 +738,10 @@ const rows: readonly Row[] = [
   s3Write('CompleteMultipartUpload', 'write', aMultipartUpload, (s3, name, id, etag) =>
     s3.complete(name, id, [{ number: 1, etag }]),
   ),
+  s3Write('ListParts', 'write', aMultipartUpload, (s3, name, uploadId) => s3.get(name, { query: { uploadId } })),
+  s3Write('ListMultipartUploads', 'write', aMultipartUpload, (s3, prefix) =>
+    s3.client.send('files', { query: { uploads: '', prefix } }),
+  ),
   s3Write('AbortMultipartUpload', 'write', aMultipartUpload, (s3, name, id) => s3.abort(name, id)),
 ];
 

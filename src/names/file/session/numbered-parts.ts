@@ -26,7 +26,7 @@ import { builderReferrer, manifestsReferrer } from '../file-roots.js';
 import { withMinReplicas } from '../min-replicas-store.js';
 import { hasAllChunks, refuseMissingChunks } from '../missing-chunks.js';
 import type { NamedFilesDeps } from '../named-files.js';
-import { decodePartRow, encodePartRow, type PartRow, uploadKeys } from '../upload-rows.js';
+import { decodePartRow, encodePartRow, type PartRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import {
   changedByAnother,
   type HeldUpload,
@@ -47,6 +47,12 @@ export interface NewPart extends Pick<PartRow, 'number' | 'size'> {
 
 /** What is known of a part only at its end. */
 export type PartDetails = Pick<PartRow, 'skip' | 'checksums'>;
+
+export interface PartsPage {
+  readonly upload: UploadRow;
+  readonly parts: readonly PartRow[];
+  readonly more: boolean;
+}
 
 export interface NumberedPartSink extends ChunkSink {
   readonly chunking: Chunking;
@@ -123,6 +129,15 @@ export class NumberedParts {
       { ...this.deps, store: withMinReplicas(store, copiesMin), chunking, reservation, put },
       part,
     );
+  }
+
+  /** Up to `limit` parts with numbers above `after`. Throws `not_found`. */
+  async page(uploadId: string, name: string, after: number, limit: number): Promise<PartsPage> {
+    const { kv } = this.deps;
+    const { row } = await readUploadInParts(kv, uploadId, name);
+    const options = { after: uploadKeys.part(uploadId, Math.min(after, 99_999)), limit };
+    const { items, more } = await kv.range(prefixRange(uploadKeys.parts(uploadId)), options);
+    return { upload: row, parts: items.map(({ value }) => decodePartRow(value)), more };
   }
 
   async #read({ uploadId, name, number }: NewPart) {

@@ -40,6 +40,11 @@ export class UploadIndex {
     return this.#find(namespaces.map(uploadKeys.within), ({ name }) => isWithin(namespaces, name));
   }
 
+  /** The sessions whose names start like this, sorted by ID. */
+  withPrefix(prefix: string): Promise<FoundUploads> {
+    return this.#find([uploadKeys.entries(prefix)], ({ name }) => name.startsWith(prefix));
+  }
+
   /** Adds the missing entries, and deletes those without a session. Sessions may change meanwhile. */
   async repair(): Promise<void> {
     const { kv } = this;

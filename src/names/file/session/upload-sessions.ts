@@ -15,6 +15,7 @@ import { decodeWriter, encodeWriter, isSameWriter, type Writer } from '../../../
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { mib } from '../../../base/units.js';
+import { comparePaths } from '../../../format/tree/tree-item.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { FilePiece } from '../chunk-writer.js';
 import { FileCatalog } from '../file-catalog.js';
@@ -33,7 +34,13 @@ import {
   uploadKeys,
 } from '../upload-rows.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
-import { type NewPart, type NumberedPartSink, NumberedParts, readUploadInParts } from './numbered-parts.js';
+import {
+  type NewPart,
+  type NumberedPartSink,
+  NumberedParts,
+  type PartsPage,
+  readUploadInParts,
+} from './numbered-parts.js';
 import { type PartOptions, type PartSink, receivePart } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks, withClaimant } from './received-chunks.js';
 import { type CompletedUpload, type CompleteUploadOptions, UploadCompleter } from './upload-completer.js';
@@ -370,6 +377,17 @@ export class UploadSessions {
   /** See `NumberedParts.begin`. */
   beginNumberedPart(part: NewPart): Promise<NumberedPartSink> {
     return this.#parts.begin(part);
+  }
+
+  /** See `NumberedParts.page`. */
+  partsOf(uploadId: string, name: string, after: number, limit: number): Promise<PartsPage> {
+    return this.#parts.page(uploadId, name, after, limit);
+  }
+
+  /** The sessions that take numbered parts, and whose names start like this. Sorted by name, and then by ID. */
+  async listInParts(prefix: string): Promise<UploadRow[]> {
+    const rows = await Array.fromAsync((await this.#index.withPrefix(prefix)).sessions, ({ row }) => row);
+    return rows.filter(({ partsCount }) => partsCount !== undefined).sort((a, b) => comparePaths(a.name, b.name));
   }
 
   /** Clients would otherwise keep resuming a session that has wrong bytes. */
