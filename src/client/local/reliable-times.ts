@@ -18,7 +18,7 @@ const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
 
 /** How long, in milliseconds, mmap writes on this file system may leave the timestamps unchanged. */
 export function writeDelay(path: string): number {
-  if (process.platform === 'linux' && inMemory.has(statfsSync(path).type)) return Number.POSITIVE_INFINITY;
+  if (process.platform === 'linux' && mayBeInMemory(path)) return Number.POSITIVE_INFINITY;
   try {
     const [age, interval] = ['dirty_expire_centisecs', 'dirty_writeback_centisecs'].map(
       (name) => 10 * Number(readFileSync(`/proc/sys/vm/${name}`, 'utf8')),
@@ -27,6 +27,15 @@ export function writeDelay(path: string): number {
     return interval === 0 ? Number.POSITIVE_INFINITY : 2 * (age! + interval!);
   } catch {
     return writeDelayMillisecondsDefault;
+  }
+}
+
+/** The file may have vanished, and a FUSE file system need not describe itself. */
+function mayBeInMemory(path: string): boolean {
+  try {
+    return inMemory.has(statfsSync(path).type);
+  } catch {
+    return true;
   }
 }
 

@@ -48,3 +48,7 @@ describe('ReliableTimes', () => {
     }
   });
 });
+
+it.runIf(process.platform === 'linux')('trusts no time on a file system that it cannot identify', () => {
+  expect(writeDelay('/absent/file')).toBe(Number.POSITIVE_INFINITY);
+});
