@@ -177,7 +177,16 @@ class SharedDataSet {
     if (!isSuccess) return false;
     const [stored, replaced] = [ledger.version(name, version!)!, ledger.version(name, version! - 1) ?? new Map()];
     expect(copy.partOf(stored), 'the version of a sync').toEqual(before);
-    expect(isGuarded && copy.hasConflict, 'a sync despite a conflict').toBe(false);
+    if (isGuarded && copy.hasConflict) {
+      // The other side may have taken its change back since.
+      const [then, now] = [ledger.version(name, copy.version), version! > latest ? replaced : stored];
+      const mine = [...(copy.touched ?? before.keys())];
+      const changed = differing(copy.partOf(then), copy.partOf(now));
+      expect(
+        changed.some((a) => mine.some((b) => overlap(a, b))),
+        'the end of a conflict has a cause',
+      ).toBe(true);
+    }
     // Otherwise the sync has added no version, or a rival's version may be the one that it has printed.
     if (version! > latest && mishap !== 'race') {
       const outside = differing(replaced, stored).filter((path) => into && !path.startsWith(`${into}/`));
@@ -244,8 +253,7 @@ class SharedDataSet {
       if (isSuccess) expect(missed, 'changes of others that are lost').toEqual([]);
       const directories = [...copy.partOf(ledger.emptyDirectories(this.#name, version)).keys()];
       const meets = (a: string) =>
-        others.some((b) => `${a}/`.startsWith(`${b}/`) || b.startsWith(`${a}/`)) ||
-        directories.some((b) => `${b}/`.startsWith(`${a}/`));
+        others.some((b) => overlap(a, b)) || directories.some((b) => `${b}/`.startsWith(`${a}/`));
       if (hasConflict) expect(mine.some(meets), 'a conflict has a cause').toBe(true);
       expect(said, 'the refusal of an update').not.toContain('cannot tell');
     }
@@ -406,6 +414,11 @@ class SharedDataSet {
 /** The paths of `wanted` at which `found` has something else, or nothing. */
 function missingFrom(found: Contents, wanted: Contents): string[] {
   return [...wanted].filter(([path, content]) => found.get(path) !== content).map(([path]) => path);
+}
+
+/** Whether the paths are equal, or one is below the other. */
+function overlap(a: string, b: string): boolean {
+  return `${a}/`.startsWith(`${b}/`) || b.startsWith(`${a}/`);
 }
 
 function failureOf(error: unknown): Outcome {

@@ -24,7 +24,9 @@ func main() {
 	store, point := os.Args[1], os.Args[2]
 	root := pathfs.NewPathNodeFs(disk{pathfs.NewLoopbackFileSystem(store), store}, nil).Root()
 	// Without timeouts, the kernel caches no name, and so notices a change that was made through another spelling.
-	server, _, err := nodefs.Mount(point, root, &fuse.MountOptions{DirectMountStrict: true, DisableXAttrs: true}, &nodefs.Options{})
+	// The library must look its known names up again too, because a file may have become a directory in that way.
+	options := &nodefs.Options{LookupKnownChildren: true}
+	server, _, err := nodefs.Mount(point, root, &fuse.MountOptions{DirectMountStrict: true, DisableXAttrs: true}, options)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -67,6 +69,10 @@ func (d disk) Rename(from, to string, c *fuse.Context) fuse.Status {
 
 func (d disk) GetAttr(path string, c *fuse.Context) (*fuse.Attr, fuse.Status) {
 	return d.FileSystem.GetAttr(d.stored(path), c)
+}
+
+func (d disk) StatFs(string) *fuse.StatfsOut {
+	return d.FileSystem.StatFs("")
 }
 
 func (d disk) Access(path string, mode uint32, c *fuse.Context) fuse.Status {
