@@ -8,7 +8,7 @@ import { type DelimitedPage, type DelimitedRequest, folderOf } from '../../base/
 import { type NameTimes, nameSecond, nameTime } from '../../base/names/name-time.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
 import type { FileInfo } from '../../names/file/file-info.js';
-import type { S3Headers } from '../../names/file/s3-headers.js';
+import { md5TagOf, type S3Headers, withoutMd5 } from '../../names/file/s3-headers.js';
 import { namespacesOf } from '../auth/grants.js';
 import { authorizeName, type Principal } from '../auth/principal.js';
 import { passedSecond } from '../http/conditions.js';
@@ -57,7 +57,7 @@ export function objectTag(hash: BlobHash): string {
 }
 
 export function fileTag({ manifest, s3Headers }: FileInfo): string {
-  return s3Headers?.etag ?? objectTag(manifest);
+  return md5TagOf(s3Headers) ?? objectTag(manifest);
 }
 
 /** Undefined unless `objectTag` may have returned the tag. S3 accepts one without its quotes. */
@@ -91,7 +91,7 @@ export function objectContent(
     ...passivePage,
     ...(object.version && { 'x-amz-version-id': object.version.number }),
     // rclone compares this time, and so notices two versions within one second.
-    ...(s3Headers ?? { 'x-amz-meta-mtime': (namedAt / 1000).toFixed(3) }),
+    ...(s3Headers ? withoutMd5(s3Headers) : { 'x-amz-meta-mtime': (namedAt / 1000).toFixed(3) }),
   };
   return { size: object.size, tag, modifiedAt, namedAt, contentType, headers };
 }

@@ -11,7 +11,7 @@ import { ManifestReader } from '../../format/chunk/manifest-reader.js';
 import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { UploadOptions } from '../../names/file/pending-version.js';
-import { tagOfMd5 } from '../../names/file/s3-headers.js';
+import { md5Header, withMd5 } from '../../names/file/s3-headers.js';
 import { receiveNumberedPart } from '../../names/file/session/numbered-parts.js';
 import type { UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { checkConditions } from '../http/conditions.js';
@@ -55,9 +55,9 @@ export async function copyObject(deps: CopyDeps, request: WriteRequest): Promise
     const isOwnVersion = file?.name === key;
     if (isOwnVersion && replaced === undefined && !source.namesVersion)
       throw new S3Error('InvalidRequest', 'a copy of an object to itself must replace its metadata, or name a version');
-    const { etag, ...kept } = file?.s3Headers ?? {};
+    const kept = file?.s3Headers ?? {};
     const { contentType, s3Headers } = replaced ?? { contentType: content.contentType, s3Headers: kept };
-    const attributes = { contentType, s3Headers: { ...s3Headers, ...(etag && { etag }) } };
+    const attributes = { contentType, s3Headers: withMd5(s3Headers, kept[md5Header]) };
     const options = { signal: exchange.signal, ...optionsOf(request, attributes) };
     const isRestored = isOwnVersion && source.namesVersion;
     const storing = file
@@ -83,8 +83,8 @@ function uploadCopy(files: CopyDeps['files'], { exchange, key }: WriteRequest, s
       yield piece;
     }
   }
-  const md5Tag = () => tagOfMd5(md5.digest());
-  return files.upload(key, hashed(), { expectedSize: source.content.size, md5Tag, ...options });
+  const md5Of = () => md5.digest('hex');
+  return files.upload(key, hashed(), { expectedSize: source.content.size, md5Of, ...options });
 }
 
 export function uploadPartCopy(deps: CopyDeps, request: WriteRequest): Promise<HttpResponse> {

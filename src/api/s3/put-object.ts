@@ -3,7 +3,7 @@
 import type { FileInfo } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { UploadOptions } from '../../names/file/pending-version.js';
-import { type S3Headers, tagOfMd5 } from '../../names/file/s3-headers.js';
+import { type S3Headers, withoutMd5 } from '../../names/file/s3-headers.js';
 import { allows, namespacesOf } from '../auth/grants.js';
 import type { HttpResponse, ResponseHeaders } from '../http/response.js';
 import { fileTag } from './bucket.js';
@@ -21,13 +21,13 @@ export async function putObject(files: Files, request: WriteRequest): Promise<Ht
   const isImplied = isMarker && leadsToOwnNamespace(request);
   if (!isImplied) authorizeKey(exchange, 'write', key);
   const source = await sourceOf(payload);
-  const md5Tag = () => tagOfMd5(payload.digests.get('md5')!);
-  if (isImplied) return { status: 200, headers: { etag: md5Tag() } };
+  const md5Of = () => payload.digests.get('md5')!.toHex();
+  if (isImplied) return { status: 200, headers: { etag: `"${md5Of()}"` } };
   const upload = (more?: UploadOptions) =>
     withMissingKey(
       files,
       request,
-      files.upload(key, source, { expectedSize: payload.size, md5Tag, ...options, ...more }),
+      files.upload(key, source, { expectedSize: payload.size, md5Of, ...options, ...more }),
     );
   const file = await (isMarker ? putMarker(files, key, options, upload) : upload());
   return { status: 200, headers: { ...versionHeaders(file), ...checksumHeaders(payload) } };
@@ -49,8 +49,8 @@ async function putMarker(
   }
 }
 
-function isEmpty(headers: S3Headers = {}): boolean {
-  return Object.keys(headers).every((name) => name === 'etag');
+function isEmpty(headers: S3Headers | undefined): boolean {
+  return Object.keys(withoutMd5(headers)).length === 0;
 }
 
 /** Such a folder needs no marker, since the files of the namespace make it appear. */

@@ -88,7 +88,7 @@ export interface SnapshotOptions extends Cancelable {
 
 export interface SessionOptions extends UploadFileOptions {
   readonly chunkSize?: number;
-  /** The user metadata (`x-amz-meta-…`) and content headers that S3 returns with the version. */
+  /** The user metadata (`x-amz-meta-…`), content headers and MD5 (`cairn-md5`, not verified) that S3 returns with the version. */
   readonly s3Headers?: Readonly<Record<string, string>> | undefined;
   /** The `asCopy` of a session for the same file. Unless that has changed since, the new one begins with its bytes. */
   readonly copyOf?: SessionCopy | undefined;

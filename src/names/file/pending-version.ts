@@ -18,6 +18,7 @@ import type { FileInfo, StoredFile } from './file-info.js';
 import { builderReferrer } from './file-roots.js';
 import { firstChunksOfNew } from './list-chunks.js';
 import { withMinReplicas } from './min-replicas-store.js';
+import { withMd5 } from './s3-headers.js';
 import type { UploadRuns } from './upload-runs.js';
 import type { NewVersion } from './version-adder.js';
 import { splitAttributes } from './version-attributes.js';
@@ -46,8 +47,8 @@ export interface VersionSink extends ChunkSink {
 export interface CommitDetails {
   /** See `checkChunksDigest`. */
   readonly chunksDigest?: Digest | undefined;
-  /** The content's MD5, for the S3 headers. */
-  readonly etag?: string | undefined;
+  /** In hex, for the S3 headers. */
+  readonly md5?: string | undefined;
 }
 
 export interface PendingVersionDeps {
@@ -121,7 +122,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
     await super.reuse(chunks);
   }
 
-  async commit(last: ChunkBatch, { chunksDigest, etag }: CommitDetails = {}): Promise<StoredFile> {
+  async commit(last: ChunkBatch, { chunksDigest, md5 }: CommitDetails = {}): Promise<StoredFile> {
     await this.#admit(last.bytes);
     const manifest = await this.finish(last);
     if (chunksDigest)
@@ -130,7 +131,7 @@ export class PendingVersion extends StoringSink implements VersionSink {
     const chunks = await firstChunksOfNew(this.store, manifest, this.builder);
     throwIfCanceled(this.options.signal);
     const given = this.#added.attributes;
-    const attributes = etag === undefined ? given : { ...given, s3Headers: { ...given.s3Headers, etag } };
+    const attributes = { ...given, s3Headers: withMd5(given.s3Headers, md5) };
     const info = await this.#add({ manifest, ...this.#added, attributes });
     this.#isCommitted = true;
     return { chunks, ...info };

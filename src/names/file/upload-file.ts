@@ -16,8 +16,8 @@ export interface UploadFileDeps extends Pick<ChunkWriterDeps, 'chunking' | 'budg
 }
 
 export interface WholeUploadOptions extends UploadOptions {
-  /** Returns the content's MD5 as an ETag, for the S3 headers. It is called in the caller's thread, after the last byte. */
-  readonly md5Tag?: (() => string) | undefined;
+  /** Returns the content's MD5 in hex, for the S3 headers. It is called in the caller's thread, after the last byte. */
+  readonly md5Of?: (() => string) | undefined;
 }
 
 /** See `NamedFiles.upload`. */
@@ -25,7 +25,7 @@ export async function uploadFile(
   { chunking, budget, beginVersion }: UploadFileDeps,
   name: string,
   source: BlobSource,
-  { md5Tag, ...options }: WholeUploadOptions = {},
+  { md5Of, ...options }: WholeUploadOptions = {},
 ): Promise<StoredFile> {
   const { expectedSize, expectedSha256, signal } = options;
   checkFileName(name);
@@ -57,7 +57,7 @@ export async function uploadFile(
     if (sha256 !== expectedSha256)
       throw new CairnError('digest_mismatch', `expected a file with sha256:${expectedSha256}, got sha256:${sha256}`);
     throwIfCanceled(signal);
-    return await sink.commit(last, { etag: md5Tag?.() });
+    return await sink.commit(last, { md5: md5Of?.() });
   } finally {
     await writer.close();
     await sink.close();

@@ -63,6 +63,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
         expect((await s3.get(key)).headers.etag).toBe(oldTag);
         expect(await s3.put(key, content)).toMatchObject({ status: 200, headers: { etag, 'x-amz-version-id': '2' } });
         expect(await s3.get(key)).toMatchObject({ bytes: content, headers: { etag } });
+        expect((await s3.get(key)).headers).not.toHaveProperty('cairn-md5');
         expect(fieldOf(await s3.client.send('files', { query: { prefix: key } }), 'ETag')).toBe(etag);
         expect((await teams.root.http(`HEAD /files/${encodeURI(key)}`)).headers.etag).toBe(headers.etag);
       },

@@ -150,7 +150,7 @@ function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
         content_type: Type.Optional(Type.String()),
         s3_headers: Type.Optional(
           Type.Record(Type.String(), Type.String(), {
-            description: 'The user metadata, content headers and MD5 (`etag`, not verified) that S3 returns',
+            description: 'The user metadata, content headers and MD5 (`cairn-md5`, not verified) that S3 returns',
           }),
         ),
         if_exists: Type.Optional(ifExists),
