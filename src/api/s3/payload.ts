@@ -29,7 +29,7 @@ const documentBytesMax = 4 * mib;
 /** Two of these match each element, and one each attribute. */
 const markup = /<|\/>|=\s*["']/g;
 /** Enough for a part with several checksums. */
-const markupPerEntryCountMax = 16;
+const markupPerEntryCountMax = 24;
 
 const chunkedModes = [
   'STREAMING-AWS4-HMAC-SHA256-PAYLOAD',

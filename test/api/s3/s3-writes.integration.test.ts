@@ -336,9 +336,13 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(await outcome(member.deleteMany(Array(1001).fill('many/a')))).toBe('400 MalformedXML');
     });
 
+    it('of many keys takes a document that is full of carriage returns', async () => {
+      expect((await s3.deleteMany(['none'], '\r'.repeat(3 << 20))).text).toContain('<Deleted>');
+    });
+
     it('of many keys counts the markup before it parses any', async () => {
-      const attributes = Array.from({ length: 20_000 }, (_, index) => `a${index}=""`);
-      for (const more of ['<a/>'.repeat(10_000), `<a ${attributes.join(' ')}/>`])
+      const attributes = Array.from({ length: 25_000 }, (_, index) => `a${index}=""`);
+      for (const more of ['<a/>'.repeat(12_500), `<a ${attributes.join(' ')}/>`])
         expect((await s3.deleteMany(['none'], more)).text).toContain('too many elements');
       const keys = Array.from({ length: 1000 }, (_, index) => `${'day=1/'.repeat(20)}${index}`);
       expect((await s3.deleteMany(keys)).text.match(/<Deleted>/g)).toHaveLength(1000);

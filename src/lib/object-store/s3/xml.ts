@@ -15,7 +15,8 @@ export interface XmlElement {
 export function parseXml(document: string): XmlElement {
   try {
     // A server that is still working may send spaces before the XML declaration.
-    return simplify(parse(document.trimStart()).root!);
+    // The parser would normalize the line breaks too, but in quadratic time.
+    return simplify(parse(document.trimStart().replace(/\r\n?/g, '\n')).root!);
   } catch {
     // The parser's error quotes the document, which may echo credentials.
     throw new CairnError('invalid_argument', 'invalid XML from S3');
