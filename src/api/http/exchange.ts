@@ -65,7 +65,7 @@ export class Exchange {
   /** Further fields for the audit log. */
   auditDetails: AuditMark['details'] | undefined;
   miss: LoggedMiss | undefined;
-  /** The cause, if the server was at fault. */
+  /** The cause, if the server was at fault, or if the response cannot name it. */
   fault: unknown;
   /** Builds the body of an error, except in the file API. */
   describeError: DescribeError;

@@ -1,6 +1,7 @@
 // The calls of a multipart upload, which is an upload session that takes numbered parts.
 
 import { hash } from 'node:crypto';
+import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { errorCode } from '../../base/errors.js';
 import { mib } from '../../base/units.js';
 import { childrenNamed, textOf, type XmlElement } from '../../lib/object-store/s3/xml.js';
@@ -96,6 +97,8 @@ export async function completeUpload({ files, sessions }: MultipartDeps, request
     name: key,
     id: hash('sha256', JSON.stringify([key, listed, checksums, statedSize])),
     async select(stored, read) {
+      // A retry may have waited for an earlier attempt.
+      throwIfCanceled(exchange.signal);
       const parts = await chooseParts(listed, stored, read);
       const size = parts.reduce((sum, part) => sum + part.size, 0);
       if (statedSize !== undefined && statedSize !== `${size}`)

@@ -18,6 +18,8 @@ interface Result {
 }
 
 export async function slowResponse(exchange: Exchange, root: string, work: Promise<Result>): Promise<HttpResponse> {
+  // In HTTP/1.0, a response that breaks off looks complete.
+  if (!exchange.supportsChunked) return resultResponse(root, await work);
   const early = await keepAlive(exchange, {
     afterMilliseconds: silentMillisecondsMax,
     everyMilliseconds: silentMillisecondsMax,
@@ -25,7 +27,13 @@ export async function slowResponse(exchange: Exchange, root: string, work: Promi
     start: xmlDeclaration,
     rest: work.then(({ content }) => xmlDocument(root, content).subarray(xmlDeclaration.length)),
   });
-  return early ?? resultResponse(root, await work);
+  if (early === undefined) return resultResponse(root, await work);
+  work.catch((error: unknown) => {
+    exchange.recordFailure(error);
+    // The client learns no cause, so the log must have it.
+    exchange.fault = error;
+  });
+  return early;
 }
 
 export function resultResponse(root: string, { content, headers }: Result): HttpResponse {

@@ -273,7 +273,9 @@ describe.each([0, 2])('with %i workers', (workers) => {
     const uploadId = await s3.begin('slow');
     const part = await s3.add('slow', uploadId, 1, { body: 'a' });
     const failing = expect(s3.complete('slow', 'none', [part])).rejects.toMatchObject({ code: 'ECONNRESET' });
+    const behindProxy = outcome(s3.complete('slow', 'none', [part], { via: '1.0 proxy' }));
     const [done] = await Promise.all([s3.complete('slow', uploadId, [part]), failing]);
+    expect(await behindProxy).toBe('404 NoSuchUpload');
     expect(done.text).toMatch(/^<\?xml [^>]*>\n +<CompleteMultipartUploadResult/);
   });
 });

@@ -4,7 +4,7 @@ import { CairnError, type ErrorCode, errorCodeHeader } from '../../../src/base/e
 import type { S3Response } from '../protocols/s3-client.js';
 import { fieldOf } from '../protocols/s3-writer.js';
 
-/** For the errors within a response that has the status 200: that of a batch, or of a slow call. */
+/** For the errors within the response to a batch, which has the status 200. */
 const codesByS3Code: Readonly<Record<string, ErrorCode>> = {
   AccessDenied: 'permission_denied',
   InsufficientStorage: 'no_space',

@@ -1,6 +1,6 @@
 // Keeps a slow call from running into the idle timeouts of clients and proxies. If the client asks for it, the
 // response begins before the work has ended, and carries white space until then. The status is then 200 in any case, and
-// only the body shows a failure.
+// a failure shows only in the body, or in that the response breaks off.
 
 import { Type } from '@sinclair/typebox';
 import { errorCode, errorReason } from '../../../base/errors.js';
