@@ -1,5 +1,6 @@
 // ListMultipartUploads and ListParts, with which a writer finds an upload again to continue or abort it.
 
+import { hashHex, withheldHash } from '../../base/digest.js';
 import { folderOf } from '../../base/names/delimited-listing.js';
 import { decodeWriter } from '../../base/names/writer.js';
 import { comparePaths } from '../../format/tree/tree-item.js';
@@ -35,12 +36,13 @@ export async function listUploads({ sessions }: UploadListDeps, { exchange }: Wr
   const { principal } = exchange;
   const { parameter, countMax, request, text, terms } = readListing(exchange, 'max-uploads');
   const { prefix } = request;
-  if (namespacesOf(principal, 'write')?.some((namespace) => namespace.startsWith(prefix)) === false)
-    refuseUnwritable(principal, prefix);
+  const prefixes = writablePrefixes(principal, prefix);
   const [after, afterId] = [parameter('key-marker') ?? '', parameter('upload-id-marker') ?? ''];
   const entries: { readonly key: string; readonly upload?: UploadRow }[] = [];
-  for (const upload of await sessions.listInParts(prefix)) {
-    if (!allows(principal, 'write', upload.name) || !mayKnow(principal, upload)) continue;
+  const isWanted = (name: string) => comparePaths(name, after) >= 0 && allows(principal, 'write', name);
+  for await (const upload of sessions.listInParts(prefixes, isWanted)) {
+    if (entries.length > request.limit) break;
+    if (!mayKnow(principal, upload)) continue;
     const folder = folderOf(upload.name, request);
     const order = comparePaths(folder ?? upload.name, after);
     if (folder !== undefined) {
@@ -76,13 +78,13 @@ export async function listParts({ sessions }: UploadListDeps, { exchange, key }:
   const after = Number(parameter('part-number-marker', /^\d{0,10}$/) ?? 0);
   const { upload, parts, more } = await sessions.partsOf(exchange.query.get('uploadId')!, key, after, request.limit);
   const shown = parts.slice(0, countMax);
-  const hasChecksums = mayKnow(exchange.principal, upload);
+  const isKnown = mayKnow(exchange.principal, upload);
   const elements = shown.map((part) => {
-    const checksums = Object.entries((hasChecksums && part.checksums) || {});
+    const checksums = Object.entries((isKnown && part.checksums) || {});
     const fields =
       element('PartNumber', part.number) +
       timeElement('LastModified', upload.createdAt) +
-      `<ETag>${partTag(tagOfPart(part))}</ETag>` +
+      `<ETag>${partTag(isKnown ? tagOfPart(part) : hashHex(withheldHash))}</ETag>` +
       element('Size', part.size) +
       checksums.map(([algorithm, value]) => element(`Checksum${algorithm.toUpperCase()}`, value)).join('');
     return `<Part>${fields}</Part>`;
@@ -100,12 +102,20 @@ const owner = element('ID', 'cairn') + element('DisplayName', 'cairn');
 /** Some clients require these. */
 const ownership = `<Initiator>${owner}</Initiator><Owner>${owner}</Owner>${element('StorageClass', 'STANDARD')}`;
 
+/** Narrows the prefix to the caller's namespaces. Throws if it may write no name with that prefix. */
+function writablePrefixes(principal: Principal, prefix: string): string[] {
+  const below = namespacesOf(principal, 'write')?.filter((namespace) => namespace.startsWith(prefix)) ?? [];
+  if (below.length > 0) return below;
+  refuseUnwritable(principal, prefix);
+  return [prefix];
+}
+
 /** `authorizeName` alone would put the listing into the audit log as a write. */
 function refuseUnwritable(principal: Principal, name: string): void {
   if (!allows(principal, 'write', name)) authorizeName(principal, 'write', name);
 }
 
-/** An id lets any writer complete its upload, and a checksum tells of its content. So a caller that only writes sees just its own. */
+/** An id lets any writer complete its upload, and a part's hashes tell of its content. So a caller that only writes gets just its own. */
 function mayKnow(principal: Principal, { name, by }: UploadRow): boolean {
   return seesDigests(principal, name, decodeWriter(by));
 }

@@ -156,6 +156,12 @@ export const uploadKeys = {
   done: (uploadId: string) => textKey(`upload/done/${uploadId}`),
 };
 
+/** The inverse of `uploadKeys.entry`. */
+export function entryIn(key: Uint8Array): Pick<UploadRow, 'name' | 'uploadId'> {
+  const text = Buffer.from(key).toString('utf8', uploadKeys.entries().length);
+  return { name: text.slice(0, -uploadIdCharacters - '/\0'.length), uploadId: text.slice(-uploadIdCharacters) };
+}
+
 /** The session's ID in the key of its chunks, or of one of its parts. */
 export function uploadIdIn(key: Uint8Array): string {
   return keyText(key).split('/')[2]!;

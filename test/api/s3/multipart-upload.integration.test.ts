@@ -199,7 +199,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
       client.send('files', { query: { uploads: '', ...query } });
 
     it('has pages and folders, also while the listed uploads are aborted', async () => {
-      const keys = ['list/a', 'list/a', 'list/a', 'list/a-b', 'list/a/1', 'list/a/2', 'list/b'];
+      const keys = ['list/a', 'list/a', 'list/a', 'list/a-b', 'list/a/1', 'list/a/2', 'list/é'];
       const ids = await Promise.all([...keys, 'lisu'].map((key) => s3.begin(key)));
       await (await teams.root.client.files()).createUploadSession('list/ordered', 1);
       const all = await list({ prefix: 'list/' });
@@ -214,7 +214,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
         markers = { 'key-marker': next('Key'), 'upload-id-marker': next('UploadId') };
         isTruncated = fieldOf(page, 'IsTruncated') === 'true';
       }
-      expect(seen).toEqual([...keys.slice(0, 4), 'list/a/', 'list/b']);
+      expect(seen).toEqual([...keys.slice(0, 4), 'list/a/', 'list/é']);
     });
 
     it('shows a caller that only writes its own, and nobody those of a key that it may not write', async () => {
@@ -230,6 +230,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
       const checksums = async (by: S3Writer) =>
         valuesOf(await by.get('inbox/other', { query: { uploadId } }), 'ChecksumCRC32');
       expect([await checksums(writer), await checksums(member)]).toEqual([[], [checksum]]);
+      expect(fieldOf(await writer.get('inbox/other', { query: { uploadId } }), 'ETag')).toMatch(/^"0{64}-1"$/);
     });
 
     it('has the parts in pages, with the ETags that complete the upload', async () => {

@@ -5,10 +5,11 @@ import { allDone } from '../../../base/async/all-done.js';
 import { inBatches } from '../../../base/async/in-batches.js';
 import { metadataLimits } from '../../../base/limits/metadata.js';
 import { isWithin } from '../../../base/names/namespace.js';
+import { comparePaths } from '../../../format/tree/tree-item.js';
 import { keyName, prefixRange, unchanged } from '../../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
-import { decodeUploadRow, type UploadRow, uploadIdCharacters, uploadKeys } from '../upload-rows.js';
+import { decodeUploadRow, entryIn, type UploadRow, uploadIdCharacters, uploadKeys } from '../upload-rows.js';
 import type { HeldUpload } from './upload-writer.js';
 
 const sessionReadsConcurrencyMax = 64;
@@ -40,9 +41,20 @@ export class UploadIndex {
     return this.#find(namespaces.map(uploadKeys.within), ({ name }) => isWithin(namespaces, name));
   }
 
-  /** The sessions whose names start like this, sorted by ID. */
-  withPrefix(prefix: string): Promise<FoundUploads> {
-    return this.#find([uploadKeys.entries(prefix)], ({ name }) => name.startsWith(prefix));
+  /** The sessions whose names start with a prefix and match, sorted by name and then by ID. Reads them only as they are requested. */
+  async *byName(prefixes: readonly string[], matches: (name: string) => boolean): AsyncGenerator<HeldUpload> {
+    const found: Pick<UploadRow, 'name' | 'uploadId'>[] = [];
+    if (this.#isComplete) {
+      const ranges = prefixes.map((prefix) => prefixRange(uploadKeys.entries(prefix)));
+      for await (const { key } of rowsIn(this.kv, ...ranges)) found.push(entryIn(key));
+    } else for await (const { row } of scanUploads(this.kv, '')) found.push(row);
+    const isWanted = ({ name }: Pick<UploadRow, 'name'>) =>
+      prefixes.some((each) => name.startsWith(each)) && matches(name);
+    // The order of the entries differs, because a slash follows each name.
+    const sorted = found
+      .filter(isWanted)
+      .sort((a, b) => comparePaths(a.name, b.name) || comparePaths(a.uploadId, b.uploadId));
+    yield* this.#read([...new Set(sorted.map(({ uploadId }) => uploadId))], isWanted);
   }
 
   /** Adds the missing entries, and deletes those without a session. Sessions may change meanwhile. */

@@ -15,7 +15,6 @@ import { decodeWriter, encodeWriter, isSameWriter, type Writer } from '../../../
 import type { Task } from '../../../base/tasks/task.js';
 import type { TaskRunner } from '../../../base/tasks/task-runner.js';
 import { mib } from '../../../base/units.js';
-import { comparePaths } from '../../../format/tree/tree-item.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { FilePiece } from '../chunk-writer.js';
 import { FileCatalog } from '../file-catalog.js';
@@ -384,10 +383,9 @@ export class UploadSessions {
     return this.#parts.page(uploadId, name, after, limit);
   }
 
-  /** The sessions that take numbered parts, and whose names start like this. Sorted by name, and then by ID. */
-  async listInParts(prefix: string): Promise<UploadRow[]> {
-    const rows = await Array.fromAsync((await this.#index.withPrefix(prefix)).sessions, ({ row }) => row);
-    return rows.filter(({ partsCount }) => partsCount !== undefined).sort((a, b) => comparePaths(a.name, b.name));
+  /** Like `UploadIndex.byName`, for the sessions that take numbered parts. */
+  async *listInParts(prefixes: readonly string[], matches: (name: string) => boolean): AsyncGenerator<UploadRow> {
+    for await (const { row } of this.#index.byName(prefixes, matches)) if (row.partsCount !== undefined) yield row;
   }
 
   /** Clients would otherwise keep resuming a session that has wrong bytes. */
