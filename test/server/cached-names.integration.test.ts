@@ -148,7 +148,7 @@ it('serves a known public blob without the main thread until a public name chang
   await (await root.client.access()).setNamespace({ namespace: 'open', isPublic: true });
   const files = await root.client.files();
   const { file_id: id } = await files.upload('open/logo', Buffer.from('red'));
-  const path = `/blobs/${hashHex(digestBlob('red').hash)}`;
+  const path = `/blobs/${hashHex(digestBlob(Buffer.from('red')).hash)}`;
   expect(await asGuest(path)).toEqual(['red']);
   expect(hasAll).toHaveBeenCalled();
   hasAll.mockClear();

@@ -5,8 +5,7 @@ import { allDone } from '../../../base/async/all-done.js';
 import { inBatches } from '../../../base/async/in-batches.js';
 import { metadataLimits } from '../../../base/limits/metadata.js';
 import { isWithin } from '../../../base/names/namespace.js';
-import { comparePaths } from '../../../format/tree/tree-item.js';
-import { keyName, prefixRange, unchanged } from '../../../meta/keys.js';
+import { compareKeys, keyName, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import { rowsIn } from '../../../meta/within-ranges.js';
 import { decodeUploadRow, entryIn, type UploadRow, uploadIdCharacters, uploadKeys } from '../upload-rows.js';
@@ -53,7 +52,8 @@ export class UploadIndex {
     // The order of the entries differs, because a slash follows each name.
     const sorted = found
       .filter(isWanted)
-      .sort((a, b) => comparePaths(a.name, b.name) || comparePaths(a.uploadId, b.uploadId));
+      .map(({ name, uploadId }) => ({ uploadId, order: textKey(`${name}\0${uploadId}`) }))
+      .sort((a, b) => compareKeys(a.order, b.order));
     yield* this.#read([...new Set(sorted.map(({ uploadId }) => uploadId))], isWanted);
   }
 
