@@ -155,6 +155,10 @@ export class UploadCompleter {
         await kv.txn({ compares: extra.compares, success: extra.operations(info) });
       if (tail !== undefined) await staging.remove(tail.name);
       return { ...info, chunks: await firstChunks(store, manifest), metadata };
+    } catch (error) {
+      // No row references the chunks that the join has written, and they may be what has filled the disk.
+      if (parts) writer.releaseChunks();
+      throw error;
     } finally {
       await writer.close();
       // The file does not have the chunks at the seams.

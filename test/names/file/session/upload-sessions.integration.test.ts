@@ -27,6 +27,7 @@ import {
 } from '../../../../src/names/file/session/upload-sessions.js';
 import { uploadKeys } from '../../../../src/names/file/upload-rows.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
+import { CallbackMarks } from '../../../../src/store/gc/marks.js';
 import { all } from '../../../support/content/trees.js';
 import { bytesOf, streamOf } from '../../../support/servers/file-service.js';
 import { itRandom } from '../../../support/simulation/it-random.js';
@@ -593,6 +594,22 @@ describe('numbered parts', () => {
       expect(open.mock.calls.length).toBeLessThan(chunkCount / 5);
       expect(await bytesOf((await after.files.open(fileId)).bytes())).toEqual(Buffer.from(content));
       await after.stop();
+    }));
+
+  it('give the chunks of their seams to GC if the completion fails', () =>
+    withProcess(async (process) => {
+      const [{ sessions, files, deps }, content] = [process, seededRandom(3).bytes(40_000)];
+      const { uploadId } = await sessions.create(name, 0, { inParts: true });
+      for (const index of [0, 1])
+        await addPart(process, uploadId, index + 1, content.subarray(index * 20_000, (index + 1) * 20_000));
+      const release = vi.spyOn(deps.retention, 'release');
+      vi.spyOn(deps.retention, 'commitRoot').mockRejectedValueOnce(new Error('the disk is full'));
+      await expect(sessions.complete(uploadId, { parts: allParts })).rejects.toThrow('the disk is full');
+      const released = new Set<string>();
+      for (const [referrer] of release.mock.calls)
+        await referrer.mark(new CallbackMarks((blob) => void released.add(hex(blob))));
+      const { chunks } = await files.upload('whole', content);
+      expect(chunks.filter(({ digest }) => !released.has(hex(digest.hash)))).toEqual([]);
     }));
 
   it('that have lost a chunk can be sent again', () =>
