@@ -67,6 +67,10 @@ def test_no_listing_omits_an_unread_path(fs, server, tmp_path):
         with pytest.raises(OSError, match=r"lacks 'day/b\.csv'"):
             read(f"trees/unread/{path}")
     assert fs.glob("trees/unread/day-2/*.csv") == ["trees/unread/day-2/a.csv"]
+    fs.client.sync(tmp_path, name="intact")
+    assert fs.glob("trees/intac?/day/*.csv") == ["trees/intact/day/a.csv"]
+    with pytest.raises(OSError, match=r"lacks 'day/b\.csv'"):
+        fs.glob("trees/unrea?/day/*.csv")
 
 
 def test_tree_with_a_lost_file_or_root(fs, server, tmp_path):

@@ -14,13 +14,23 @@ from ..errors import InvalidParameter, PermissionDenied
 class LiteralPaths(AbstractFileSystem):
     def glob(self, path: str, maxdepth: int | None = None, **kwargs: Any) -> Any:
         segments = self._canonical(path).split("/")
+        end = "/" if trailing_sep(str(path)) else ""
         pattern = list(segments)
         for index, segment in enumerate(segments):
             if has_magic(segment):
                 if not self._is_literal("/".join(segments[: index + 1])):
+                    if segments[:index] == ["trees"] and len(segments) > 2 and "**" not in segment:
+                        return self._glob_in_trees(segment, "/".join(segments[2:]) + end, maxdepth, **kwargs)
                     break
                 pattern[index] = escape(segment)
-        return super().glob("/".join(pattern) + ("/" if trailing_sep(str(path)) else ""), maxdepth, **kwargs)
+        return super().glob("/".join(pattern) + end, maxdepth, **kwargs)
+
+    def _glob_in_trees(self, names: str, inner: str, maxdepth: int | None, detail: bool = False, **kwargs: Any) -> Any:
+        """fsspec would list every tree, and fail for an incomplete one that the pattern does not match."""
+        found = {}
+        for tree in super().glob(f"trees/{names}"):
+            found |= self.glob(f"{tree}/{inner}", maxdepth, detail=True, **kwargs)
+        return dict(sorted(found.items())) if detail else sorted(found)
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> Any:
         if kwargs.get("assume_literal"):
