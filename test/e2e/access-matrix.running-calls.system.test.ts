@@ -18,7 +18,8 @@ const changes = namedOperations.filter(
   ({ operation, rule }) => operation !== 'read' && !rule.endsWith('/objects/batch'),
 );
 /** These have no body, so the server does not wait for their clients. */
-const withoutBody = /^DELETE |\/(restore|complete)$|^POST \/api\/v1\/tus\/?$|^S3 (.*Copy|Create|Abort|DeleteObject$)/;
+const withoutBody =
+  /^DELETE |\/(restore|complete)$|^POST \/api\/v1\/tus\/?$|^S3 (.*Copy|Create|Abort|List|DeleteObject$)/;
 
 interface Account {
   readonly name: string;
