@@ -261,9 +261,11 @@ describe.each([0, 2])('with %i workers', (workers) => {
     });
 
     it('onto itself adds a version, also with the same metadata', async () => {
-      await s3.put('copy/touched', 'a');
+      const metadata = { 'content-type': 'text/x-a', 'x-amz-meta-a': '1' };
+      await s3.put('copy/touched', 'a', metadata);
       const { headers } = await s3.copy('copy/touched', 'files/copy/touched', {
         'x-amz-metadata-directive': 'REPLACE',
+        ...metadata,
       });
       expect(headers['x-amz-version-id']).toBe('2');
     });
