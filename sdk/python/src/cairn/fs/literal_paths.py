@@ -27,7 +27,7 @@ class LiteralPaths(AbstractFileSystem):
 
     def _glob_in_trees(self, names: str, inner: str, maxdepth: int | None, detail: bool = False, **kwargs: Any) -> Any:
         """fsspec would list every tree, and fail for an incomplete one that the pattern does not match."""
-        found = {}
+        found: dict[str, Any] = {}
         for tree in super().glob(f"trees/{names}"):
             found |= self.glob(f"{tree}/{inner}", maxdepth, detail=True, **kwargs)
         return dict(sorted(found.items())) if detail else sorted(found)
