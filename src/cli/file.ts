@@ -7,6 +7,7 @@ import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { fileLimits } from '../base/limits/file.js';
 import { protocolLimits } from '../base/limits/protocol.js';
+import { isFolderMarker } from '../base/names/folder-marker.js';
 import { unstoredMessageWarning } from '../base/names/version-message.js';
 import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
@@ -51,6 +52,7 @@ import { uploadProgress } from './terminal/progress.js';
 
 interface FileFlags extends RecursiveFlags, RemoveFlags {
   readonly recursive?: boolean;
+  readonly deleted?: boolean;
   readonly like?: string;
   readonly range?: string;
   readonly fileVersion?: string;
@@ -132,7 +134,7 @@ export function addFileCommand(program: Command): void {
   add('cp', {
     summary: 'copy a file without transferring its content',
     details: [
-      'The copy has the content and type of one version. An existing name gets a new version, unless it has both. Prints "id<tab>name".',
+      'The copy has the content, type and S3 headers of one version. An existing name gets a new version, unless it has them. Prints "id<tab>name".',
     ],
     examples: ['cairn file cp report.pdf archive/', 'cairn file cp report.pdf old.pdf --file-version 2'],
   })
@@ -204,14 +206,17 @@ export function addFileCommand(program: Command): void {
     );
   add('ls', {
     summary: 'list files by name',
-    details: ['Prints "id<tab>size<tab>name" for each file.'],
+    details: ['Prints "id<tab>size<tab>name" for each file. --deleted adds the time until which it can be restored.'],
     examples: ['cairn file ls reports/'],
   })
     .argument('[prefix]', 'only names with this prefix')
-    .action((prefix: string | undefined, _: object, command: Command) =>
+    .option('--deleted', 'list the deleted files that "cairn file restore" can bring back')
+    .action((prefix: string | undefined, flags: FileFlags, command: Command) =>
       run(command, async (client, context) => {
+        if (flags.deleted) return listDeleted(client, context, prefix);
         for await (const files of readablePages(client, context, prefix)) {
           for (const entry of files) {
+            if (isFolderMarker(entry.file_name, entry.file_size)) continue;
             show(context, entry, { ID: entry.file_id, SIZE: entry.file_size, NAME: formatPath(entry.file_name) });
           }
           await context.output.ready();
@@ -227,40 +232,34 @@ export function addFileCommand(program: Command): void {
     .action((id: string, _: object, command: Command) =>
       run(command, async (client, context) => {
         const info = await client.info(await idOf(client, id));
-        showFields(context, info);
+        const { s3_headers: headers, ...fields } = info;
+        showFields(context, context.json ? info : { ...fields, ...headers });
       }),
     );
   add('versions', {
     summary: 'list the versions of a file',
-    details: ['Prints "version<tab>size<tab>time" for each version, newest first.'],
+    details: [
+      'Prints "version<tab>size<tab>time" for each version, newest first. Those of deleted files with this name follow, with the time until which they can be restored.',
+    ],
     examples: ['cairn file versions report.pdf'],
   })
     .argument('<file>', fileHelp)
     .addOption(writerOption())
     .action((id: string, flags: WriterFlags, command: Command) =>
-      run(command, async (client, context) => {
-        const fileId = await idOf(client, id);
-        for (let page = 1; ; page++) {
-          const found = await client.versions(fileId, { page, pageSize: fileLimits.filesPageCountMax });
-          for (const each of found.versions) {
-            const row = { VERSION: each.version, SIZE: each.file_size, TIME: each.modified_at };
-            show(context, each, { ...row, ...writerColumn(flags, each.writer) });
-          }
-          await context.output.ready();
-          if (page * found.page_size >= found.total) return;
-        }
-      }),
+      run(command, (client, context) => listVersions(client, context, id, flags)),
     );
   add('restore', {
-    summary: 'make an earlier version the latest',
-    details: ['Prints the new version number.'],
-    examples: ['cairn file restore report.pdf 2'],
+    summary: 'make an earlier version the latest, or bring back a deleted file',
+    details: [
+      'Prints the number of the latest version. A deleted file returns with all its versions. If another file has its name by now, that one gets the restored content as a new version.',
+    ],
+    examples: ['cairn file restore report.pdf 2', 'cairn file restore report.pdf'],
   })
-    .argument('<file>', fileHelp)
-    .argument('<version>', 'version to restore')
-    .action((id: string, version: string, _: object, command: Command) =>
+    .argument('<file>', `${fileHelp}; a deleted file needs its name`)
+    .argument('[version]', 'version to restore (default: the file that was deleted last)')
+    .action((file: string, version: string | undefined, _: object, command: Command) =>
       run(command, async (client, context) => {
-        const info = await client.restore(await idOf(client, id), parseCount(version, 'version'));
+        const info = await client.restore(file, version === undefined ? undefined : parseCount(version, 'version'));
         show(context, info, `${info.version}`);
         warnExpiring(context, expiringOf(info), 'move the file out of its namespace');
       }),
@@ -299,9 +298,9 @@ export function addFileCommand(program: Command): void {
       }),
     );
   add('rm', {
-    summary: 'permanently delete files with all their versions',
+    summary: 'delete files with all their versions',
     details: [
-      'Deletes nothing if an argument does not exist.',
+      'Deletes nothing if an argument does not exist. With --yes it also purges the deleted files of these names, and nothing can be restored.',
       'With -r, deletes all files below each folder, and prints "id<tab>name" for each. Without --yes, it only counts them. It refuses the top folder.',
     ],
     examples: ['cairn file rm report.pdf', 'cairn file rm -r trips/2026 --yes'],
@@ -316,13 +315,13 @@ export function addFileCommand(program: Command): void {
         if (flags.dryRun) throw new CairnError('invalid_argument', '--dry-run requires -r');
         await deleteAll(context, ids, {
           field: 'name',
-          check: (file) => requireFile(client, file),
+          check: async (file) => (flags.yes && (await hasDeleted(client, file))) || requireFile(client, file),
           async confirm(file) {
             if (flags.yes) return;
             const { total } = await client.versions(await idOf(client, file), { pageSize: 1 });
             refuseSeveralVersions(file, total, '"file prune"');
           },
-          remove: async (file) => client.delete(await idOf(client, file), { name: isFileId(file) ? undefined : file }),
+          remove: (file) => client.delete(file, { purge: flags.yes }),
         });
       }),
     );
@@ -336,6 +335,9 @@ function run(command: Command, work: (client: FileClient, context: CommandContex
 async function get(client: FileClient, context: CommandContext, id: string, flags: FileFlags): Promise<void> {
   const { output: path } = flags;
   if (flags.overwrite) throw new CairnError('invalid_argument', '--overwrite requires -r');
+  const marker = id.endsWith('/') ? await client.find(id) : undefined;
+  if (marker !== undefined && isFolderMarker(id, marker.file_size))
+    throw new CairnError('invalid_argument', `${JSON.stringify(id)} is a folder: add -r to download its files`);
   if (flags.range !== undefined) return getRange(client, context, id, flags);
   // Only the JSON output and the label of an id need a lookup.
   const info = context.json || isFileId(id) ? await infoOf(client, id, flags) : undefined;
@@ -401,6 +403,59 @@ async function move(client: FileClient, context: CommandContext, from: string, t
     });
   show(context, moved, `moved ${count(moved.count, 'file', 'files')}`);
   warnExpiring(context, expiringOf(moved), 'move the files back out of that namespace');
+}
+
+async function listDeleted(client: FileClient, context: CommandContext, prefix: string | undefined): Promise<void> {
+  for await (const each of client.deleted({ prefix })) {
+    show(context, each, {
+      ID: each.file_id,
+      SIZE: each.file_size,
+      NAME: formatPath(each.file_name),
+      UNTIL: each.expires_at,
+    });
+    await context.output.ready();
+  }
+}
+
+async function listVersions(
+  client: FileClient,
+  context: CommandContext,
+  file: string,
+  flags: WriterFlags,
+): Promise<void> {
+  const rowOf = (each: FileEntry) => ({ VERSION: each.version, SIZE: each.file_size, TIME: each.modified_at });
+  const showsDeleted = await hasDeleted(client, file);
+  const fileId = showsDeleted ? (await client.find(file))?.file_id : await idOf(client, file);
+  for (let page = 1, more = fileId !== undefined; more; page++) {
+    const found = await client.versions(fileId!, { page, pageSize: fileLimits.filesPageCountMax });
+    for (const each of found.versions)
+      show(context, each, {
+        ...rowOf(each),
+        ...writerColumn(flags, each.writer),
+        ...(showsDeleted && { DELETED: '' }),
+      });
+    await context.output.ready();
+    more = page * found.page_size < found.total;
+  }
+  for await (const each of showsDeleted ? client.deleted({ name: file }) : []) {
+    show(context, each, {
+      ...rowOf(each),
+      ...writerColumn(flags, undefined),
+      DELETED: `deleted, kept until ${each.expires_at}`,
+    });
+    await context.output.ready();
+  }
+}
+
+/** False also for a caller that may not see deleted files. The command's next call then reports any lack of rights. */
+async function hasDeleted(client: FileClient, file: string): Promise<boolean> {
+  if (isFileId(file)) return false;
+  try {
+    return !(await client.deleted({ name: file }).next()).done;
+  } catch (error) {
+    if (!['unauthenticated', 'permission_denied', 'invalid_argument'].includes(errorCode(error))) throw error;
+    return false;
+  }
 }
 
 /** As in b3sum, a line whose name has escapes starts with a backslash. */

@@ -9,6 +9,6 @@ export { connect } from './browser/connect.js';
 export type { BrowserOptions as ConnectOptions } from './browser/fetch-caller.js';
 export { type FileToStore, type StoreFilesOptions, storeFiles } from './browser/store-files.js';
 export { type LinkUploadOptions, uploadToLink } from './browser/upload-to-link.js';
-export type { FileDetails, FileEntry } from './files/file-shapes.js';
+export type { DeletedFile, FileDetails, FileEntry } from './files/file-shapes.js';
 export { formatHash } from './format-hash.js';
 export type { ManagingClient as BlobClient } from './managing-client.js';

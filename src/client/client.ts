@@ -25,7 +25,7 @@ export type { GetOptions } from './directory-client.js';
 export type { UploadFileOptions } from './files/basic-file-client.js';
 export type { BatchDownloaded, BatchUploaded } from './files/batch.js';
 export { FileClient, type FileClientOptions } from './files/file-client.js';
-export type { FileDetails, FileEntry, UploadedFile } from './files/file-shapes.js';
+export type { DeletedFile, FileDetails, FileEntry, UploadedFile } from './files/file-shapes.js';
 export { formatHash } from './format-hash.js';
 export type { AccessClient, Link, LinkTarget, NamespaceInfo, NamespaceSettings } from './services/access-client.js';
 export type { AccountClient } from './services/account-client.js';

@@ -9,6 +9,8 @@ const eraseRoundsCountMax = 4;
 
 export interface EraseDeps extends StepsDeps {
   readonly collector: Pick<Collector, 'collectAll' | 'countGarbage'>;
+  /** Ends the grace period of all deleted files. */
+  purgeDeletedFiles(): Promise<void>;
   sweepStandalone(choice: StandaloneChoice | undefined, signal: AbortSignal | undefined): Promise<StandaloneBlobs>;
 }
 
@@ -31,6 +33,7 @@ export interface Erased {
  */
 export async function eraseDeleted(deps: EraseDeps, { deleteStandalone, signal }: EraseOptions): Promise<Erased> {
   const steps = new Steps(deps, { signal });
+  await deps.purgeDeletedFiles();
   await steps.run('sweep-uploads');
   const deleted = { blobs: 0, bytes: 0 };
   let standalone: StandaloneBlobs | undefined;

@@ -62,7 +62,7 @@ const file: DataKind = {
   name: 'file',
   evictable: false,
   prefixes: ['file/'],
-  incidentalPrefixes: ['file/count/'],
+  incidentalPrefixes: ['file/count/', 'file/deleted/number/'],
   roots: (deps) => [fileRoots(deps)],
   list: listRows('file/name/', ({ value }) => decodeFileRow(value).name),
 };

@@ -16,5 +16,13 @@ export function collectDeps(server: RunningServer, others: readonly OtherNodeSte
     hasUnrecordedKeys: false,
     hasFreedChunks: false,
   });
-  return { collector, backend, self, sweepStandalone, others: () => others, hasClaims: () => savings.claims.count > 0 };
+  return {
+    collector,
+    backend,
+    self,
+    sweepStandalone,
+    purgeDeletedFiles: async () => {},
+    others: () => others,
+    hasClaims: () => savings.claims.count > 0,
+  };
 }

@@ -432,6 +432,7 @@ async function withDeps(body: (deps: Omit<RequestWorkersDeps, 'onFailure'>) => P
             folder: noNames,
             digests: { ofIntact: noNames },
             deleteByName: noNames,
+            deleteVersion: noNames,
             beginVersion: () => expect.unreachable(),
             hold: () => () => {},
           },

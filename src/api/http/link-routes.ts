@@ -31,7 +31,7 @@ import { type BlobView, openBlobRange, serveBlob } from './read-blob.js';
 import { declaredBytes } from './request-body.js';
 import type { HttpResponse, ResponseHeaders } from './response.js';
 import { accepts, type Route, type RouteHandler, type RouteMethod } from './router.js';
-import { type FileView, storedView } from './stored-view.js';
+import { type FileView, storedEncoding, storedView } from './stored-view.js';
 import { openTreeRange, type ServeTreeDeps, serveTree, serveTreeArchive, type TreeLink } from './trees/serve-tree.js';
 import { dispositionOf, downloadFile, openFileContent } from './v1/download-file.js';
 import { putBlob, type WriteBlobDeps } from './write-blob.js';
@@ -212,7 +212,7 @@ function blobViewOf(target: LinkTarget & { kind: 'blob' }, caching: ResponseHead
 function viewOf({ inline, downloadAs }: LinkTarget & { kind: 'file' }, info: FileInfo): FileView {
   if (inline) return storedView(info, dispositionOf(info, 'inline'));
   if (downloadAs !== undefined) return storedView(info, dispositionOf({ name: downloadAs }));
-  return { contentType: contentTypeOf(info.name), headers: {} };
+  return { contentType: contentTypeOf(info.name), headers: storedEncoding(info.s3Headers) };
 }
 
 function treeLink(

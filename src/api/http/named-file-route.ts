@@ -5,6 +5,7 @@ import { type Static, Type } from '@sinclair/typebox';
 import { andThen, atHand, type Eventual } from '../../base/async/eventual.js';
 import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
+import { isFolderMarker } from '../../base/names/folder-marker.js';
 import { covers } from '../../base/names/namespace.js';
 import type { Random } from '../../base/random.js';
 import { nameTimeOfFile } from '../../names/file/file-info.js';
@@ -170,6 +171,7 @@ async function* entriesOf(
     for (const entry of page.entries) {
       after = 'file' in entry ? entry.file.name : entry.folder;
       const name = after.slice(prefix.length);
+      if ('file' in entry && isFolderMarker(after, entry.file.size)) continue;
       if ('file' in entry) yield { name, kind: 'file', size: entry.file.size, modifiedAt: nameTimeOfFile(entry.file) };
       else yield { name: name.slice(0, -1), kind: 'directory' };
     }

@@ -5,7 +5,7 @@ import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BlobSource } from '../../base/store/blob-store.js';
 import { deletesAllVersions } from '../../base/unknown-names.js';
-import type { StoredFile } from '../../names/file/file-info.js';
+import { isFirstVersion, type StoredFile } from '../../names/file/file-info.js';
 import { checkFileName } from '../../names/file/file-name.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { UploadOptions } from '../../names/file/pending-version.js';
@@ -19,7 +19,7 @@ import { jsonResponse } from './response.js';
 import { type ApiRoute, apiRoute, envelopeOf } from './v1/api-route.js';
 import { invalidParameter } from './v1/check-shape.js';
 import { storedFile, storedFileData } from './v1/file-shapes.js';
-import { ifExistsQuery } from './v1/schemas.js';
+import { ifExistsQuery, purgeQuery } from './v1/schemas.js';
 import { timedPart } from './v1/timed-part.js';
 import { uploadHeaders, uploadOptions } from './v1/upload-options.js';
 import { whenFile } from './v1/when-file.js';
@@ -61,7 +61,7 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
       const headers = { 'cache-control': 'no-store', etag: blobTag(file.manifest) };
       // The chunks of a large file would fill curl's terminal. The libraries need all chunks, but send only small files here.
       const chunks = file.chunks.filter(({ offset }) => offset < protocolLimits.smallFileBytesMax);
-      return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(storedFileData({ ...file, chunks })), headers);
+      return jsonResponse(isFirstVersion(file) ? 201 : 200, envelopeOf(storedFileData({ ...file, chunks })), headers);
     },
   });
   const remove = apiRoute({
@@ -72,10 +72,11 @@ export function namedFileWrites(files: NamedFileWriter): ApiRoute[] {
     isConditional: true,
     advise: () => deletesAllVersions,
     summary: 'Delete a file and all its versions',
-    async handle({ exchange, path, preconditions }) {
+    query: Type.Object(purgeQuery),
+    async handle({ exchange, path, query, preconditions }) {
       exchange.subjectName = path('name');
       const name = authorizedName(exchange, 'delete', path('name'));
-      await files.deleteByName(name, whenFile(preconditions));
+      await files.deleteByName(name, whenFile(preconditions), query.purge);
     },
   });
   return [put, remove];

@@ -18,14 +18,24 @@ const ignoredTypes = /^(application\/(octet-stream|x-www-form-urlencoded)$|multi
 
 /** `disposition` is the value of `Content-Disposition`. Without a usable stored type, the extension decides. */
 export function storedView(
-  { name, contentType: stored = '' }: Pick<FileInfo, 'name' | 'contentType'>,
+  {
+    name,
+    contentType: stored = '',
+    s3Headers,
+  }: Pick<FileInfo, 'name' | 'contentType'> & Partial<Pick<FileInfo, 's3Headers'>>,
   disposition: string,
 ): FileView {
   const type = mediaTypeOf(stored);
   const contentType = type === undefined || ignoredTypes.test(type) ? contentTypeOf(name) : withCharset(stored);
   // Browsers show no PDF in a sandbox. Their viewers keep a document from the origin that served it.
   const policy = mediaTypeOf(contentType) === 'application/pdf' ? {} : passivePage;
-  return { contentType, headers: { 'content-disposition': disposition, ...policy } };
+  return { contentType, headers: { 'content-disposition': disposition, ...policy, ...storedEncoding(s3Headers) } };
+}
+
+/** The type describes the content only together with this header. The libraries verify the stored bytes, so a plain download lacks it. */
+export function storedEncoding(headers: FileInfo['s3Headers']): ResponseHeaders {
+  const encoding = headers?.['content-encoding'];
+  return encoding ? { 'content-encoding': encoding } : {};
 }
 
 /** Browsers read text without a charset in a legacy encoding. HTML, XML and CSS can declare their own, which a header would override. */

@@ -5,6 +5,7 @@
 import { hash } from 'node:crypto';
 import { type TSchema, Type } from '@sinclair/typebox';
 import { CairnError, quotaRefusal } from '../../base/errors.js';
+import { isFirstVersion } from '../../names/file/file-info.js';
 import { mediaTypeOf } from '../../names/file/file-name.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
@@ -77,7 +78,7 @@ export function uploadLinkPuts(deps: UploadLinkDeps & UploadPartDeps): ApiRoute[
       }
       const options = { expectedSize, ...uploadOptions(call, allowedUpload(target, expectedSize, type)) };
       const file = await storeBody(deps.files, exchange, target.name, options).catch(withoutUsage);
-      return jsonResponse(file.version === 1 ? 201 : 200, envelopeOf(listedFileData(file)), {
+      return jsonResponse(isFirstVersion(file) ? 201 : 200, envelopeOf(listedFileData(file)), {
         'cache-control': 'no-store',
       });
     },

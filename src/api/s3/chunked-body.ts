@@ -7,6 +7,8 @@ import type { VerifyChunk } from './signature.js';
 
 /** Longest line before a chunk, and all trailers together. */
 const framingBytesMax = 1024;
+/** Each chunk costs as much as kilobytes of content. Amazon requires 8 KiB of each, but some writers send a stream's pieces as they come. */
+const [meanChunkBytesMin, freeChunksCount] = [128, 4096];
 const trailerSignature = 'x-amz-trailer-signature';
 const lineFeed = 0x0a;
 
@@ -24,6 +26,7 @@ export async function* decodeChunks(
 ): AsyncGenerator<Uint8Array> {
   let expected: 'size' | 'break' | 'trailers' = 'size';
   let [text, leftBytes, signature] = ['', 0, ''];
+  let spareBytes = freeChunksCount * meanChunkBytesMin;
   let sha256 = verify && createHash('sha256');
   const endChunk = () => {
     verify?.('chunk', sha256!.digest('hex'), signature);
@@ -53,6 +56,12 @@ export async function* decodeChunks(
         const match = /^([\da-f]{1,12})(?:;chunk-signature=(\w*))?\r\n$/i.exec(text);
         if (match === null) throw malformed('a chunk does not begin with its size');
         [leftBytes, signature] = [Number.parseInt(match[1]!, 16), match[2] ?? ''];
+        spareBytes += leftBytes === 0 ? 0 : leftBytes - meanChunkBytesMin;
+        if (spareBytes < 0)
+          throw new S3Error(
+            'InvalidChunkSizeError',
+            `the chunks of aws-chunked must have ${meanChunkBytesMin} bytes on average`,
+          );
         if (leftBytes === 0) endChunk();
         expected = leftBytes === 0 ? 'trailers' : 'break';
       }

@@ -12,8 +12,8 @@ import { type FileInfo, manifestOfFile } from '../../names/file/file-info.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { UploadOptions } from '../../names/file/pending-version.js';
 import { md5Header, withMd5 } from '../../names/file/s3-headers.js';
+import type { MultipartUploads } from '../../names/file/session/multipart-uploads.js';
 import { receiveNumberedPart } from '../../names/file/session/numbered-parts.js';
-import type { UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { checkConditions } from '../http/conditions.js';
 import type { Exchange } from '../http/exchange.js';
 import { closeSource, streamParts } from '../http/open-content.js';
@@ -30,7 +30,7 @@ import { element, timeElement } from './xml.js';
 export interface CopyDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly files: Pick<NamedFiles, 'upload' | 'addStored' | 'findByName'>;
-  readonly sessions: Pick<UploadSessions, 'beginNumberedPart'>;
+  readonly sessions: { readonly multipart: Pick<MultipartUploads, 'beginPart'> };
   /** Throws `NoSuchBucket`. */
   bucketOf(name: string): Bucket;
 }
@@ -103,7 +103,7 @@ export function uploadPartCopy(deps: CopyDeps, request: WriteRequest): Promise<H
         yield batch;
       }
     }
-    const sink = await deps.sessions.beginNumberedPart({ size, ...part });
+    const sink = await deps.sessions.multipart.beginPart({ size, ...part });
     const pieces = file ? chunksOf(file) : bytesOf(exchange, source, range);
     const tag = await receiveNumberedPart(exchange.memory.budget, sink, { size, pieces, details: () => ({ skip }) });
     const headers = file ? { 'x-amz-copy-source-version-id': file.version } : {};

@@ -1,4 +1,4 @@
-// DeleteObject and DeleteObjects. Like `DELETE /files`, they delete a file with all its versions. A missing key is no error.
+// DeleteObject and DeleteObjects. They delete a file as `DELETE /files` does, or one version of it. A missing key is no error.
 
 import { concurrently } from '../../base/async/concurrently.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -12,6 +12,7 @@ import type { HttpResponse } from '../http/response.js';
 import { whenFile } from '../http/v1/when-file.js';
 import { checksumsIn } from './checksums.js';
 import { readDocument } from './payload.js';
+import { versionNumberOf } from './query.js';
 import { errorElements, S3Error } from './s3-error.js';
 import { authorizeKey, conditionsOf, fileTags, type WriteRequest } from './write-request.js';
 import { element, xmlResponse } from './xml.js';
@@ -20,7 +21,7 @@ import { element, xmlResponse } from './xml.js';
 const deletedKeysCountMax = 1000;
 const deletesConcurrencyMax = 64;
 
-type Files = Pick<NamedFiles, 'deleteByName'>;
+type Files = Pick<NamedFiles, 'deleteByName' | 'deleteVersion'>;
 
 interface Deletion {
   readonly key: string;
@@ -30,12 +31,10 @@ interface Deletion {
 
 export async function deleteObject(files: Files, { exchange, key }: WriteRequest): Promise<HttpResponse> {
   exchange.subjectName = key;
-  await deleteKey(files, exchange, {
-    key,
-    versionId: exchange.query.get('versionId'),
-    preconditions: conditionsOf(exchange),
-  });
-  return { status: 204, headers: {} };
+  const versionId = exchange.query.get('versionId');
+  if (versionId) exchange.auditDetails = { version_id: versionId };
+  await deleteKey(files, exchange, { key, versionId, preconditions: conditionsOf(exchange) });
+  return { status: 204, headers: versionId ? { 'x-amz-version-id': versionId } : {} };
 }
 
 export async function deleteObjects(files: Files, request: WriteRequest): Promise<HttpResponse> {
@@ -54,7 +53,8 @@ export async function deleteObjects(files: Files, request: WriteRequest): Promis
   const results = await concurrently(deletions, deletesConcurrencyMax, undefined, async (deletion) => {
     const target = element('Key', deletion.key) + element('VersionId', deletion.versionId ?? undefined);
     try {
-      if (await deleteKey(files, exchange, deletion)) names.push(deletion.key);
+      if (await deleteKey(files, exchange, deletion))
+        names.push(deletion.versionId ? `${deletion.key}?versionId=${deletion.versionId}` : deletion.key);
       return isQuiet ? '' : `<Deleted>${target}</Deleted>`;
     } catch (error) {
       if (isServerFault(errorCode(error))) exchange.fault ??= error;
@@ -75,19 +75,15 @@ function deletionOf(object: XmlElement): Deletion {
   return { key, versionId: textOf(object, 'VersionId'), preconditions };
 }
 
-/** Returns whether the file existed. */
+/** Returns whether the file or the version existed. */
 async function deleteKey(
   files: Files,
   exchange: Exchange,
   { key, versionId, preconditions }: Deletion,
 ): Promise<boolean> {
   authorizeKey(exchange, 'delete', key);
-  if (versionId && versionId !== 'null') {
-    const advice =
-      'without versionId it deletes the file with all its versions, and `cairn file prune` deletes old ones';
-    throw new CairnError('unimplemented', `a delete cannot select one version: ${advice}`);
-  }
-  return files.deleteByName(key, whenFile(preconditions)).then(
+  const [version, when] = [versionNumberOf(versionId), whenFile(preconditions)];
+  return (version === undefined ? files.deleteByName(key, when) : files.deleteVersion(key, version, when)).then(
     () => true,
     (error: unknown) => (errorCode(error) === 'not_found' ? false : Promise.reject(error)),
   );

@@ -1,7 +1,7 @@
 // The bucket `files`. A key is a file's name, and `versionId` is the number of its version.
 
 import { andThen, type Eventual } from '../../base/async/eventual.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { errorCode } from '../../base/errors.js';
 import { storeLimits } from '../../base/limits/store.js';
 import { type FileInfo, timesOfFile } from '../../names/file/file-info.js';
 import { checkFileName, mediaTypeOf } from '../../names/file/file-name.js';
@@ -22,6 +22,7 @@ import {
   readableNamespaces,
   type S3Object,
 } from './bucket.js';
+import { versionNumberOf } from './query.js';
 import { S3Error } from './s3-error.js';
 
 export interface FilesBucketDeps {
@@ -65,15 +66,13 @@ function openVersion(
   key: string,
 ): Eventual<OpenFile | undefined> {
   checkFileName(key, 'the key');
-  // S3 calls the version of an object without versions "null".
-  const text = request.query.get('versionId') ?? 'null';
-  if (text === 'null') return findFile(deps, request, key, {});
-  if (!/^[1-9]\d{0,14}$/.test(text)) throw new CairnError('invalid_argument', "versionId must be a version's number");
-  const found = findFile(deps, request, key, { version: Number(text) });
+  const version = versionNumberOf(request.query.get('versionId'));
+  if (version === undefined) return findFile(deps, request, key, {});
+  const found = findFile(deps, request, key, { version });
   if (!(found instanceof Promise)) return found;
   return found.catch((error: unknown) => {
     if (errorCode(error) !== 'not_found') throw error;
-    throw new S3Error('NoSuchVersion', `the file ${JSON.stringify(key)} has no version ${text}`);
+    throw new S3Error('NoSuchVersion', `the file ${JSON.stringify(key)} has no version ${version}`);
   });
 }
 

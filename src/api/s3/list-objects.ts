@@ -1,5 +1,6 @@
 // ListObjects, ListObjectsV2 and ListObjectVersions: their parameters and their XML.
 
+import { isAnonymous, noCredentials } from '../auth/principal.js';
 import type { Exchange } from '../http/exchange.js';
 import type { HttpResponse } from '../http/response.js';
 import { decodePageToken, encodePageToken } from '../rpc/call/page-token.js';
@@ -37,6 +38,8 @@ export async function listObjects(exchange: Exchange, name: string, bucket: Buck
 
 /** Lists each object's versions, newest first. That of an object without versions is called "null". */
 export async function listVersions(exchange: Exchange, name: string, bucket: Bucket): Promise<HttpResponse> {
+  // A writer that knows S3 expects an overwrite to take the earlier content out of public view.
+  if (bucket.olderVersions && isAnonymous(exchange.principal)) throw noCredentials();
   const listing = readListing(exchange, 'max-keys');
   const { parameter, countMax, request, text } = listing;
   const [after, afterVersion] = [parameter('key-marker') ?? '', parameter('version-id-marker', /^(\d{0,15}|null)$/)];

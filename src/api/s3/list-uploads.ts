@@ -18,7 +18,7 @@ import type { WriteRequest } from './write-request.js';
 import { element, timeElement, xmlResponse } from './xml.js';
 
 export interface UploadListDeps {
-  readonly sessions: Pick<UploadSessions, 'listInParts' | 'partsOf'>;
+  readonly sessions: Pick<UploadSessions, 'multipart'>;
 }
 
 export const uploadListParameters = [
@@ -40,7 +40,7 @@ export async function listUploads({ sessions }: UploadListDeps, { exchange }: Wr
   const [after, afterId] = [parameter('key-marker') ?? '', parameter('upload-id-marker') ?? ''];
   const entries: { readonly key: string; readonly upload?: UploadRow }[] = [];
   const isWanted = (name: string) => comparePaths(name, after) >= 0 && allows(principal, 'write', name);
-  for await (const upload of sessions.listInParts(prefixes, isWanted)) {
+  for await (const upload of sessions.multipart.list(prefixes, isWanted)) {
     if (entries.length > request.limit) break;
     if (!mayKnow(principal, upload)) continue;
     const folder = folderOf(upload.name, request);
@@ -76,7 +76,12 @@ export async function listParts({ sessions }: UploadListDeps, { exchange, key }:
   refuseUnwritable(exchange.principal, key);
   const { parameter, countMax, request } = readListing(exchange, 'max-parts');
   const after = Number(parameter('part-number-marker', /^\d{0,10}$/) ?? 0);
-  const { upload, parts, more } = await sessions.partsOf(exchange.query.get('uploadId')!, key, after, request.limit);
+  const { upload, parts, more } = await sessions.multipart.partsOf(
+    exchange.query.get('uploadId')!,
+    key,
+    after,
+    request.limit,
+  );
   const shown = parts.slice(0, countMax);
   const isKnown = mayKnow(exchange.principal, upload);
   const elements = shown.map((part) => {

@@ -6,8 +6,8 @@ import { errorCode } from '../../base/errors.js';
 import { mib } from '../../base/units.js';
 import { childrenNamed, textOf, type XmlElement } from '../../lib/object-store/s3/xml.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
+import type { MultipartUploads, PartsChoice } from '../../names/file/session/multipart-uploads.js';
 import { type NewPart, receiveNumberedPart, tagOfPart } from '../../names/file/session/numbered-parts.js';
-import type { PartsChoice } from '../../names/file/session/upload-completer.js';
 import type { UploadSessions } from '../../names/file/session/upload-sessions.js';
 import { noSuchUpload } from '../../names/file/session/upload-writer.js';
 import type { PartRow } from '../../names/file/upload-rows.js';
@@ -31,7 +31,7 @@ const partBytesMin = 5 * mib;
 
 export interface MultipartDeps {
   readonly files: Pick<NamedFiles, 'findByName'>;
-  readonly sessions: Pick<UploadSessions, 'create' | 'beginNumberedPart' | 'complete' | 'abortInParts'>;
+  readonly sessions: Pick<UploadSessions, 'create' | 'multipart'>;
 }
 
 /** A part as a completion lists it. */
@@ -55,13 +55,13 @@ export async function createUpload({ sessions }: MultipartDeps, request: WriteRe
 }
 
 export async function uploadPart(
-  sessions: Pick<UploadSessions, 'beginNumberedPart'>,
+  uploads: Pick<MultipartUploads, 'beginPart'>,
   request: WriteRequest,
 ): Promise<HttpResponse> {
   const part = partOf(request);
   const payload = openPayload(request);
   const { size, pieces, checksums } = payload;
-  const sink = await sessions.beginNumberedPart({ size, ...part });
+  const sink = await uploads.beginPart({ size, ...part });
   const details = () => ({ checksums });
   const tag = await receiveNumberedPart(request.exchange.memory.budget, sink, { size, pieces, details });
   return { status: 200, headers: { etag: partTag(tag), ...checksumHeaders(payload) } };
@@ -81,7 +81,7 @@ export function partTag(tag: string): string {
 
 export async function abortUpload({ sessions }: MultipartDeps, { exchange, key }: WriteRequest): Promise<HttpResponse> {
   authorizeKey(exchange, 'write', key);
-  await sessions.abortInParts(exchange.query.get('uploadId')!, key);
+  await sessions.multipart.abort(exchange.query.get('uploadId')!, key);
   return { status: 204, headers: {} };
 }
 
@@ -110,8 +110,8 @@ export async function completeUpload({ files, sessions }: MultipartDeps, request
   };
   const uploadId = exchange.query.get('uploadId')!;
   // A retry may find that the file has been deleted since.
-  const completing = sessions
-    .complete(uploadId, { parts: choice, when })
+  const completing = sessions.multipart
+    .complete(uploadId, choice, when)
     .then((file) => visibleUpload(exchange.principal, file, {}))
     .catch((error: unknown) => Promise.reject(errorCode(error) === 'not_found' ? noSuchUpload(uploadId) : error));
   const result = withMissingKey(files, request, completing).then(({ manifest, version }) => ({

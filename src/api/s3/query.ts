@@ -71,6 +71,13 @@ function unknownCall(parameter: string): CairnError {
   );
 }
 
+/** Undefined stands for the latest version. S3 calls the version of an object without versions "null". */
+export function versionNumberOf(versionId: string | null | undefined): number | undefined {
+  if ((versionId ?? 'null') === 'null') return undefined;
+  if (/^[1-9]\d{0,14}$/.test(versionId!)) return Number(versionId);
+  throw new CairnError('invalid_argument', "versionId must be a version's number");
+}
+
 export function partNumberOf(text: string): number {
   if (/^\d{1,5}$/.test(text) && Number(text) >= 1 && Number(text) <= partsCountMax) return Number(text);
   throw new CairnError('invalid_argument', `the number of a part must be from 1 to ${partsCountMax}`);

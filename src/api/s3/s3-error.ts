@@ -17,6 +17,7 @@ const s3Codes = {
   XAmzContentSHA256Mismatch: [400, 'digest_mismatch'],
   EntityTooSmall: [400, 'invalid_argument'],
   IncompleteBody: [400, 'invalid_argument'],
+  InvalidChunkSizeError: [400, 'invalid_argument'],
   InvalidDigest: [400, 'invalid_argument'],
   InvalidPart: [400, 'invalid_argument'],
   InvalidPartOrder: [400, 'invalid_argument'],

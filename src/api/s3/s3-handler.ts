@@ -111,11 +111,13 @@ function listBuckets(exchange: Exchange, all: readonly string[]): HttpResponse {
   return xmlResponse('ListAllMyBucketsResult', `${owner}<Buckets>${buckets.join('')}</Buckets>${next}`);
 }
 
-/** HeadBucket, GetBucketLocation, or a listing. */
+/** HeadBucket, GetBucketLocation, GetBucketVersioning, or a listing. */
 function serveBucket(exchange: Exchange, name: string, bucket: Bucket): HttpResponse | Promise<HttpResponse> {
-  const [isLocation, isVersions] = [exchange.query.has('location'), exchange.query.has('versions')];
-  refuseOtherCalls(exchange, isLocation ? 'location' : 'versions');
+  const call = ['location', 'versioning', 'versions'].find((parameter) => exchange.query.has(parameter));
+  refuseOtherCalls(exchange, call);
   if (exchange.method === 'HEAD') return { status: 200, headers: { 'x-amz-bucket-region': s3Region } };
-  if (isLocation) return xmlResponse('LocationConstraint', s3Region);
-  return (isVersions ? listVersions : listObjects)(exchange, name, bucket);
+  if (call === 'location') return xmlResponse('LocationConstraint', s3Region);
+  if (call === 'versioning')
+    return xmlResponse('VersioningConfiguration', element('Status', bucket.olderVersions && 'Enabled'));
+  return (call === 'versions' ? listVersions : listObjects)(exchange, name, bucket);
 }

@@ -23,7 +23,7 @@ import type { SignatureCheck } from './signature.js';
 import { readWriteRequest, type WriteRequest } from './write-request.js';
 
 export interface S3WriteDeps extends Pick<CopyDeps, 'store'> {
-  readonly files: Pick<NamedFiles, 'upload' | 'findByName' | 'deleteByName'>;
+  readonly files: Pick<NamedFiles, 'upload' | 'findByName' | 'deleteByName' | 'deleteVersion'>;
   readonly sessions: CopyDeps['sessions'];
   /** Undefined in a worker. */
   readonly inMainThread?: (Pick<CopyDeps, 'files'> & Pick<MultipartDeps, 'sessions'> & UploadListDeps) | undefined;
@@ -106,7 +106,12 @@ export function writeCalls(
           serve: (it) => uploadPartCopy(main(), it),
           ...write,
         }),
-        call('UploadPart', { parameters: ofPart, inWorkers, serve: (it) => uploadPart(sessions, it), ...write }),
+        call('UploadPart', {
+          parameters: ofPart,
+          inWorkers,
+          serve: (it) => uploadPart(sessions.multipart, it),
+          ...write,
+        }),
         call('CopyObject', { isCopy: true, isConditional, serve: (it) => copyObject(main(), it), ...write }),
         call('PutObject', { isConditional, inWorkers, serve: (it) => putObject(files, it), ...write }),
       ],

@@ -4,7 +4,7 @@
 import { healthLimits } from '../limits/health.js';
 import { type ExpiringVersions, type KeepRule, retentionFilter } from './keep-rule.js';
 
-/** How long a namespace's rule spares the versions that it would remove because of a move or a restore. */
+/** How long versions are spared that a delete would remove, or a namespace's rule because of a move or a restore. */
 const graceMilliseconds = 24 * 3600 * 1000;
 
 export interface DatedVersion {
@@ -47,6 +47,14 @@ export interface SurplusVersion<Version> {
  */
 export function nextVersionTime(now: number, previous = 0): number {
   return previous - now <= healthLimits.clockSkewMillisecondsMax ? Math.max(now, previous) : now;
+}
+
+/**
+ * How long the versions of a deleted file are spared, in milliseconds. A file with one version is as a rule temporary, so only
+ * `withinSeconds` spares it.
+ */
+export function graceAfterDelete(versionsCount: number, rule: KeepRule | undefined): number {
+  return Math.max(versionsCount > 1 ? graceMilliseconds : 0, (rule?.withinSeconds ?? 0) * 1000);
 }
 
 /** Yields them newest first. If `next` is given, the rule also counts a version about to be added with that timestamp. */

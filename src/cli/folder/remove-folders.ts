@@ -1,12 +1,14 @@
-// cairn file rm -r: deletes the files of folders, a page at a time. It stops at the first failure.
+// cairn file rm -r: deletes the files of folders, a page at a time, and purges those that were deleted before. It stops at the first failure.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { fileLimits } from '../../base/limits/file.js';
+import { isFolderMarker } from '../../base/names/folder-marker.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import type { CommandContext } from '../command/command-context.js';
+import { unlessGone } from '../command/delete-all.js';
 import { count, formatPath } from '../terminal/format.js';
 import { folderPrefix } from './folder-argument.js';
 
@@ -25,16 +27,24 @@ export async function removeFolders(
   { yes, dryRun }: RemoveFlags,
 ): Promise<void> {
   const prefixes = await checkedPrefixes(client, folders);
+  const isShown = (file: FileEntry) => !isFolderMarker(file.file_name, file.file_size);
   const print = (file: FileEntry) =>
-    output.line(json ? JSON.stringify(file) : `${file.file_id}\t${formatPath(file.file_name)}`);
+    isShown(file) && output.line(json ? JSON.stringify(file) : `${file.file_id}\t${formatPath(file.file_name)}`);
   const deletes = yes && !dryRun;
   let fileCount = 0;
   for (const prefix of prefixes) {
     for await (const files of deletes ? shrinkingPages(client, prefix) : client.listPages({ prefix })) {
       throwIfCanceled(signal);
-      fileCount += files.length;
+      fileCount += files.filter(isShown).length;
       if (deletes) await deleteFiles(client, files, signal, print);
       else if (dryRun) files.forEach(print);
+      await output.ready();
+    }
+    for await (const file of client.deleted({ prefix })) {
+      throwIfCanceled(signal);
+      fileCount++;
+      if (deletes) await client.purgeDeleted(file.file_name).catch(unlessGone);
+      if (deletes || dryRun) print(file);
       await output.ready();
     }
   }
@@ -51,7 +61,7 @@ async function checkedPrefixes(client: FileClient, folders: readonly string[]): 
     throw new CairnError('invalid_argument', 'the top folder cannot be deleted: name a folder other than "" or /');
   for (const folder of folders) {
     const { done } = await client.listPages({ prefix: folderPrefix(folder), pageSize: 1 }).next();
-    if (done)
+    if (done && (await client.deleted({ prefix: folderPrefix(folder) }).next()).done)
       throw new CairnError('not_found', `there is no folder ${JSON.stringify(folder)}`, {
         subject: { kind: 'argument', id: folder },
       });
@@ -79,7 +89,7 @@ async function deleteFiles(
   const deleteFile = async (file: FileEntry) => {
     throwIfCanceled(signal);
     try {
-      await client.delete(file.file_id, { name: file.file_name });
+      await client.delete(file.file_id, { name: file.file_name, purge: true });
       onDeleted(file);
     } catch (cause) {
       // Another client may have just deleted or moved the file.

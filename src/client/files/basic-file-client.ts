@@ -23,11 +23,13 @@ import {
 import { type ContentInput, piecesArgument } from '../content-argument.js';
 import { checkClauseNames, requireClauses } from '../prune-rule.js';
 import type { BaseInput, ReuseOptions } from '../transport/delta-calls.js';
+import { type DeletedQuery, listDeleted, purgeDeleted, restoreDeleted } from './deleted-file-calls.js';
 import { DirectRoute } from './direct-route.js';
 import { type DirectUploadDeps, directUpload, type NewVersionOptions } from './direct-upload.js';
 import { type CancelOptions, discardOnCancel } from './discard-on-cancel.js';
 import type {
   CursorQuery,
+  DeletedFile,
   Expiring,
   FileDetails,
   FileEntry,
@@ -106,6 +108,8 @@ export interface DeleteFileOptions extends MatchOptions {
   readonly version?: number | undefined;
   /** Throws `failed_precondition` unless this is the file's latest version. Unlike `ifMatch`, it notices equal content. */
   readonly expectedVersion?: number | undefined;
+  /** The file cannot be restored afterwards, nor can the deleted files of its name. */
+  readonly purge?: boolean | undefined;
 }
 
 export interface DownloadFileOptions {
@@ -134,6 +138,16 @@ interface Cancelable {
 function post(path: string, request: object, more?: HttpCall['headers']) {
   const { body, headers } = jsonBody(request);
   return { method: 'POST', path, body, headers: { ...headers, ...more } } as const;
+}
+
+/** If a call finds nothing under a name, tries its deleted files. If that finds nothing either, the first error stands. */
+function orOfDeleted<T>(file: string, call: Promise<T>, ofDeleted: () => Promise<T>): Promise<T> {
+  return call.catch(async (error: unknown) => {
+    if (errorCode(error) !== 'not_found' || isFileId(file)) throw error;
+    return ofDeleted().catch((other: unknown) =>
+      Promise.reject(['not_found', 'permission_denied'].includes(errorCode(other)) ? error : other),
+    );
+  });
 }
 
 export abstract class BasicFileClient<Session extends UploadSession = UploadSession> {
@@ -267,7 +281,15 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   async addStored(
     name: string,
     root: HashInput,
-    { contentType, ifExists, ifMatch, copiesMin, signal, ...others }: NewVersionOptions = {},
+    {
+      contentType,
+      s3Headers,
+      ifExists,
+      ifMatch,
+      copiesMin,
+      signal,
+      ...others
+    }: NewVersionOptions & Pick<SessionOptions, 's3Headers'> = {},
   ): Promise<FileDetails> {
     refuseOtherOptions(others);
     const manifest = formatHash(hashArgument(root, 'manifest'));
@@ -275,6 +297,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       file_name: stringArgument(name, 'name'),
       manifest,
       content_type: contentType || undefined,
+      s3_headers: s3Headers,
       if_exists: ifExists,
     };
     const headers = {
@@ -289,15 +312,23 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   }
 
   /**
-   * Gives `newName` the content and type of one version of a file, without transferring or storing it again. Adds no version if
-   * `newName` has both already.
+   * Gives `newName` the content, type and S3 headers of one version of a file, without transferring or storing it again. Adds no
+   * version if `newName` has them already.
    */
   async copy(file: string, newName: string, { version, ...options }: CopyFileOptions = {}): Promise<FileDetails> {
     stringArgument(newName, 'newName');
-    const { manifest, content_type: type } = await unlessCanceled(this.info(file, { version }), options.signal);
+    const {
+      manifest,
+      content_type: type,
+      s3_headers: s3Headers,
+    } = await unlessCanceled(this.info(file, { version }), options.signal);
     if (manifest === undefined)
       throw new CairnError('unimplemented', 'this server is too old to copy files', { reason: 'old_server' });
-    return this.addStored(newName, manifest, { ...options, contentType: options.contentType ?? type ?? undefined });
+    return this.addStored(newName, manifest, {
+      s3Headers,
+      ...options,
+      contentType: options.contentType ?? type ?? undefined,
+    });
   }
 
   /** Throws `no_space` if a file of this size would exceed a quota now. Reserves nothing. Servers before 0.6.0 accept any size. */
@@ -511,9 +542,28 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     return this.#deps.calls.data(getCall(path));
   }
 
-  /** Restores an earlier version as the latest one. */
-  async restore(file: string, version: number, { ifMatch, ...others }: MatchOptions = {}): Promise<FileDetails> {
+  /** Yields the deleted files that can still be restored, sorted by name, and then newest first. */
+  deleted(which: DeletedQuery = {}): AsyncGenerator<DeletedFile> {
+    return listDeleted(this.#deps.calls, which);
+  }
+
+  /**
+   * Restores an earlier version as the latest one. For a name, it may be that of a deleted file, which returns with all its
+   * versions if the name is free. Without `version`, restores the file that was deleted last.
+   */
+  async restore(file: string, version?: number, { ifMatch, ...others }: MatchOptions = {}): Promise<FileDetails> {
     refuseOtherOptions(others);
+    const ofDeleted = async () => {
+      const restored = await restoreDeleted(this.#deps.calls, stringArgument(file, 'file'), version, ifMatch);
+      this.#deps.onChange?.(restored.file_id);
+      return restored;
+    };
+    if (version !== undefined) return orOfDeleted(file, this.#restore(file, version, ifMatch), ofDeleted);
+    if (isFileId(file)) throw wrongArgument('version', 'is required, unless the file is given by its name');
+    return ofDeleted();
+  }
+
+  async #restore(file: string, version: number, ifMatch: MatchOptions['ifMatch']): Promise<FileDetails> {
     const fileId = await this.idOf(file);
     this.#deps.onChange?.(fileId);
     const path = `${filePath(fileId)}/versions/${version}/restore`;
@@ -548,14 +598,26 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
     }
   }
 
-  /** Deletes a file and all its versions. Throws `not_found` if it does not exist. */
+  /** Deletes a file and all its versions, which may get a grace period for `restore`. Throws `not_found` if it does not exist. */
   async delete(file: string, options: DeleteFileOptions = {}): Promise<void> {
     // biome-ignore lint/complexity/noArguments: Other calls take a version here, but the number from `map` is an index.
     const isVersion = typeof options === 'number' && arguments.length === 2;
-    const { name, version, expectedVersion, ifMatch, ...others }: DeleteFileOptions = isVersion
+    const { name, version, expectedVersion, ifMatch, purge, ...others }: DeleteFileOptions = isVersion
       ? { version: options }
       : options;
     refuseOtherOptions(others, deletesAllVersions);
+    if (typeof (purge ?? false) !== 'boolean') throw wrongType('purge', 'a boolean', purge);
+    const deleting = this.#delete(file, { name, version, expectedVersion, ifMatch, purge });
+    const isPlainPurge = purge && (name ?? version ?? expectedVersion ?? ifMatch) === undefined;
+    return isPlainPurge ? orOfDeleted(file, deleting, () => this.purgeDeleted(file)) : deleting;
+  }
+
+  /** Ends the grace period of the deleted files of this name. Throws `not_found` if there are none. */
+  purgeDeleted(name: string): Promise<void> {
+    return purgeDeleted(this.#deps.calls, stringArgument(name, 'name'));
+  }
+
+  async #delete(file: string, { name, version, expectedVersion, ifMatch, purge }: DeleteFileOptions): Promise<void> {
     const fileId = await this.idOf(file);
     // Servers before 0.6.0 ignore `version` and `expected_version`.
     if (
@@ -574,6 +636,7 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
         file_name: name ?? (fileId === file ? undefined : file),
         version: only?.version,
         expected_version: expectedVersion ?? undefined,
+        purge: purge ? 'true' : undefined,
       });
     await this.#deps.calls.data({ method: 'DELETE', path, headers, isIdempotent: false });
   }

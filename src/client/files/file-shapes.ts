@@ -26,6 +26,14 @@ export interface FileDetails extends FileEntry, Expiring {
   readonly manifest?: string;
   /** Only in the list of a file's versions, and if one was recorded. */
   readonly writer?: Writer;
+  /** Only from `info`, for a version that S3 has written: its user metadata, content headers and MD5. */
+  readonly s3_headers?: Readonly<Record<string, string>>;
+}
+
+/** A version of a deleted file, which can be restored until `expires_at`. */
+export interface DeletedFile extends FileEntry {
+  readonly deleted_at: string;
+  readonly expires_at: string;
 }
 
 export interface FolderEntries {

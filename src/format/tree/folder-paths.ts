@@ -2,6 +2,7 @@
 // beside a file `a` are valid names. No tree, archive or directory can have them.
 
 import { CairnError } from '../../base/errors.js';
+import { isFolderMarker } from '../../base/names/folder-marker.js';
 import { checkPath, comparePaths } from './tree-item.js';
 import { TreeOrder } from './tree-order.js';
 
@@ -28,7 +29,6 @@ export interface PlacedFile<File> {
   readonly file: File;
   /** For `pathOf`. */
   readonly placedAs: string;
-  /** An empty file whose name ends in a slash stands only for that folder, as in S3. */
   readonly isFolderMarker: boolean;
 }
 
@@ -49,7 +49,8 @@ export async function* placeFiles<File>(
         if (due.placedAs === name) waiting.push({ ...due, placedAs: `${name}_` });
         else placed.push(due);
       }
-      if (name.endsWith('/')) waiting.push({ file, placedAs: name + fileId, isFolderMarker: size === 0 });
+      if (name.endsWith('/'))
+        waiting.push({ file, placedAs: name + fileId, isFolderMarker: isFolderMarker(name, size) });
       else placed.push({ file, placedAs: name, isFolderMarker: false });
     }
     yield placed;

@@ -6,14 +6,15 @@ import { agreedTime } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { checkKeepRule, type ExpiringVersions, type KeepRule } from '../../base/names/keep-rule.js';
+import { nextNameTime } from '../../base/names/name-time.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import { PruneBatches, type PruneOptions } from '../../base/names/prune-batches.js';
 import { localState } from '../../meta/commit-retry.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, ReadOptions } from '../../meta/kv.js';
-import { readRows } from '../../meta/within-ranges.js';
-import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
-import { expiringOfFile, fileHistory, newestFirst } from './file-history.js';
+import { DeletedFiles } from './deleted-files.js';
+import { hasNegativeCount, readCounts, sumCounts, sumOfCounts } from './file-counts.js';
+import { expiringOfFile, fileHistory, findVersionRow, newestFirst } from './file-history.js';
 import {
   type CursorPage,
   type CursorRequest,
@@ -23,21 +24,20 @@ import {
   nameNotFound,
   type PageOf,
   type PageRequest,
+  timesOfFile,
 } from './file-info.js';
 import { FileMover } from './file-mover.js';
-import { FileRemover } from './file-remover.js';
+import { type DeleteOptions, FileRemover } from './file-remover.js';
 import { manifestsReferrer } from './file-roots.js';
 import {
-  decodeCounts,
   decodeFileRow,
-  decodeVersionRow,
   encodeCounts,
-  encodeFileRow,
   type FileRow,
   fileInfo,
   fileKeys,
   fileNamesWithin,
-  noFiles,
+  lastNumberOf,
+  putsOfFile,
   type VersionRow,
 } from './file-rows.js';
 import { ListCursors } from './list-cursors.js';
@@ -61,6 +61,7 @@ export interface FileCatalogDeps extends VersionAdderDeps {
 
 export class FileCatalog {
   readonly mover: FileMover;
+  readonly deleted: DeletedFiles;
   readonly #adder: VersionAdder;
   readonly #remover: FileRemover;
   readonly #rules: WriteRules;
@@ -77,13 +78,18 @@ export class FileCatalog {
       clock: deps.clock,
       rules: this.#rules,
       read: (fileId) => this.#readById(fileId),
+      remove: async (file) => void (await this.#deleteUnchanged(file, {})),
     });
-    this.#remover = new FileRemover({
-      kv: deps.kv,
-      rules: this.#rules,
+    const shared = {
+      ...deps,
       adder: this.#adder,
+      release: (manifests: readonly BlobHash[]) => this.#release(manifests),
+    };
+    this.deleted = new DeletedFiles(shared);
+    this.#remover = new FileRemover({
+      ...shared,
+      deleted: this.deleted,
       find: (fileId, options) => this.#findById(fileId, options),
-      release: (manifests) => this.#release(manifests),
     });
   }
 
@@ -163,7 +169,7 @@ export class FileCatalog {
       const [rows, total] = await Promise.all([readPage(kv, range, { page, pageSize, skip }), kv.count(range)]);
       return { items: rows.map(infoOf), total, page, pageSize };
     }
-    const { revision, counts } = await this.#allCounts();
+    const { revision, counts } = await sumOfCounts(this.deps.kv);
     this.#cursors.setRevision(revision);
     const total = prefix === '' ? counts.files : (this.#cursors.total(prefix) ?? (await kv.count(range)));
     const found = await readPage(kv, range, { page, pageSize, skip }, this.#cursors.nearest(prefix, skip));
@@ -240,25 +246,25 @@ export class FileCatalog {
     const { fileId, name } = scanned;
     const { item, row } = await this.#readById(fileId);
     when?.(fileInfo(row, row.latest));
-    const hasOnlyGrown = row.versions - scanned.versions === row.latest.version - scanned.latest.version;
+    const hasOnlyGrown = row.versions - scanned.versions === lastNumberOf(row) - lastNumberOf(scanned);
     if (!hasOnlyGrown || row.name !== name || row.moved?.at !== scanned.moved?.at) return undefined;
+    return this.#commitRemoval({ item, row }, versions);
+  }
+
+  /** Like `#remove`. `row` must have the version that will be the latest. */
+  async #commitRemoval({ item, row }: FoundFile, versions: readonly VersionRow[]): Promise<number | undefined> {
+    const { fileId, name } = row;
     const counts = await readCounts(this.deps.kv, fileId);
     const sumOf = (field: 'chunkCount' | 'bytes') => versions.reduce((sum, { manifest }) => sum + manifest[field], 0);
     const [chunks, bytes] = [sumOf('chunkCount'), sumOf('bytes')];
     const less = { files: 0, versions: -versions.length, chunks: -chunks, bytes: -bytes };
     const left = sumCounts(counts.counts, less);
     if (hasNegativeCount(left)) return undefined;
-    const value = encodeFileRow({
-      ...row,
-      versions: row.versions - versions.length,
-      chunks: row.chunks - chunks,
-      bytes: row.bytes - bytes,
-    });
+    const after = { versions: row.versions - versions.length, chunks: row.chunks - chunks, bytes: row.bytes - bytes };
     const { succeeded, revision } = await this.deps.kv.txn({
       compares: [unchanged(item.key, item), unchanged(counts.key, counts.item)],
       success: [
-        { kind: 'put', key: fileKeys.byId(fileId), value },
-        { kind: 'put', key: fileKeys.byName(name), value },
+        ...putsOfFile({ ...row, ...after }),
         { kind: 'put', key: counts.key, value: encodeCounts(left) },
         ...versions.map(({ version }) => {
           return { kind: 'delete', range: { start: fileKeys.version(fileId, version) } } as const;
@@ -269,13 +275,51 @@ export class FileCatalog {
     return succeeded ? revision : undefined;
   }
 
-  /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
-  delete(fileId: string, when?: Condition): Promise<void> {
-    return this.#remover.delete(fileId, when);
+  /** See `NamedFiles.deleteVersion`. */
+  async deleteVersion(name: string, number: number, when?: Condition): Promise<void> {
+    const { kv, clock } = this.deps;
+    const alone = await this.#adder.change(async () => {
+      const found = await this.#read(fileKeys.byName(name));
+      if (found === undefined) throw nameNotFound(name);
+      let { row } = found;
+      const version = await this.#version(row, number);
+      when?.(fileInfo(row, version));
+      if (row.versions === 1) return found;
+      if (version === row.latest) {
+        const { value: previous } = await newestFirst(kv, row, number - 1).next();
+        if (previous === undefined) return undefined;
+        const at = nextNameTime(agreedTime(clock).now, timesOfFile(fileInfo(row, version)));
+        const latest = { ...previous, hash: undefined };
+        row = { ...row, latest, lastNumber: lastNumberOf(row), renamed: { version: latest.version, at } };
+      }
+      if ((await this.#commitRemoval({ ...found, row }, [version])) === undefined) return undefined;
+      this.#release([version.manifest.root]);
+      return false;
+    });
+    // The file goes with its only version, unless it has got another meanwhile.
+    if (alone && !(await this.#deleteUnchanged(alone, { purges: true }))) await this.deleteVersion(name, number, when);
+  }
+
+  /** Returns false, and deletes nothing, if the file is gone or has another name or latest version by now. */
+  #deleteUnchanged(found: FoundFile, { purges }: DeleteOptions): Promise<boolean> {
+    const { fileId, name, latest } = found.row;
+    const when: Condition = (current) => {
+      if (current?.name !== name || current.version !== latest.version) throw fileNotFound(fileId);
+    };
+    return this.#remover.delete(fileId, { when, purges }, found).then(
+      () => true,
+      (error: unknown) => (errorCode(error) === 'not_found' ? false : Promise.reject(error)),
+    );
+  }
+
+  /** See `NamedFiles.delete`. `known` saves a read, and may be outdated. */
+  async delete(fileId: string, options: DeleteOptions, known?: FoundFile): Promise<void> {
+    const name = await this.#remover.delete(fileId, options, known);
+    if (options.purges) await this.deleted.purgeNamed(name);
   }
 
   /** Like `delete`, for the file that has this name at the time of the change. */
-  async deleteByName(name: string, when?: Condition): Promise<void> {
+  async deleteByName(name: string, { when, purges }: DeleteOptions): Promise<void> {
     const remove = async (options?: ReadOptions) => {
       const found = await this.#read(fileKeys.byName(name), options);
       if (found === undefined) throw nameNotFound(name);
@@ -283,7 +327,7 @@ export class FileCatalog {
         if (current?.name !== name) throw nameNotFound(name);
         when?.(current);
       };
-      await this.#remover.delete(found.row.fileId, check, found);
+      await this.delete(found.row.fileId, { when: check, purges }, found);
     };
     // The local state may lack the name, or have it for an earlier file.
     await remove(localState).catch((error) => (errorCode(error) === 'not_found' ? remove() : Promise.reject(error)));
@@ -295,14 +339,7 @@ export class FileCatalog {
   }
 
   async counts(): Promise<FileCounts> {
-    return (await this.#allCounts()).counts;
-  }
-
-  /** Sums the counter rows. `revision` is that of the last change to any file. */
-  async #allCounts(): Promise<{ readonly revision: number; readonly counts: FileCounts }> {
-    const items = await readRows(this.deps.kv, prefixRange(fileKeys.counts()));
-    const revision = items.reduce((latest, item) => Math.max(latest, item.revision), 0);
-    return { revision, counts: items.map(({ value }) => decodeCounts(value)).reduce(sumCounts, noFiles) };
+    return (await sumOfCounts(this.deps.kv)).counts;
   }
 
   async #read(key: Uint8Array, options?: ReadOptions): Promise<FoundFile | undefined> {
@@ -319,12 +356,10 @@ export class FileCatalog {
     return found;
   }
 
-  async #version({ fileId, latest }: FileRow, version: number): Promise<VersionRow> {
-    if (version === latest.version) return latest;
-    const exists = Number.isInteger(version) && version >= 1 && version < latest.version;
-    const item = exists ? await this.deps.kv.get(fileKeys.version(fileId, version)) : undefined;
-    if (item === undefined) throw notFound(`${fileId} has no version ${version}`, fileId, version);
-    return decodeVersionRow(item.value);
+  async #version(row: FileRow, version: number): Promise<VersionRow> {
+    const found = await findVersionRow(this.deps.kv, row, version);
+    if (found === undefined) throw notFound(`${row.fileId} has no version ${version}`, row.fileId, version);
+    return found;
   }
 }
 

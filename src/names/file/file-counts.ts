@@ -1,8 +1,10 @@
 // Reads and sums the sharded counters of files, versions, chunks and bytes.
 
+import { prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore, ReadOptions } from '../../meta/kv.js';
+import { readRows } from '../../meta/within-ranges.js';
 import type { FileCounts } from './file-info.js';
-import { decodeCounts, fileKeys } from './file-rows.js';
+import { decodeCounts, type FileRow, fileKeys, noFiles } from './file-rows.js';
 
 /** One counter shard. */
 export interface CountsRow {
@@ -17,6 +19,18 @@ export async function readCounts(kv: Pick<KvStore, 'get'>, fileId: string, optio
   const key = fileKeys.countsOf(fileId);
   const item = await kv.get(key, options);
   return { key, item, counts: decodeCounts(item?.value) };
+}
+
+/** Sums all shards. `revision` is that of the last change to any file. */
+export async function sumOfCounts(kv: Pick<KvStore, 'range'>): Promise<{ revision: number; counts: FileCounts }> {
+  const items = await readRows(kv, prefixRange(fileKeys.counts()));
+  const revision = items.reduce((latest, item) => Math.max(latest, item.revision), 0);
+  return { revision, counts: items.map(({ value }) => decodeCounts(value)).reduce(sumCounts, noFiles) };
+}
+
+/** What a file adds to the counters, or with a `sign` of -1, what its deletion does. */
+export function countsOfFile({ versions, chunks, bytes }: FileRow, sign: 1 | -1 = 1): FileCounts {
+  return { files: sign, versions: sign * versions, chunks: sign * chunks, bytes: sign * bytes };
 }
 
 export function sumCounts(a: FileCounts, b: FileCounts): FileCounts {

@@ -10,6 +10,18 @@ import { decodeVersionRow, type FileRow, fileKeys, type VersionRow } from './fil
 
 type Rows = Pick<KvStore, 'range'>;
 
+/** Undefined if the file has no such version. */
+export async function findVersionRow(
+  kv: Pick<KvStore, 'get'>,
+  { fileId, latest }: FileRow,
+  version: number,
+): Promise<VersionRow | undefined> {
+  if (version === latest.version) return latest;
+  const mayExist = Number.isInteger(version) && version >= 1 && version < latest.version;
+  const item = mayExist ? await kv.get(fileKeys.version(fileId, version)) : undefined;
+  return item && decodeVersionRow(item.value);
+}
+
 /** Yields the versions numbered `from` and below. */
 export async function* newestFirst(kv: Rows, row: FileRow, from = row.latest.version): AsyncGenerator<VersionRow> {
   const wantedCount = fileLimits.filesPageCountMax;

@@ -12,8 +12,10 @@ export interface FileInfo extends VersionAttributes {
   /** `f_` and 16 hex digits. The same for all versions of the file. */
   readonly fileId: string;
   readonly name: string;
-  /** Starts at 1. */
+  /** Starts at 1, or at `firstNumber`. */
   readonly version: number;
+  /** Set if the file has continued the numbers of a deleted one. */
+  readonly firstNumber?: number | undefined;
   /** Bytes. */
   readonly size: number;
   readonly chunkCount: number;
@@ -25,6 +27,11 @@ export interface FileInfo extends VersionAttributes {
   readonly modifiedAt: number;
   /** See `NameTimes`. */
   readonly namedAt?: number | undefined;
+}
+
+/** Whether this version has created its file. */
+export function isFirstVersion({ version, firstNumber = 1 }: FileInfo): boolean {
+  return version === firstNumber;
 }
 
 export function timesOfFile({ modifiedAt, namedAt }: FileInfo): NameTimes {

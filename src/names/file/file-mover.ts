@@ -7,18 +7,19 @@ import { inBatches } from '../../base/async/in-batches.js';
 import { yieldTurn } from '../../base/async/interruptible.js';
 import { agreedTime, type Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import { isFolderMarker } from '../../base/names/folder-marker.js';
 import { type ExpiringVersions, keepsAsMuch, mayPrune } from '../../base/names/keep-rule.js';
 import { nextNameTime } from '../../base/names/name-time.js';
 import { rowCost, type WriteRules } from '../../base/names/namespace.js';
 import { addExpiring } from '../../base/names/version-history.js';
 import { absent, prefixRange, unchanged } from '../../meta/keys.js';
-import type { KvStore, Operation } from '../../meta/kv.js';
+import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
 import { rowsIn } from '../../meta/within-ranges.js';
 import { readCounts } from './file-counts.js';
 import { expiringOfFile } from './file-history.js';
 import { type FileInfo, timesOfFile } from './file-info.js';
 import { checkFileName, checkFolder, nameInFolder } from './file-name.js';
-import { encodeCounts, encodeFileRow, type FileRow, fileInfo, fileKeys } from './file-rows.js';
+import { encodeCounts, type FileRow, fileInfo, fileKeys, putsOfFile } from './file-rows.js';
 import { folderNotFound } from './folder-files.js';
 import { type FoundFile, foundFile } from './put-versions.js';
 import type { Condition, VersionAdder } from './version-adder.js';
@@ -33,6 +34,8 @@ export interface FileMoverDeps {
   readonly rules: WriteRules;
   /** Throws `not_found` if there is no such file. */
   readonly read: (fileId: string) => Promise<FoundFile>;
+  /** Deletes the file, unless it has changed or is gone. */
+  readonly remove: (file: FoundFile) => Promise<void>;
 }
 
 export interface FolderMove {
@@ -83,14 +86,29 @@ export class FileMover {
       const options = { after, limit: filesMovedPerTxnCountMax };
       const moved = await adder.change(async () => {
         const page = await kv.range(range, options);
-        const moves = page.items.map((item) => moveOf(foundFile(item)!, move));
+        const { moves, markers } = await this.#planMoves(page.items, move);
         const result: MoveResult | undefined = moves.length === 0 ? {} : await this.#commit(moves);
-        return result && { ...page, expiring: result.expiring };
+        const count = moves.filter((each) => !isMarker(each)).length;
+        return result && { ...page, count, markers, expiring: result.expiring };
       });
-      move.onMoved(moved.items.length, moved.expiring);
+      move.onMoved(moved.count, moved.expiring);
+      await allDone(moved.markers.map(this.deps.remove));
       after = moved.items.at(-1)?.key;
       more = moved.more;
     }
+  }
+
+  /** `markers` are those of folders that exist at the destination in any case. They are deleted, so that folders can merge. */
+  async #planMoves(items: readonly KeyValue[], move: FolderMove): Promise<{ moves: Move[]; markers: FoundFile[] }> {
+    const plan = { moves: [] as Move[], markers: [] as FoundFile[] };
+    for (const found of items.map((item) => foundFile(item)!)) {
+      move.check?.(found.row.name);
+      const newName = move.to + found.row.name.slice(move.from.length);
+      const mayGo = isMarker(found) && !newName.startsWith(move.from);
+      if (mayGo && (newName === '' || (await this.deps.kv.get(fileKeys.byName(newName))))) plan.markers.push(found);
+      else plan.moves.push(moveOf(found, move));
+    }
+    return plan;
   }
 
   async #checkFolderMove(move: FolderMove): Promise<void> {
@@ -103,14 +121,14 @@ export class FileMover {
     let [count, bytes] = [0, 0];
     for await (const items of inBatches(rowsIn(kv, prefixRange(fileKeys.byName(from))), filesMovedPerTxnCountMax)) {
       await yieldTurn(signal);
-      const moves = items.map((item) => moveOf(foundFile(item)!, move));
+      const { moves } = await this.#planMoves(items, move);
       if (isMerge) {
         await this.#refuseTaken(moves);
         // A file may take the name of the folder that this move empties.
         const others = moves.filter(({ newName }) => `${newName}/` !== from);
         await allDone(others.map(({ row, newName }) => this.#checkDestination(row.name, newName)));
       }
-      count += moves.length;
+      count += items.length;
       for (const { row } of moves) bytes += rowCost(row.bytes, row.versions);
     }
     if (count === 0) throw folderNotFound(from);
@@ -156,7 +174,10 @@ export class FileMover {
     const expiring = await Promise.all(
       rows.map((row) => expiringOfFile(kv, row, rules.keepRuleOf(row.name), agreedTime(clock).now)),
     );
-    const operations = moves.flatMap(({ row }, index) => operationsOf(row.name, rows[index]!));
+    const operations = moves.flatMap(({ row }, index): Operation[] => [
+      ...putsOfFile(rows[index]!),
+      { kind: 'delete', range: { start: fileKeys.byName(row.name) } },
+    ]);
     // The totals stay the same, but every server validates its list cursors by the revision of the counters.
     const { key, item, counts } = await readCounts(kv, moves[0]!.row.fileId);
     const compares = moves.flatMap((move) => [
@@ -196,9 +217,12 @@ export class FileMover {
   }
 }
 
-function moveOf(found: FoundFile, { from, to, check }: FolderMove): Move {
+function isMarker({ row }: FoundFile): boolean {
+  return isFolderMarker(row.name, row.latest.manifest.bytes);
+}
+
+function moveOf(found: FoundFile, { from, to }: FolderMove): Move {
   const { name } = found.row;
-  check?.(name);
   const newName = nameInFolder(to, name.slice(from.length));
   // The scan would meet such a file again.
   if (newName.startsWith(from)) {
@@ -206,13 +230,4 @@ function moveOf(found: FoundFile, { from, to, check }: FolderMove): Move {
     throw new CairnError('invalid_argument', `cannot move the folder ${JSON.stringify(from)} into itself: ${example}`);
   }
   return { ...found, newName };
-}
-
-function operationsOf(oldName: string, row: FileRow): Operation[] {
-  const value = encodeFileRow(row);
-  return [
-    { kind: 'put', key: fileKeys.byId(row.fileId), value },
-    { kind: 'put', key: fileKeys.byName(row.name), value },
-    { kind: 'delete', range: { start: fileKeys.byName(oldName) } },
-  ];
 }

@@ -1,43 +1,61 @@
-// Deletes files with all their versions, using optimistic concurrency and group commit.
+// Deletes files, using optimistic concurrency and group commit. A file with a grace period becomes one of the `DeletedFiles`.
 //
 // Files uploaded together share a counter shard and are often deleted together. So deletions queue behind the in-flight
 // transaction of their shard and share the next one, but succeed or fail individually. After repeated conflicts,
 // the first deletion is retried alone, so that one frequently changing file cannot fail the others.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { agreedTime, type Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { rowCost, type WriteRules } from '../../base/names/namespace.js';
+import { graceAfterDelete } from '../../base/names/version-history.js';
 import { localState, readChecked } from '../../meta/commit-retry.js';
-import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
-import type { KeyValue, KvStore, Operation, ReadOptions } from '../../meta/kv.js';
-import { type CountsRow, hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
+import { prefixRange, unchanged } from '../../meta/keys.js';
+import type { KvStore, Operation, ReadOptions } from '../../meta/kv.js';
+import { readRows } from '../../meta/within-ranges.js';
+import type { DeletedFiles } from './deleted-files.js';
+import { deletedKeys, putsOfDeleted } from './deleted-rows.js';
+import { type CountsRow, countsOfFile, hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
 import { fileNotFound } from './file-info.js';
 import { countsRowOf, decodeVersionRow, encodeCounts, type FileRow, fileInfo, fileKeys } from './file-rows.js';
 import type { FoundFile } from './put-versions.js';
 import type { Condition, VersionAdder } from './version-adder.js';
 
-/** Files deleted per transaction. Each uses three of `kvOperationsCountMax`. */
-const filesDeletedPerTxnCountMax = 32;
+/** Files deleted per transaction. Each uses up to five of `kvOperationsCountMax`. */
+const filesDeletedPerTxnCountMax = 25;
 /** Most conflicts are on the counters, with another server's deletions, so the whole batch is worth a retry. */
 const batchAttemptsCountMax = 3;
 
 export interface FileRemoverDeps {
   readonly kv: KvStore;
-  readonly rules: Pick<WriteRules, 'onFreed'>;
+  readonly clock: Pick<Clock, 'now' | 'agreed'>;
+  readonly rules: Pick<WriteRules, 'onFreed' | 'keepRuleOf'>;
+  readonly deleted: Pick<DeletedFiles, 'purge'>;
   readonly adder: Pick<VersionAdder, 'change'>;
   readonly find: (fileId: string, options?: ReadOptions) => Promise<FoundFile | undefined>;
   /** Called with the manifests of the deleted versions. */
   readonly release: (manifests: readonly BlobHash[]) => void;
 }
 
+export interface DeleteOptions {
+  readonly when?: Condition | undefined;
+  /** The versions get no grace period. */
+  readonly purges?: boolean | undefined;
+}
+
+interface Removed {
+  readonly row: FileRow;
+  /** The key of the row that stands for the file until its version rows are deleted, if there were too many. */
+  readonly unfinished?: Uint8Array;
+}
+
 /** A queued deletion. Settling it removes it from the queue. */
-interface Removal {
+interface Removal extends DeleteOptions {
   readonly fileId: string;
-  readonly when: Condition | undefined;
   /** The row that the caller has read, until an attempt has used it. */
   known: FoundFile | undefined;
-  resolve(row: FileRow): void;
+  resolve(removed: Removed): void;
   reject(error: unknown): void;
 }
 
@@ -51,22 +69,24 @@ export class FileRemover {
 
   constructor(private readonly deps: FileRemoverDeps) {}
 
-  /** Throws `not_found` if there is no such file. `known` saves a read, and may be outdated. */
-  async delete(fileId: string, when?: Condition, known?: FoundFile): Promise<void> {
-    const row = await this.#enqueue(fileId, when, known);
+  /** Returns the file's name. Throws `not_found` if there is no such file. `known` saves a read, and may be outdated. */
+  async delete(fileId: string, options: DeleteOptions, known?: FoundFile): Promise<string> {
+    const { row, unfinished } = await this.#enqueue(fileId, options, known);
     this.deps.rules.onFreed?.(row.name, rowCost(row.bytes, row.versions));
-    if (!fitsOneTxn(row)) await this.#deleteVersions(fileId);
+    if (unfinished !== undefined) await this.deps.deleted.purge(unfinished);
+    return row.name;
   }
 
-  #enqueue(fileId: string, when: Condition | undefined, known: FoundFile | undefined): Promise<FileRow> {
+  #enqueue(fileId: string, { when, purges }: DeleteOptions, known: FoundFile | undefined): Promise<Removed> {
     const countsRow = countsRowOf(fileId);
     const waiting = this.#waiting.get(countsRow) ?? new Set();
     return new Promise((resolve, reject) => {
       const removal: Removal = {
         fileId,
         when,
+        purges,
         known,
-        resolve: (row) => waiting.delete(removal) && resolve(row),
+        resolve: (removed) => waiting.delete(removal) && resolve(removed),
         reject: (error) => waiting.delete(removal) && reject(error),
       };
       waiting.add(removal);
@@ -133,46 +153,54 @@ export class FileRemover {
   async #remove(files: readonly AllowedRemoval[], counts: CountsRow): Promise<boolean> {
     if (files.length === 0) return true;
     const { kv, release } = this.deps;
-    const rows = files.map(({ row }) => row);
-    const left = rows
-      .map(({ versions, chunks, bytes }) => ({ files: -1, versions: -versions, chunks: -chunks, bytes: -bytes }))
-      .reduce(sumCounts, counts.counts);
+    const left = files.map(({ row }) => countsOfFile(row, -1)).reduce(sumCounts, counts.counts);
     if (hasNegativeCount(left)) return false;
-    const manifests = await Promise.all(rows.filter(fitsOneTxn).map((row) => this.#manifestsOf(row)));
+    const plans = await Promise.all(files.map((file) => this.#plan(file)));
     const { succeeded } = await kv.txn({
       compares: [...files.map(({ item }) => unchanged(item.key, item)), unchanged(counts.key, counts.item)],
-      success: [...rows.flatMap(deletesOf), { kind: 'put', key: counts.key, value: encodeCounts(left) }],
+      success: [
+        ...plans.flatMap(({ operations }) => operations),
+        { kind: 'put', key: counts.key, value: encodeCounts(left) },
+      ],
     });
     if (!succeeded) return false;
-    release(manifests.flat());
-    for (const { removal, row } of files) removal.resolve(row);
+    release(plans.flatMap(({ manifests = [] }) => manifests));
+    for (const [at, { removal }] of files.entries()) removal.resolve(plans[at]!);
     return true;
   }
 
-  async #manifestsOf({ fileId, versions, latest }: FileRow): Promise<BlobHash[]> {
-    if (versions === 1) return [latest.manifest.root];
-    const roots: BlobHash[] = [];
-    let after: Uint8Array | undefined;
-    for (let more = true; more;) {
-      const page = await this.deps.kv.range(prefixRange(fileKeys.versions(fileId)), { after });
-      roots.push(...page.items.map(manifestOf));
-      after = page.items.at(-1)?.key;
-      more = page.more;
+  /** `manifests` are those of the version rows that the operations delete. */
+  async #plan({
+    row,
+    removal,
+  }: AllowedRemoval): Promise<Removed & { operations: Operation[]; manifests?: BlobHash[] }> {
+    const { kv, clock, rules } = this.deps;
+    const { fileId, name, versions, latest } = row;
+    const deleteOf = (start: Uint8Array): Operation => ({ kind: 'delete', range: { start } });
+    const own = [deleteOf(fileKeys.byId(fileId)), deleteOf(fileKeys.byName(name))];
+    const grace = removal.purges ? 0 : graceAfterDelete(versions, rules.keepRuleOf(name));
+    const { now } = agreedTime(clock);
+    // Only the delete of a file with this name raises the number, so the condition on the file's row covers it.
+    if (grace > 0) {
+      const used = await kv.get(deletedKeys.numberOf(name));
+      return { row, operations: [...own, ...putsOfDeleted(row, now, now + grace, used)] };
     }
-    return roots;
-  }
-
-  /** Deletes the version rows of a file whose own rows are already deleted, so clients cannot see them. */
-  async #deleteVersions(fileId: string): Promise<void> {
-    const { kv, release } = this.deps;
-    for (let more = true; more;) {
-      const page = await kv.range(prefixRange(fileKeys.versions(fileId)));
-      const [first, last] = [page.items[0], page.items.at(-1)];
-      if (first === undefined || last === undefined) return;
-      await kv.txn({ success: [{ kind: 'delete', range: { start: first.key, end: nextKey(last.key) } }] });
-      release(page.items.map(manifestOf));
-      more = page.more;
-    }
+    if (versions > metadataLimits.kvDeletedCountMax)
+      return {
+        row,
+        operations: [...own, ...putsOfDeleted(row, now, 0, undefined)],
+        unfinished: deletedKeys.file(row, now),
+      };
+    // Prefer a point delete: a range delete scans for keys, which blocks all other transactions.
+    if (versions === 1)
+      return {
+        row,
+        operations: [...own, deleteOf(fileKeys.version(fileId, latest.version))],
+        manifests: [latest.manifest.root],
+      };
+    const range = prefixRange(fileKeys.versions(fileId));
+    const manifests = (await readRows(kv, range)).map(({ value }) => decodeVersionRow(value).manifest.root);
+    return { row, operations: [...own, { kind: 'delete', range }], manifests };
   }
 }
 
@@ -184,22 +212,4 @@ function take(waiting: Iterable<Removal>, countMax: number): Removal[] {
     taken.set(removal.fileId, removal);
   }
   return [...taken.values()];
-}
-
-/** Whether one transaction can delete all versions of the file. */
-function fitsOneTxn({ versions }: FileRow): boolean {
-  return versions <= metadataLimits.kvDeletedCountMax;
-}
-
-function deletesOf(row: FileRow): Operation[] {
-  const { fileId, name, versions, latest } = row;
-  const ranges = [{ start: fileKeys.byId(fileId) }, { start: fileKeys.byName(name) }];
-  // Prefer a point delete: a range delete scans for keys, which blocks all other transactions.
-  if (versions === 1) ranges.push({ start: fileKeys.version(fileId, latest.version) });
-  else if (fitsOneTxn(row)) ranges.push(prefixRange(fileKeys.versions(fileId)));
-  return ranges.map((range) => ({ kind: 'delete', range }));
-}
-
-function manifestOf({ value }: KeyValue): BlobHash {
-  return decodeVersionRow(value).manifest.root;
 }

@@ -8,6 +8,7 @@ import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
 import { keyText } from '../../meta/keys.js';
 import type { RootDeps } from '../../store/gc/data-kind.js';
 import type { Marks, Referrer, RootKind } from '../../store/gc/root.js';
+import { deletedKeys } from './deleted-rows.js';
 import { decodeFileRow, decodeVersionRow, fileKeys } from './file-rows.js';
 import { decodePartRow, decodeUploadRow, uploadIdIn, uploadKeys } from './upload-rows.js';
 
@@ -20,7 +21,9 @@ export function fileRoots({ store, kv }: RootDeps): RootKind {
   const idOf = (key: Uint8Array) => keyText(key).slice(versionsPrefix.length).split('/')[0]!;
   const nameOf = async (fileId: string) => {
     const file = await kv.get(fileKeys.byId(fileId));
-    return file === undefined ? fileId : decodeFileRow(file.value).name;
+    if (file !== undefined) return decodeFileRow(file.value).name;
+    const deleted = await kv.get(deletedKeys.nameOf(fileId));
+    return deleted === undefined ? fileId : `${Buffer.from(deleted.value).toString()} (deleted)`;
   };
   return {
     prefix: versionsPrefix,

@@ -9,6 +9,7 @@ import { decodeWriter, encodeWriter } from '../../base/names/writer.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
+import type { Operation } from '../../meta/kv.js';
 import { type ListedRows, namespaceRanges, withinRanges } from '../../meta/within-ranges.js';
 import type { FileCounts, FileInfo } from './file-info.js';
 import type { S3Headers } from './s3-headers.js';
@@ -37,9 +38,20 @@ export interface FileRow {
   readonly uploads?: KeyedUploads | undefined;
   readonly moved?: RuleChange | undefined;
   readonly renamed?: Renaming | undefined;
+  /** The number of the first version, if that continued the numbers of a deleted file. */
+  readonly firstNumber?: number | undefined;
+  /** The highest number that a version of the name has had, if that may exceed the latest one's. See `lastNumberOf`. */
+  readonly lastNumber?: number | undefined;
+  /** Set only in the row of a deleted file. `until` is the end of its grace period. */
+  readonly deleted?: { readonly at: number; readonly until: number } | undefined;
 }
 
-/** The last move of a file. `at` is the `namedAt` of all versions up to `version`. */
+/** The next version gets the number after this one. */
+export function lastNumberOf({ latest, lastNumber = 0 }: FileRow): number {
+  return Math.max(latest.version, lastNumber);
+}
+
+/** The last move of a file, or another event that has given its name to an older version. `at` is the `namedAt` of all versions up to `version`. */
 interface Renaming {
   readonly version: number;
   readonly at: number;
@@ -75,12 +87,13 @@ function hex16(version: number): string {
   return version.toString(16).padStart(16, '0');
 }
 
-export function fileInfo({ fileId, name, createdAt, renamed }: FileRow, version: VersionRow): FileInfo {
+export function fileInfo({ fileId, name, createdAt, renamed, firstNumber }: FileRow, version: VersionRow): FileInfo {
   const { manifest, attributes, storedAt } = version;
   return {
     fileId,
     name,
     version: version.version,
+    firstNumber,
     size: manifest.bytes,
     chunkCount: manifest.chunkCount,
     manifest: manifest.root,
@@ -105,18 +118,12 @@ interface VersionJson {
   readonly restored?: true | undefined;
 }
 
-interface FileJson {
+interface FileJson extends Omit<FileRow, 'fileId' | 'createdAt' | 'latest' | 'versions'> {
   readonly id: string;
-  readonly name: string;
   readonly created: number;
   readonly latest: VersionJson;
-  /** Absent if no version was pruned. */
+  /** Absent if it is the number of the latest version. */
   readonly versions?: number | undefined;
-  readonly chunks: number;
-  readonly bytes: number;
-  readonly uploads?: KeyedUploads | undefined;
-  readonly moved?: RuleChange | undefined;
-  readonly renamed?: Renaming | undefined;
 }
 
 function versionJson({ version, manifest, attributes, storedAt, namedAt, hash, isRestored }: VersionRow): VersionJson {
@@ -172,18 +179,9 @@ export function decodeVersionRow(value: Uint8Array): VersionRow {
   return versionOf(decodeJsonRow(value) as VersionJson);
 }
 
-export function encodeFileRow({
-  fileId,
-  name,
-  createdAt,
-  latest,
-  versions,
-  chunks,
-  bytes,
-  uploads,
-  moved,
-  renamed,
-}: FileRow): Uint8Array {
+export function encodeFileRow(row: FileRow): Uint8Array {
+  const { fileId, name, createdAt, latest, versions, chunks, bytes } = row;
+  const { uploads, moved, renamed, firstNumber, lastNumber = 0, deleted } = row;
   return encodeJsonRow({
     id: fileId,
     name,
@@ -195,22 +193,16 @@ export function encodeFileRow({
     uploads,
     moved,
     renamed,
+    firstNumber,
+    lastNumber: lastNumber > latest.version ? lastNumber : undefined,
+    deleted,
   } satisfies FileJson);
 }
 
 export function decodeFileRow(value: Uint8Array): FileRow {
-  const {
-    id,
-    name,
-    created,
-    latest,
-    versions = latest.version,
-    chunks,
-    bytes,
-    uploads,
-    moved,
-    renamed,
-  } = decodeJsonRow(value) as FileJson;
+  const json = decodeJsonRow(value) as FileJson;
+  const { id, name, created, latest, versions = latest.version, chunks, bytes } = json;
+  const { uploads, moved, renamed, firstNumber, lastNumber, deleted } = json;
   return {
     fileId: id,
     name,
@@ -222,7 +214,19 @@ export function decodeFileRow(value: Uint8Array): FileRow {
     uploads,
     moved,
     renamed,
+    firstNumber,
+    lastNumber,
+    deleted,
   };
+}
+
+/** Writes both copies of a file's row. */
+export function putsOfFile(row: FileRow): Operation[] {
+  const value = encodeFileRow(row);
+  return [
+    { kind: 'put', key: fileKeys.byId(row.fileId), value },
+    { kind: 'put', key: fileKeys.byName(row.name), value },
+  ];
 }
 
 export function encodeCounts(counts: FileCounts): Uint8Array {

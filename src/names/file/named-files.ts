@@ -1,6 +1,6 @@
 // Named, versioned files. Chunks and manifests are in the blob store; names and versions are in the metadata. A version
-// is committed only after all its blobs are durable, so readers never see an incomplete one. Deleting a file deletes
-// its rows, and GC then deletes the chunks that are no longer reachable.
+// is committed only after all its blobs are durable, so readers never see an incomplete one. Once the rows of a deleted
+// file's versions are gone, GC deletes the chunks that are no longer reachable.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
@@ -15,6 +15,7 @@ import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import type { KvStore } from '../../meta/kv.js';
 import { ReaderHold } from '../../store/gc/reader-hold.js';
 import { checkSha256 } from './check-sha256.js';
+import type { DeletedFiles } from './deleted-files.js';
 import { FileCatalog } from './file-catalog.js';
 import { FileDigests } from './file-digests.js';
 import {
@@ -29,6 +30,7 @@ import {
 } from './file-info.js';
 import type { FileMover } from './file-mover.js';
 import { checkContentType, checkFileName } from './file-name.js';
+import type { DeleteOptions } from './file-remover.js';
 import { manifestsReferrer } from './file-roots.js';
 import { fileNamesWithin } from './file-rows.js';
 import { type FolderScan, folderFiles } from './folder-files.js';
@@ -39,6 +41,7 @@ import { refuseMissingChunks } from './missing-chunks.js';
 import { type FoundVersion, type OpenFile, openFile } from './open-file.js';
 import { cursorPageSize } from './page.js';
 import { PendingVersion, type PendingVersionDeps, type UploadOptions, type VersionSink } from './pending-version.js';
+import { checkS3Headers } from './s3-headers.js';
 import { storedManifest } from './stored-manifest.js';
 import { type UploadFileDeps, uploadFile, type WholeUploadOptions } from './upload-file.js';
 import type { Condition, NewVersion } from './version-adder.js';
@@ -70,6 +73,7 @@ interface AddStoredOptions extends VersionOptions, Pick<UploadOptions, 'signal'>
 
 export class NamedFiles {
   readonly mover: FileMover;
+  readonly deleted: DeletedFiles;
   readonly digests: FileDigests;
   readonly #catalog: FileCatalog;
   readonly #uploadDeps: UploadFileDeps;
@@ -77,6 +81,7 @@ export class NamedFiles {
   constructor(private readonly deps: NamedFilesDeps) {
     this.#catalog = deps.catalog ?? new FileCatalog(deps);
     this.mover = this.#catalog.mover;
+    this.deleted = this.#catalog.deleted;
     this.digests = new FileDigests({ ...deps, open: (info) => this.openVersion(info) });
     this.#uploadDeps = { ...deps, beginVersion: (name, options) => this.beginVersion(name, options) };
   }
@@ -113,6 +118,7 @@ export class NamedFiles {
     rest satisfies NoOptions;
     checkFileName(name);
     checkContentType(attributes.contentType);
+    checkS3Headers(attributes.s3Headers);
     const { store, retention, rules } = this.deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
@@ -206,14 +212,43 @@ export class NamedFiles {
     return folderFiles(this.deps.kv, request);
   }
 
-  /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
-  delete(fileId: string, { when }: { readonly when?: Condition | undefined } = {}): Promise<void> {
-    return this.#catalog.delete(fileId, when);
+  /**
+   * Deletes a file, whose versions may get a grace period. With `purges` they get none, and the deleted files of its name lose
+   * theirs. Throws `not_found` if there is no such file.
+   */
+  delete(fileId: string, options: DeleteOptions = {}): Promise<void> {
+    return this.#catalog.delete(fileId, options);
   }
 
   /** Like `delete`, for the file that has this name at the time of the change. */
-  deleteByName(name: string, when?: Condition): Promise<void> {
-    return this.#catalog.deleteByName(name, when);
+  deleteByName(name: string, when?: Condition, purges?: boolean): Promise<void> {
+    return this.#catalog.deleteByName(name, { when, purges });
+  }
+
+  /**
+   * Deletes one version at once, and the file with its last one. No later version of the file gets that number. `when` is called
+   * with that version. Throws `not_found`.
+   */
+  deleteVersion(name: string, version: number, when?: Condition): Promise<void> {
+    return this.#catalog.deleteVersion(name, version, when);
+  }
+
+  /**
+   * Makes a version of a deleted file the latest of its name, by default the one that was deleted last. If the name is free, the
+   * file returns with its id and all its versions. Throws `not_found`.
+   */
+  async restoreDeleted(
+    name: string,
+    version: number | undefined,
+    { when, writer }: Pick<UploadOptions, 'when' | 'writer'>,
+  ): Promise<FileInfo> {
+    const back = await this.deleted.undelete(name, version, when);
+    if (back !== undefined)
+      return (version ?? back.version) === back.version ? back : this.restore(back.fileId, version!, { writer });
+    const { manifest, contentType, s3Headers } = (await this.deleted.find(name, version)).version;
+    const options = { contentType, s3Headers, when, writer, isRestored: true, addsEqual: true };
+    const release = this.hold(manifest);
+    return this.addStored(name, manifest, options).finally(release);
   }
 
   /** Lists versions, newest first. Throws `not_found` if there is no such file. */

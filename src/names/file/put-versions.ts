@@ -3,17 +3,18 @@
 import { absent, unchanged } from '../../meta/keys.js';
 import type { Compare, KeyValue, KvStore, Operation, ReadOptions } from '../../meta/kv.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
+import { deletedKeys } from './deleted-rows.js';
 import { readCounts, sumCounts } from './file-counts.js';
 import type { FileCounts, FileInfo } from './file-info.js';
 import {
   countsRowOf,
   decodeFileRow,
   encodeCounts,
-  encodeFileRow,
   encodeVersionRow,
   type FileRow,
   fileInfo,
   fileKeys,
+  putsOfFile,
 } from './file-rows.js';
 
 /** A file's row, with the revision at which it was read. */
@@ -37,6 +38,8 @@ export interface ExtraTxn {
 export interface AddedVersion {
   /** Undefined for the first version of a file. */
   readonly before: FoundFile | undefined;
+  /** For a first version: the row with the name's `UsedNumber`, if there is one. */
+  readonly usedNumber?: KeyValue | undefined;
   /** The file with the new version as its latest. */
   readonly row: FileRow;
   readonly extra?: ExtraTxn | undefined;
@@ -54,17 +57,17 @@ export async function putVersions(
 ): Promise<boolean> {
   const compares: Compare[] = [];
   const success: Operation[] = [];
-  for (const { before, row, extra } of added) {
-    const { fileId, latest } = row;
-    const [byId, byName] = [fileKeys.byId(fileId), fileKeys.byName(row.name)];
-    const value = encodeFileRow(row);
-    if (before === undefined) compares.push(absent(byName), absent(byId));
-    else compares.push(unchanged(before.item.key, before.item));
-    success.push(
-      { kind: 'put', key: byId, value },
-      { kind: 'put', key: byName, value },
-      { kind: 'put', key: fileKeys.version(fileId, latest.version), value: encodeVersionRow(latest) },
-    );
+  for (const { before, usedNumber, row, extra } of added) {
+    const { fileId, name, latest } = row;
+    if (before === undefined) {
+      compares.push(absent(fileKeys.byName(name)), absent(fileKeys.byId(fileId)));
+      compares.push(unchanged(deletedKeys.numberOf(name), usedNumber));
+    } else compares.push(unchanged(before.item.key, before.item));
+    success.push(...putsOfFile(row), {
+      kind: 'put',
+      key: fileKeys.version(fileId, latest.version),
+      value: encodeVersionRow(latest),
+    });
     if (extra === undefined) continue;
     compares.push(...extra.compares);
     success.push(...extra.operations(fileInfo(row, latest)));

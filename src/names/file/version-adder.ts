@@ -19,11 +19,12 @@ import type { Random } from '../../base/random.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { localState, readChecked, untilCommitted } from '../../meta/commit-retry.js';
-import type { KvStore, ReadOptions } from '../../meta/kv.js';
+import type { KeyValue, KvStore, ReadOptions } from '../../meta/kv.js';
 import type { RootWriter } from '../../store/gc/deletion-epoch.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
+import { decodeUsedNumber, deletedKeys } from './deleted-rows.js';
 import { type FileInfo, timesOfFile } from './file-info.js';
-import { countsRowOf, type FileRow, fileInfo, fileKeys, type VersionRow } from './file-rows.js';
+import { countsRowOf, type FileRow, fileInfo, fileKeys, lastNumberOf, type VersionRow } from './file-rows.js';
 import { refuseMissingChunks } from './missing-chunks.js';
 import { type AddedVersion, type ExtraTxn, type FoundFile, foundFile, putVersions } from './put-versions.js';
 import { findRetried, type KeyedUpload, retriedVersion, withUpload } from './retried-uploads.js';
@@ -140,9 +141,13 @@ export class VersionAdder {
     const attempt = async (writer: RootWriter, options: ReadOptions | undefined) => {
       const read = [...open];
       const files = await Promise.all(read.map(({ request }) => this.#read(request, options)));
+      // Few names have deleted files, so the first attempt leaves that to the conditions of its transaction.
+      const used = options
+        ? []
+        : await Promise.all(read.map(({ request }, at) => this.#usedNumber(request, files[at])));
       const versions: AddedVersion[] = [];
       for (const [at, one] of read.entries()) {
-        if (isPlain(one.request, files[at])) versions.push(this.#versionOf(one.request, files[at], idStart));
+        if (isPlain(one.request, files[at])) versions.push(this.#versionOf(one.request, files[at], used[at], idStart));
         else addAlone(one);
       }
       if (versions.length === 0) return;
@@ -173,7 +178,7 @@ export class VersionAdder {
         const earlier = await this.#check(added, found);
         if (earlier !== undefined) return earlier;
         if (found !== undefined && isSkipped(added, found)) return fileInfo(found.row, found.row.latest);
-        const version = this.#versionOf(added, found, this.#randomHex(1));
+        const version = this.#versionOf(added, found, await this.#usedNumber(added, found), this.#randomHex(1));
         const { row } = version;
         const put = () => putVersions(this.deps.kv, writer, [version]);
         const succeeded = await this.#countsRows.hold(countsRowOf(row.fileId), put);
@@ -207,6 +212,10 @@ export class VersionAdder {
     return foundFile(await this.deps.kv.get(fileKeys.byName(name), options));
   }
 
+  async #usedNumber({ name }: PlannedVersion, found: FoundFile | undefined): Promise<KeyValue | undefined> {
+    return found ? undefined : this.deps.kv.get(deletedKeys.numberOf(name));
+  }
+
   /** Returns the version that an earlier attempt has added. Otherwise checks the preconditions. */
   async #check(added: PlannedVersion, found: FoundFile | undefined): Promise<FileInfo | undefined> {
     const earlier = await findRetried(this.deps.kv, found?.row, added);
@@ -215,13 +224,19 @@ export class VersionAdder {
   }
 
   /** `idStart` is the id prefix if the file is new. */
-  #versionOf(added: NewVersion, before: FoundFile | undefined, idStart: string): AddedVersion {
+  #versionOf(
+    added: NewVersion,
+    before: FoundFile | undefined,
+    usedNumber: KeyValue | undefined,
+    idStart: string,
+  ): AddedVersion {
     const { clock } = this.deps;
     const { extra } = added;
     if (before !== undefined) return { before, row: nextVersion(clock, before.row, added), extra };
     const { name, manifest, attributes, isRestored } = added;
     const now = agreedTime(clock).now;
-    const latest: VersionRow = { version: 1, manifest, attributes, isRestored, storedAt: now };
+    const version = decodeUsedNumber(usedNumber).version + 1;
+    const latest: VersionRow = { version, manifest, attributes, isRestored, storedAt: now };
     const row: FileRow = {
       fileId: `f_${idStart}${this.#randomHex(7)}`,
       name,
@@ -230,9 +245,10 @@ export class VersionAdder {
       versions: 1,
       chunks: manifest.chunkCount,
       bytes: manifest.bytes,
-      uploads: withUpload(undefined, added, 1),
+      uploads: withUpload(undefined, added, version),
+      firstNumber: usedNumber && version,
     };
-    return { before, row, extra };
+    return { before, usedNumber, row, extra };
   }
 
   #randomHex(bytes: number): string {
@@ -288,7 +304,7 @@ export function nextVersion(
   const { manifest, attributes, isRestored } = added;
   const storedAt = nextVersionTime(agreedTime(clock).now, row.latest.storedAt);
   const namedAt = nameTimeOfNew(storedAt, timesOfFile(fileInfo(row, row.latest)));
-  const latest: VersionRow = { version: row.latest.version + 1, manifest, attributes, isRestored, storedAt, namedAt };
+  const latest: VersionRow = { version: lastNumberOf(row) + 1, manifest, attributes, isRestored, storedAt, namedAt };
   const chunks = row.chunks + manifest.chunkCount;
   const uploads = withUpload(row.uploads, added, latest.version);
   return { ...row, latest, versions: row.versions + 1, chunks, bytes: row.bytes + manifest.bytes, uploads };

@@ -45,8 +45,9 @@ const refusals: readonly ErrorCode[] = ['invalid_argument', 'not_found', 'alread
 class Tally {
   /** The result of the last count. */
   countedBytes = 0;
-  /** The share of the unfinished uploads in it. */
+  /** The shares of the unfinished uploads in it, and of the earlier versions of files. */
   uploadBytes = 0;
+  historyBytes = 0;
   /** The last count, plus the writes since it began. */
   bytes = 0;
   /** The bytes of the writes that overlapped the last count, which may have seen them too. */
@@ -269,9 +270,10 @@ export class NameQuotas implements WriteRules {
       return { pruned, ...counted };
     };
     tally.counting ??= measure()
-      .then(({ pruned, bytes, uploadBytes }) => {
+      .then(({ pruned, bytes, uploadBytes, historyBytes }) => {
         tally.pruned = pruned;
         tally.uploadBytes = uploadBytes;
+        tally.historyBytes = historyBytes;
         tally.countedBytes = bytes;
         tally.overlapBytes = tally.writtenBytes - writtenBytes;
         tally.bytes = bytes + tally.overlapBytes;
@@ -304,14 +306,18 @@ export class NameQuotas implements WriteRules {
   }
 }
 
-function overQuota({ quota, tally: { uploadBytes }, usedBytes, bytes }: Demand): CairnError {
+function overQuota({ quota, tally: { uploadBytes, historyBytes }, usedBytes, bytes }: Demand): CairnError {
   const { namespace, quotaBytes } = quota;
   const uploads = uploadBytes > 0 ? `, including ${formatBytes(uploadBytes)} for unfinished uploads` : '';
   const state = `uses ${formatBytes(usedBytes)} of its quota of ${formatBytes(quotaBytes)}${uploads}`;
   const advice =
     'delete or prune something in it, abort its unfinished uploads (`cairn file uploads`), or ask an admin to raise the quota';
+  const history =
+    historyBytes > 0
+      ? `. Earlier versions of files take ${formatBytes(historyBytes)}, which \`cairn namespace set --keep-last\` can limit`
+      : '';
   return quotaRefusal(
     namespace,
-    `the namespace ${JSON.stringify(namespace)} ${state}, and cannot take ${formatBytes(bytes)} more: ${advice}`,
+    `the namespace ${JSON.stringify(namespace)} ${state}, and cannot take ${formatBytes(bytes)} more: ${advice}${history}`,
   );
 }

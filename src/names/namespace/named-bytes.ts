@@ -21,6 +21,8 @@ export interface NamedBytes {
   readonly bytes: number;
   /** The share of the unfinished uploads. */
   readonly uploadBytes: number;
+  /** The share of the files' earlier versions. */
+  readonly historyBytes: number;
 }
 
 export async function countNamedBytes(
@@ -34,9 +36,11 @@ export async function countNamedBytes(
   for await (const { row } of (await uploads.within([namespace])).sessions)
     bytes += await uploadCost({ kv, clock }, row);
   const uploadBytes = bytes;
+  let historyBytes = 0;
   for await (const { value } of rowsIn(kv, ...namespaceRanges(fileKeys.byName, namespace))) {
     const file = decodeFileRow(value);
     bytes += rowCost(file.bytes, file.versions);
+    historyBytes += rowCost(file.bytes, file.versions) - rowCost(file.latest.manifest.bytes);
   }
   for await (const { value } of rowsIn(kv, ...treeNameKeys.versionsWithin(namespace))) {
     bytes += rowCost(decodeVersion(value).fileBytes);
@@ -54,5 +58,5 @@ export async function countNamedBytes(
   for await (const { value } of rowsIn(kv, prefixRange(textKey(lfsLockPrefix)))) {
     if (covers(namespace, decodeLfsLock(value).repository)) bytes += rowCost(0);
   }
-  return { bytes, uploadBytes };
+  return { bytes, uploadBytes, historyBytes };
 }

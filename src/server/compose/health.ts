@@ -31,6 +31,7 @@ import {
   diskFailure,
   displacedFile,
   earlyEvictionCheck,
+  filesInCacheCheck,
   scrubCheck,
   serverCheck,
   stalledDisk,
@@ -42,6 +43,8 @@ export interface HealthDeps extends Foundation {
   readonly cache: Cache | undefined;
   readonly scrub: Scrubbing;
   readonly lookups: Metrics['lookups'];
+  /** The size of all versions of files, as if they shared nothing. */
+  filesBytes(): Promise<number>;
   lastWorkerDeathAt(): number | undefined;
   silentWorkers(): readonly number[];
   onDiskChange(state: DiskState): void;
@@ -58,9 +61,13 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   monitor.add(serverCheck(deps));
   monitor.add(taskCheck(deps.tasks));
   for (const check of backend.healthChecks) monitor.add(check);
-  const isOverfull = () => (backend.savings?.store.space.storedBytes ?? 0) > config.cache!.bytesMax;
+  const storedBytes = () => backend.savings?.store.space.storedBytes ?? 0;
+  const isOverfull = () => storedBytes() > config.cache!.bytesMax;
   if (cache !== undefined) monitor.add(cacheCheck(cache.evictor, () => (isOverfull() ? cache.pauseSeconds() : 0)));
   if (cache !== undefined && !backend.hasOnlyCopies) monitor.add(earlyEvictionCheck(cache.evictor, deps.lookups));
+  // In a cluster, the counters of files cover all nodes.
+  if (config.cache?.whenFull === 'evict' && !engineOf(config).isShared)
+    monitor.add(filesInCacheCheck(config.cache.bytesMax, async () => Math.min(storedBytes(), await deps.filesBytes())));
   monitor.add(
     scrubCheck({
       clock,

@@ -19,6 +19,7 @@ import { AgreedClock } from '../../cluster/agreed-clock.js';
 import { ClockQueries } from '../../cluster/clock-queries.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { shareEvictedKeys } from '../../names/cache-key/evicted-keys.js';
+import { sumOfCounts } from '../../names/file/file-counts.js';
 import { storedSizes } from '../../savings/stored-sizes.js';
 import { openCache } from '../backend/open-cache.js';
 import { DeleteVoter, type OpenStorage } from '../backend/open-storage.js';
@@ -231,6 +232,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     silentWorkers,
     onDiskChange: deps.onDiskChange,
     lookups: () => metrics.lookups(),
+    filesBytes: async () => (await sumOfCounts(base.kv)).counts.bytes,
   });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics: Metrics = createMetrics({
@@ -304,7 +306,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { cluster, streams } = files;
   clusterClosers.add(() => cluster.cluster.close());
   const scansAll = () => !backend.hasPeers() || cluster.member.term !== undefined;
-  const collectorCalls = retention.startCollector(scansAll);
+  const collectorCalls = retention.startCollector(scansAll, files.files.deleted);
   const pruner = namespaces.startPruner({ ...files, tasks, scansAll, writtenKeys, audit });
   closers.add(() => pruner.close());
 

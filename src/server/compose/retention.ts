@@ -21,6 +21,7 @@ import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withCacheKeys } from '../../names/cache-key/referenced-blobs.js';
 import { isUnclassifiedAlias } from '../../names/cache-key/target.js';
 import { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
+import type { DeletedFiles } from '../../names/file/deleted-files.js';
 import type { KeyQuotas } from '../../names/namespace/key-quotas.js';
 import { Pins } from '../../names/pin/pins.js';
 import { ChunkEviction } from '../../savings/evict-chunked.js';
@@ -81,7 +82,7 @@ export interface RetentionComposition {
    * Starts the collector, and returns what RetentionService calls. The collector runs full scans only while `scansAll`
    * returns true.
    */
-  startCollector(scansAll: () => boolean): Omit<RetentionCalls, 'cacheKeys'>;
+  startCollector(scansAll: () => boolean, deletedFiles: DeletedFiles): Omit<RetentionCalls, 'cacheKeys'>;
 }
 
 const unclassifiedAdvice =
@@ -139,6 +140,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
 
   const listNotes: RetentionCalls['listNotes'] = (after, limit) => keyRecords.list(after, limit);
   const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.leases.seconds ?? 0 });
+  /** Set once the collector runs. */
+  let freeSpared: EvictionStores['freeSpared'];
   // The cache loads the leases of the previous process before the collector can delete anything.
   if (cache !== undefined) {
     const chunks = chunked && new ChunkEviction({ ...chunked, retaining, clock });
@@ -153,6 +156,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
         // A namespace above its quota must lose its keys before another one does.
         finish: () => deps.keyQuotas.finishTrims().then(() => unneededFinder.finish()),
       },
+      freeSpared: async (bytes) => (await freeSpared?.(bytes)) ?? false,
       ...(chunks && { withChunks: (blobs, evict) => chunks.run(blobs, evict) }),
       obstacle: () => trust.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : chunks?.obstacle),
     });
@@ -223,7 +227,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       isOnline,
       runStep: (...step) => backend.replication!.agentOf(nodeId).runStep(...step),
     }));
-  const startCollector = (scansAll: () => boolean) => {
+  const startCollector = (scansAll: () => boolean, deletedFiles: DeletedFiles) => {
     const collector = new Collector({
       ...deps,
       store: blobs,
@@ -235,7 +239,22 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     });
     released.add((referrer) => collector.release(referrer));
     collector.start();
-    backend.disk?.gate?.attach({ hasten: () => collector.hasten(), hasPeers: () => backend.hasPeers() });
+    // While GC is suspended, a purge would free nothing.
+    const dropSpared = async (bytes: number) => {
+      const hasPurged = trust.state === 'trusted' && (await deletedFiles.purgeBytes(bytes));
+      if (hasPurged)
+        logger.warn('purged deleted files before the end of their grace period, because a write lacks space');
+      return hasPurged;
+    };
+    freeSpared = async (bytes) => (await dropSpared(bytes)) && collector.collectReleased().then(() => true);
+    backend.disk?.gate?.attach({
+      hasten: () => collector.hasten(),
+      hasPeers: () => backend.hasPeers(),
+      sparedBytes: () => deletedFiles.bytes(),
+      dropSpared,
+    });
+    const expiry = deletedFiles.startSweeping(deps.tasks, scansAll);
+    closers.add(() => expiry.close());
     monitor.add(collectionCheck(collector));
     if (gc.areSomeDeleted !== undefined) monitor.add(brokenNamesCheck(byMetadata));
     closers.add(() => collector.close());
@@ -257,6 +276,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       others,
       backend: chunked.backend,
       self: steps,
+      purgeDeletedFiles: () => deletedFiles.purgeUntil(Number.POSITIVE_INFINITY),
       hasClaims: () => chunked.claims.count > 0,
       sweepStandalone: (...sweep) => sweepStandalone(standalone, ...sweep),
     };

@@ -47,7 +47,7 @@ interface ClientDeps
   extends Pick<HttpDeps, 'apiRoutes' | 'allPaths' | 'guardRoute' | 'respondToRefused' | 'readHolds'> {
   readonly authorizer: Authorizer;
   readonly metrics: Metrics;
-  readonly files: LinkRoutesDeps['files'] & NamedFileDeps['files'] & FileTransferDeps['files'];
+  readonly files: LinkRoutesDeps['files'] & NamedFileDeps['files'] & FileTransferDeps['files'] & S3Deps['files'];
   readonly sessions: FileTransferDeps['sessions'] & S3Deps['sessions'];
   readonly inMainThread?: S3Deps['inMainThread'];
   readonly treeNames: S3Deps['treeNames'];

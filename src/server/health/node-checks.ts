@@ -175,6 +175,20 @@ export function cacheCheck(
   };
 }
 
+/** `filesBytes` returns at least what the files take of the cache. */
+export function filesInCacheCheck(bytesMax: number, filesBytes: () => Promise<number>): HealthCheck {
+  return {
+    part: 'cache',
+    async read() {
+      const bytes = await filesBytes();
+      if (bytes <= bytesMax / 2) return [];
+      const message = `files take up to ${formatBytes(bytes)} of this cache of ${formatBytes(bytesMax)}, and are never evicted`;
+      const advice = 'delete files (`cairn du` shows them), and give build tools their gateway instead of S3';
+      return [{ code: 'cache_full_of_files', state: 'degraded', message, advice }];
+    },
+  };
+}
+
 const earlyEvictions = {
   leased: 'the cache was full, and has evicted leased blobs, as --cache and --when-full evict allow',
   recent: 'the cache was full, and has evicted blobs that were used within the last --keep period',

@@ -18,7 +18,9 @@ interface Digests {
   readonly digests: Pick<FileDigests, 'ofIntact'>;
 }
 
-export type SharedFiles = Listings & Digests & Pick<NamedFiles, 'find' | 'findByName' | 'hold' | 'deleteByName'>;
+export type SharedFiles = Listings &
+  Digests &
+  Pick<NamedFiles, 'find' | 'findByName' | 'hold' | 'deleteByName' | 'deleteVersion'>;
 
 /** Hashes cross the channel as `hashKey` strings, because each typed array costs a buffer on both sides. */
 export type SentInfo = Omit<FileInfo, 'manifest'> & { readonly manifest: string };
@@ -32,7 +34,8 @@ export interface FilesService extends Listings {
   release(id: number): void;
   /** Releases all holds when the signal aborts, as it does when the worker exits. A signal for each hold costs too much. */
   releaseAllOn(signal: AbortSignal): Promise<void>;
-  deleteByName(name: string, when: SentCondition): Promise<void>;
+  deleteByName(name: string, when: SentCondition, purges: boolean | undefined): Promise<void>;
+  deleteVersion(name: string, version: number, when: SentCondition): Promise<void>;
 }
 
 /** Serves one worker. */
@@ -57,7 +60,8 @@ export function filesService(files: SharedFiles): FilesService {
       for (const release of releases.values()) release();
       releases.clear();
     },
-    deleteByName: (name, when) => files.deleteByName(name, receivedCondition(when)),
+    deleteByName: (name, when, purges) => files.deleteByName(name, receivedCondition(when), purges),
+    deleteVersion: (name, version, when) => files.deleteVersion(name, version, receivedCondition(when)),
   };
 }
 
@@ -70,7 +74,7 @@ export function filesProxy(
   names: LookupCacheDeps,
 ): Listings &
   Digests &
-  Pick<NamedFiles, 'findByName' | 'open' | 'openVersion' | 'deleteByName'> &
+  Pick<NamedFiles, 'findByName' | 'open' | 'openVersion' | 'deleteByName' | 'deleteVersion'> &
   Pick<OpenFileDeps, 'hold'> {
   const remote = channel.proxy('files');
   const [find, findByName] = [channel.coalesce(remote.find), channel.coalesce(remote.findByName)];
@@ -101,7 +105,8 @@ export function filesProxy(
     listAfter: remote.listAfter,
     folder: remote.folder,
     digests: { ofIntact: (info, signal) => remote.digestOf(sentInfo(info), signal) },
-    deleteByName: (name, when) => remote.deleteByName(name, sentCondition(when)),
+    deleteByName: (name, when, purges) => remote.deleteByName(name, sentCondition(when), purges),
+    deleteVersion: (name, version, when) => remote.deleteVersion(name, version, sentCondition(when)),
   };
 }
 

@@ -25,7 +25,7 @@ export function generationOfPublic(counters: Int32Array): number {
 export function voidNames(counters: Int32Array, written: KeyRange, isPublic: IsPublic): void {
   const key = Buffer.from(written.start).toString();
   // No cached result depends on these rows.
-  if (written.end === undefined && /^(?:file\/count|tree\/deleted)\//.test(key)) return;
+  if (written.end === undefined && /^(?:file\/count|(?:file|tree)\/deleted)\//.test(key)) return;
   const name = nameOf(key, written.end);
   Atomics.add(counters, name === undefined ? 0 : counterOf(name), 1);
   if (name !== undefined && isPublic(name)) Atomics.add(counters, nameCountersCount - 1, 1);

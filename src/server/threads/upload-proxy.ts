@@ -16,6 +16,7 @@ import type { Tail } from '../../names/file/chunk-writer.js';
 import { placeChunks } from '../../names/file/list-chunks.js';
 import type { NamedFiles } from '../../names/file/named-files.js';
 import type { CommitDetails, UploadOptions, VersionSink } from '../../names/file/pending-version.js';
+import type { MultipartUploads } from '../../names/file/session/multipart-uploads.js';
 import type { NewPart, NumberedPartSink, PartDetails } from '../../names/file/session/numbered-parts.js';
 import { type PartSink, type ReceivePartDeps, receivePart } from '../../names/file/session/receive-part.js';
 import type { UploadRepeats } from '../../names/file/session/upload-repeats.js';
@@ -38,7 +39,7 @@ type SessionCalls = Omit<TusSessions, 'create' | 'append'>;
 
 export interface SharedUploads {
   readonly files: Pick<NamedFiles, 'beginVersion'>;
-  readonly sessions: SessionCalls & Pick<UploadSessions, 'create' | 'beginPart' | 'beginNumberedPart' | 'repeats'>;
+  readonly sessions: SessionCalls & Pick<UploadSessions, 'create' | 'beginPart' | 'multipart' | 'repeats'>;
   readonly edits?: BlobEdits | undefined;
 }
 
@@ -151,7 +152,7 @@ export function uploadService({ files, sessions, edits }: SharedUploads): Upload
       return sink.row;
     },
     async beginNumberedPart(id, part) {
-      const sink = await sessions.beginNumberedPart(part);
+      const sink = await sessions.multipart.beginPart(part);
       sinks.set(id, { sink });
       if (hasExited) await close(id);
       return sink.chunking;
@@ -211,11 +212,8 @@ async function withBytes<T>(memory: ArrayBuffer, use: (bytes: Uint8Array) => Pro
   return result;
 }
 
-export interface UploadProxy
-  extends Pick<NamedFiles, 'upload' | 'beginVersion'>,
-    Pick<UploadSessions, 'beginNumberedPart'>,
-    TusSessions,
-    BlobEdits {
+export interface UploadProxy extends Pick<NamedFiles, 'upload' | 'beginVersion'>, TusSessions, BlobEdits {
+  readonly multipart: Pick<MultipartUploads, 'beginPart'>;
   readonly repeats: Pick<UploadRepeats, 'find' | 'addPart'>;
 }
 
@@ -305,7 +303,7 @@ export function uploadProxy(
     append: async (uploadId, offset, source, options = {}) =>
       receivePart(deps, await beginPart(uploadId, offset, options), source, options),
     beginVersion,
-    beginNumberedPart,
+    multipart: { beginPart: beginNumberedPart },
     beginBlob,
     manifestOf: remote.manifestOf,
     create: (name, size, options = {}) => remote.create(name, size, sent(options), options.signal),

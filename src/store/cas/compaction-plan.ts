@@ -15,6 +15,8 @@ const deadFractionMin = {
   thorough: savingsLimits.thoroughCompactionDeadFraction,
   /** Includes what compressing the cold records saves. */
   conversion: 1 / 16,
+  /** An upload has left scattered garbage among its chunks, and no later delete would add to it. */
+  scattered: 1 / 16,
   /** A cache would otherwise refuse writes. */
   exhausted: 0.05,
   /** A write or `cairn gc` waits for the space. */

@@ -4,6 +4,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Semaphore } from '../../base/async/semaphore.js';
+import type { BlobHash } from '../../base/digest.js';
 import type { Quota } from '../../base/store/quota.js';
 import { formatBytes } from '../../base/text/quantities.js';
 import { mib } from '../../base/units.js';
@@ -49,6 +50,8 @@ export class Compactor {
   readonly #damaged = new Map<number, number>();
   /** The segments with dead space, as of the last choice. */
   #seen = new Map<number, MeasuredSegment>();
+  /** See `expectGarbageBeside`. */
+  readonly #scattered = new Set<number>();
   readonly #lock = new Semaphore(1);
   #running: number | undefined;
   #stopped = false;
@@ -63,6 +66,11 @@ export class Compactor {
   stop(): Promise<void> {
     this.#stopped = true;
     return this.#lock.settled();
+  }
+
+  /** Once they have settled, the segments of these blobs are worth a pass for less dead space than others. A restart forgets that. */
+  async expectGarbageBeside(blobs: readonly BlobHash[]): Promise<void> {
+    for (const row of await this.deps.catalog.rows(blobs)) if (row !== undefined) this.#scattered.add(row.segment);
   }
 
   /** The bytes that compacting with all effort would free. */
@@ -261,7 +269,12 @@ export class Compactor {
       return quota?.isCrowded ? planForCache(gainful, segments) : planCompaction(sealed, 'usual');
     };
     const settled = this.#findSettled(gainful);
-    const best = plan()[0] ?? (quota ? undefined : planSettled(settled, freeBytes / (1 + usage.totalBlobBytes))[0]);
+    for (const id of this.#scattered) if (this.deps.log.segment(id) === undefined) this.#scattered.delete(id);
+    const scattered = settled.filter(({ id }) => this.#scattered.has(id));
+    const best =
+      plan()[0] ??
+      (quota ? undefined : planSettled(settled, freeBytes / (1 + usage.totalBlobBytes))[0]) ??
+      planCompaction(scattered, 'scattered')[0];
     if (best !== undefined) return best;
     const tooManyTombstones = usage.tombstoneBytes > tombstoneFractionMax * usage.totalBlobBytes;
     // Tombstones are dropped only from the oldest segment; compacting another one would just move them.

@@ -5,6 +5,7 @@
 import { resultWithin } from '../../base/async/result-within.js';
 import { SingleFlight } from '../../base/async/single-flight.js';
 import { type Clock, sleep } from '../../base/clock.js';
+import type { BlobHash } from '../../base/digest.js';
 import { storeLimits } from '../../base/limits/store.js';
 import type { DiskReclaimer } from '../../base/store/quota.js';
 import { mib } from '../../base/units.js';
@@ -26,10 +27,14 @@ export interface GarbageSource {
   /** See `Collector.hasten`. */
   hasten(): boolean;
   hasPeers(): boolean;
+  /** The most that `dropSpared` can free. */
+  sparedBytes(): Promise<number>;
+  /** Turns about this much of the deleted files in their grace period into garbage. Returns false if there are none. */
+  dropSpared(bytes: number): Promise<boolean>;
 }
 
 export interface SpaceGateDeps {
-  readonly compactor: Pick<Compactor, 'compactOne' | 'copiedBytes' | 'deadBytes'>;
+  readonly compactor: Pick<Compactor, 'compactOne' | 'copiedBytes' | 'deadBytes' | 'expectGarbageBeside'>;
   readonly reserve: Pick<DiskReserve, 'freeSpace' | 'isFull' | 'refill'>;
   readonly clock: Clock;
   readonly report: StoreReport;
@@ -71,14 +76,25 @@ export class SpaceGate implements DiskReclaimer {
     this.#creditBytes = 0;
   }
 
+  /** See `Compactor.expectGarbageBeside`. */
+  expectGarbageBeside(blobs: readonly BlobHash[]): Promise<void> {
+    return this.deps.compactor.expectGarbageBeside(blobs);
+  }
+
   /** Whether the bytes fit now, or once the garbage is gone. Only the second case waits. */
   async canHold(bytes: number): Promise<boolean> {
     const { reserve } = this.deps;
     if (reserve.isFull) await reserve.refill();
-    return (!reserve.isFull && bytes <= (await reserve.freeSpace()).freeBytes) || bytes <= (await this.capacityBytes());
+    return (
+      (!reserve.isFull && bytes <= (await reserve.freeSpace()).freeBytes) || bytes <= (await this.#reclaimableBytes())
+    );
   }
 
   async capacityBytes(): Promise<number> {
+    return (await this.#reclaimableBytes()) + ((await this.#garbage?.sparedBytes()) ?? 0);
+  }
+
+  async #reclaimableBytes(): Promise<number> {
     const { compactor, reserve, clock } = this.deps;
     const deadline = clock.monotonic() + spaceWaitMillisecondsMax;
     while (!this.#isClosed && clock.monotonic() < deadline && this.#garbage?.hasten())
@@ -127,7 +143,7 @@ export class SpaceGate implements DiskReclaimer {
     if ((await compactor.compactOne('all')) !== undefined) return true;
     this.#shortSince ??= clock.monotonic();
     const awaitsPeers = this.#garbage?.hasPeers() && clock.monotonic() - this.#shortSince < peerGarbageMilliseconds;
-    if (!hasGarbage && !awaitsPeers) return false;
+    if (!hasGarbage && !awaitsPeers) return (await this.#garbage?.dropSpared(marginBytes.most)) ?? false;
     await sleep(clock, garbagePollMilliseconds);
     return true;
   }

@@ -51,6 +51,8 @@ export interface EvictionStores {
     candidates: readonly T[],
     evict: (blobs: readonly T[]) => Promise<readonly BlobHash[]>,
   ): Promise<void>;
+  /** The last resort for a write: frees about this much of the deleted files in their grace period. False if there are none. */
+  freeSpared?(bytes: number): Promise<boolean>;
   /** Describes what fills the cache other than leased blobs, and the remedy; undefined if nothing is known. */
   obstacle?(): string | undefined;
 }

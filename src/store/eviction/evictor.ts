@@ -432,11 +432,13 @@ export class Evictor implements Quota {
     if (bytes === undefined) return;
     const obstacle = this.#obstacleTo(bytes);
     if (obstacle.cause === 'use' && this.#survey.hasPassingValues && (await this.#awaitPassingValue())) return;
+    const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
+    const triesAgain = isPassing && waiting.some(({ failedTries }) => failedTries + 1 < gcLimits.evictionTriesCountMax);
+    if (!triesAgain && (await this.#started!.freeSpared?.(Math.max(bytes, this.#excessOver(marks.low))))) return;
     for (const write of served) {
       if (write.isAdmitted) break;
       write.failedTries++;
     }
-    const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
     if (isPassing && waiting.some(({ failedTries }) => failedTries < gcLimits.evictionTriesCountMax)) return;
     this.#shortage = { bytes, until: this.deps.leases.now + Math.min(pauseSeconds, secondsUntilRetry(obstacle)) };
   }

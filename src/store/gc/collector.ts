@@ -126,6 +126,11 @@ export class Collector {
     return true;
   }
 
+  /** Like `hasten`, and resolves when the roots that were released before the call are collected, or that has failed. */
+  collectReleased(): Promise<void> {
+    return this.#task.hurry(() => this.#task.runNow());
+  }
+
   #scheduleRun(): void {
     this.#task.wake(this.#task.isRetrying ? gcLimits.gcRetryMilliseconds : gcDelayMilliseconds);
   }

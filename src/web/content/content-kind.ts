@@ -38,9 +38,13 @@ export interface Typed {
   readonly name: string;
   /** The stored content type. Only files have one. */
   readonly type?: string | undefined;
+  /** The stored `Content-Encoding`. */
+  readonly encoding?: string | undefined;
 }
 
-export function kindOf({ name, type = '' }: Typed): ContentKind {
+export function kindOf({ name, type = '', encoding = '' }: Typed): ContentKind {
+  // The type describes such content only once it is decompressed.
+  if (/\b(gzip|br|zstd|deflate)\b/i.test(encoding) || /\.(gz|br|zst|bz2|xz)$/i.test(name)) return 'unknown';
   const kind = types.find(([pattern]) => pattern.test(type))?.[1] ?? kindOfName(name);
   return kind === 'unknown' && textTypes.test(type) ? 'text' : kind;
 }

@@ -46,6 +46,7 @@ export function versionContent(session: Session, info: FileDetails): Content {
   return {
     name,
     type: info.content_type ?? undefined,
+    encoding: info.s3_headers?.['content-encoding'],
     size,
     path,
     related,

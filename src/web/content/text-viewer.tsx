@@ -29,10 +29,9 @@ export function TextViewer({
   const texts = useTexts();
   const format = useFormat();
   const isMarkdown = kind === 'markdown' && content.size <= markdownBytesMax;
-  const canRender = isMarkdown || kind === 'table';
   const [length, setLength] = useState(isMarkdown ? content.size : Math.min(content.size, firstBytes));
   const [chosen, setChosen] = useState<string>();
-  const [isSource, setSource] = useState(!canRender);
+  const [wantsSource, setSource] = useState(false);
   const [isWrapped, setWrapped] = useRemembered('wrap', true);
   const { value, error, reload } = useLoaded(
     async (signal) => {
@@ -49,6 +48,8 @@ export function TextViewer({
   last.current = value ?? last.current;
   const { bytes, detected } = last.current ?? {};
   const encoding = chosen ?? detected ?? 'utf-8';
+  const canRender = (isMarkdown || kind === 'table') && (chosen ?? detected) !== undefined;
+  const isSource = wantsSource || !canRender;
   const text = useMemo(() => bytes && decodeText(bytes, encoding, bytes.length < content.size), [bytes, encoding]);
   if (error) return <Failure error={error} onRetry={reload} />;
   if (text === undefined) return <p class="viewer quiet waiting">{texts.loading}</p>;

@@ -11,7 +11,7 @@ import { useSession } from '../state/session.js';
 import { unlessGone } from '../state/unless-gone.js';
 import { filesRevision } from '../uploads/uploads.js';
 import { deleteUnlessNewer } from './delete-unless-newer.js';
-import { pageSize } from './file-folder.js';
+import { isShown, pageSize } from './file-folder.js';
 
 /** Twice a browser's limit of connections per host, to keep them all busy. */
 const deleteConcurrency = 12;
@@ -31,7 +31,13 @@ export function DeleteEntries({ label, folder, entries, onDeleted }: DeleteEntri
     const listed = await filesOf(files, folder, entries);
     const title =
       entries.length === 1 ? texts.files.deleteTitle(entries[0]!.name) : texts.files.deleteManyTitle(entries.length);
-    if (!(await confirmAction({ title, text: texts.files.deleteFolderText(listed.length), action: texts.delete })))
+    if (
+      !(await confirmAction({
+        title,
+        text: texts.files.deleteFolderText(listed.filter(isShown).length),
+        action: texts.delete,
+      }))
+    )
       return;
     let sparedCount = 0;
     try {

@@ -9,7 +9,7 @@ export async function deleteUnlessNewer(
   { file_id: id, file_name: name, version }: FileEntry,
 ): Promise<boolean> {
   try {
-    await files.delete(id, { name, expectedVersion: version });
+    await files.delete(id, { name, expectedVersion: version, purge: true });
     return true;
   } catch (error) {
     // The code has other causes too, which the user must see.

@@ -1,6 +1,7 @@
 // Presents files to the folder browser. The server's names are flat; a folder is a prefix that ends in a slash.
 
 import { parseTime } from '../../base/clock.js';
+import { isFolderMarker } from '../../base/names/folder-marker.js';
 import type { FileEntry } from '../../client/browser.js';
 import type { Entry, Folder } from '../browser/folder.js';
 import { versionContent } from '../content/content.js';
@@ -9,6 +10,10 @@ import type { Session } from '../state/session.js';
 import { lastName } from './folders.js';
 
 export const pageSize = 1000;
+
+export function isShown({ file_name: name, file_size: size }: FileEntry): boolean {
+  return !isFolderMarker(name, size);
+}
 
 /** The id of a file's entry is the file's id, and that of a subfolder is its prefix. */
 export function fileFolder(session: Session, prefix: string, onListed?: (isUnreadable: boolean) => void): Folder {
@@ -35,14 +40,15 @@ export function fileFolder(session: Session, prefix: string, onListed?: (isUnrea
         for (const entry of entries) {
           after = 'folder_name' in entry ? entry.folder_name : entry.file_name;
           unlisted.delete(after);
-          yield 'folder_name' in entry ? ofFolder(after) : ofFile(entry);
+          if ('folder_name' in entry) yield ofFolder(after);
+          else if (isShown(entry)) yield ofFile(entry);
         }
         isMore = more;
       }
       yield* [...unlisted].map(ofFolder);
     },
     async *descendants() {
-      for await (const page of files.listPages({ prefix, pageSize })) yield* page.map(ofFile);
+      for await (const page of files.listPages({ prefix, pageSize })) yield* page.filter(isShown).map(ofFile);
     },
     hrefOf: ({ kind, id }) => hrefTo(kind === 'folder' ? 'files' : 'file', id),
     open: async ({ id, version }) => versionContent(session, await files.info(id, { version })),

@@ -107,6 +107,11 @@ function FileFacts({ info }: { readonly info: FileDetails }) {
         <ContentDigest key={info.version} info={info} />
       </Fact>
       <Fact name={texts.files.manifest}>{info.manifest && <DigestText digest={info.manifest} />}</Fact>
+      {Object.entries(info.s3_headers ?? {}).map(([header, value]) => (
+        <Fact key={header} name={header}>
+          {value}
+        </Fact>
+      ))}
     </Facts>
   );
 }

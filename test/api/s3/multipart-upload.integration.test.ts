@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { mib } from '../../../src/base/units.js';
-import { UploadSessions } from '../../../src/names/file/session/upload-sessions.js';
+import { MultipartUploads } from '../../../src/names/file/session/multipart-uploads.js';
 import { startTeams, type Teams } from '../../support/access/teams.js';
 import { all } from '../../support/content/trees.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
@@ -138,18 +138,14 @@ describe.each([0, 2])('with %i workers', (workers) => {
     const parts = await Promise.all(
       [first, second].map((body, index) => s3.add('combined', uploadId, index + 1, { body, headers: headersOf(body) })),
     );
-    const { complete } = UploadSessions.prototype;
+    const { complete } = MultipartUploads.prototype;
     const read = vi.fn();
-    const spy = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(function (
-      this: UploadSessions,
+    const spy = vi.spyOn(MultipartUploads.prototype, 'complete').mockImplementation(function (
+      this: MultipartUploads,
       id,
-      options,
+      choice,
     ) {
-      const choice = options!.parts!;
-      return complete.call(this, id, {
-        ...options,
-        parts: { ...choice, select: (stored) => choice.select(stored, read) },
-      });
+      return complete.call(this, id, { ...choice, select: (stored) => choice.select(stored, read) });
     });
     onTestFinished(() => spy.mockRestore());
     const completeAs = (bytes: Uint8Array) =>

@@ -55,7 +55,7 @@ it('deletes many files in few transactions, and releases all their versions', ()
     deps.retention.release = (need) => void needs.push(need);
     const txn = vi.spyOn(deps.kv, 'txn');
 
-    await Promise.all(stored.map(({ fileId }) => files.delete(fileId)));
+    await Promise.all(stored.map(({ fileId }) => files.delete(fileId, { purges: true })));
     expect(txn.mock.calls.length).toBeLessThanOrEqual(5);
     expect(await files.counts()).toEqual(nothing);
     expect(await rowsLeft(deps.kv)).toBe(0);
@@ -113,7 +113,7 @@ it('retries a whole batch after a conflict, with the current rows', () =>
       txn.mockClear();
       return commit(asked);
     });
-    await Promise.all(stored.map(({ name }) => files.deleteByName(name)));
+    await Promise.all(stored.map(({ name }) => files.deleteByName(name, undefined, true)));
     expect(txn).toHaveBeenCalledTimes(1);
     expect(await files.counts()).toEqual(nothing);
     expect(await rowsLeft(deps.kv)).toBe(0);
@@ -160,13 +160,40 @@ it('deletes all versions without exceeding the limit per transaction', () =>
       await fill(kv, stored[at]!.fileId, count);
     const txn = vi.spyOn(kv, 'txn');
 
-    await Promise.all(stored.map(({ fileId }) => files.delete(fileId)));
+    await Promise.all(stored.map(({ fileId }) => files.delete(fileId, { purges: true })));
     expect(await files.counts()).toEqual(nothing);
     expect(await rowsLeft(kv)).toBe(0);
     for (const { value } of txn.mock.settledResults) {
       const results: TxnResult['results'] = value.results;
       expect(results.reduce((sum, one) => sum + (one.kind === 'delete' ? one.deleted : 0), 0)).toBeLessThan(1.1 * most);
     }
+  }));
+
+it('spares many files in few transactions', () =>
+  withFiles(async (served) => {
+    const stored = await storeAlike(served, 100);
+    const rules = { ...served.deps.rules, keepRuleOf: () => ({ withinSeconds: 60 }) };
+    const files = new NamedFiles({ ...served.deps, rules });
+    const txn = vi.spyOn(served.deps.kv, 'txn');
+    await Promise.all(stored.map(({ fileId }) => files.delete(fileId)));
+    expect(txn.mock.calls.length).toBeLessThanOrEqual(5);
+    const again = await Promise.all(stored.map(({ name }) => files.upload(name, Buffer.from('again'))));
+    expect(new Set(again.map(({ version }) => version))).toEqual(new Set([2]));
+  }));
+
+it('leaves the rest of an interrupted purge to the sweep, and not to a restore', () =>
+  withFiles(async (served) => {
+    const [{ files, deps }, [stored]] = [served, await storeAlike(served, 1)];
+    await fill(deps.kv, stored!.fileId, metadataLimits.kvPageCountMax + 1);
+    await files.delete(stored!.fileId);
+    const commit = deps.kv.txn.bind(deps.kv);
+    vi.spyOn(deps.kv, 'txn')
+      .mockImplementationOnce(commit)
+      .mockRejectedValueOnce(new CairnError('unavailable', 'no leader'));
+    await expect(files.deleted.purgeNamed(stored!.name)).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(files.restoreDeleted(stored!.name, undefined, {})).rejects.toMatchObject({ code: 'not_found' });
+    await files.deleted.purgeUntil(deps.clock.now());
+    expect(await deps.kv.count(prefixRange(fileKeys.allVersions()))).toBe(0);
   }));
 
 /** Duplicates a file's only version directly in the metadata, which is faster than uploading. */

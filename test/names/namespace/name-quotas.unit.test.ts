@@ -11,7 +11,7 @@ it('adds the writes that overlap a count to its result, and no earlier ones', as
   const quotas = new NameQuotas({
     catalog,
     clock,
-    count: async () => ({ bytes: await count(), uploadBytes: 0 }),
+    count: async () => ({ bytes: await count(), uploadBytes: 0, historyBytes: 0 }),
     prune: async () => 0,
   });
   await quotas.charge('web/before', 10, async () => {});
@@ -39,16 +39,16 @@ it('counts again before it refuses a write that fits unless a write was counted 
   const clock = new ManualClock();
   const count = vi.fn(async () => {
     clock.advance(1000);
-    return { bytes: 60, uploadBytes: 0 };
+    return { bytes: 60, uploadBytes: 0, historyBytes: 0 };
   });
   const catalog = { all: [{ namespace: 'web', quotaBytes: 100 }], isWriteOnce: () => false };
   const quotas = new NameQuotas({ catalog, clock, count, prune: async () => 0 });
-  count.mockResolvedValueOnce({ bytes: 0, uploadBytes: 0 });
+  count.mockResolvedValueOnce({ bytes: 0, uploadBytes: 0, historyBytes: 0 });
   await quotas.checkQuota('web/first', 1);
   count.mockImplementationOnce(async () => {
     await quotas.charge('web/during', 60, async () => {});
     clock.advance(1000);
-    return { bytes: 60, uploadBytes: 0 };
+    return { bytes: 60, uploadBytes: 0, historyBytes: 0 };
   });
   await quotas.bytesOf('web');
 
@@ -58,15 +58,15 @@ it('counts again before it refuses a write that fits unless a write was counted 
 });
 
 it('counts once more if a concurrent write has overlapped the count that a write waited for', async () => {
-  const count = vi.fn(async () => ({ bytes: 0, uploadBytes: 0 }));
+  const count = vi.fn(async () => ({ bytes: 0, uploadBytes: 0, historyBytes: 0 }));
   const catalog = { all: [{ namespace: 'web', quotaBytes: 100 }], isWriteOnce: () => false };
   const quotas = new NameQuotas({ catalog, clock: new ManualClock(), count, prune: async () => 0 });
   await quotas.charge('web/deleted', 50, async () => {});
   const rival = quotas.reserve('web/rival')!;
   await rival.growTo(40);
-  count.mockResolvedValue({ bytes: 40, uploadBytes: 0 }).mockImplementationOnce(async () => {
+  count.mockResolvedValue({ bytes: 40, uploadBytes: 0, historyBytes: 0 }).mockImplementationOnce(async () => {
     await rival.commit(async () => {});
-    return { bytes: 40, uploadBytes: 0 };
+    return { bytes: 40, uploadBytes: 0, historyBytes: 0 };
   });
 
   await quotas.checkQuota('web/a', 60);
@@ -80,7 +80,7 @@ it.each([undefined, { last: 1 }])(
     let bytes = 100;
     const count = vi.fn(async () => {
       clock.advance(1000);
-      return { bytes, uploadBytes: 0 };
+      return { bytes, uploadBytes: 0, historyBytes: 0 };
     });
     const catalog = { all: [{ namespace: 'web', quotaBytes: 100, keep }], isWriteOnce: () => false };
     const quotas = new NameQuotas({ catalog, clock, count, prune: async () => 0 });
@@ -101,13 +101,13 @@ it.each([undefined, { last: 1 }])(
 
 it('accepts a write that fits because of a delete that the running count has missed', async () => {
   const clock = new ManualClock();
-  const count = vi.fn(async () => ({ bytes: 70, uploadBytes: 0 }));
+  const count = vi.fn(async () => ({ bytes: 70, uploadBytes: 0, historyBytes: 0 }));
   const catalog = { all: [{ namespace: 'web', quotaBytes: 100 }], isWriteOnce: () => false };
   const quotas = new NameQuotas({ catalog, clock, count, prune: async () => 0 });
   count.mockImplementationOnce(async () => {
     quotas.onFreed('web/old', 30);
     clock.advance(1000);
-    return { bytes: 100, uploadBytes: 0 };
+    return { bytes: 100, uploadBytes: 0, historyBytes: 0 };
   });
   await quotas.checkQuota('web/new', 30);
 });

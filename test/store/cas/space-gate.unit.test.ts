@@ -5,11 +5,12 @@ import { peerGarbageMilliseconds, SpaceGate } from '../../../src/store/cas/space
 import { TurnClock } from '../../support/time/turn-clock.js';
 
 /** Sizes are in MiB. Writers leave 40 free, and each pass frees 10. */
-function gateOn(disk: { free: number; dead: number; garbage: number }, hasPeers = false) {
+function gateOn(disk: { free: number; dead: number; garbage: number; spared?: number }, hasPeers = false) {
   const [clock, report] = [new TurnClock(100), vi.fn()];
   onTestFinished(() => clock.stop());
   const compactor = {
     copiedBytes: 20 * mib,
+    async expectGarbageBeside() {},
     get deadBytes() {
       return disk.dead * mib;
     },
@@ -27,7 +28,16 @@ function gateOn(disk: { free: number; dead: number; garbage: number }, hasPeers 
     report,
   });
   clock.after(1000, () => Object.assign(disk, { dead: disk.dead + disk.garbage, garbage: 0 }));
-  gate.attach({ hasten: () => !hasPeers && disk.garbage > 0, hasPeers: () => hasPeers });
+  gate.attach({
+    hasten: () => !hasPeers && disk.garbage > 0,
+    hasPeers: () => hasPeers,
+    sparedBytes: async () => (disk.spared ?? 0) * mib,
+    async dropSpared() {
+      if (!disk.spared) return false;
+      Object.assign(disk, { dead: disk.dead + 10, spared: disk.spared - 10 });
+      return true;
+    },
+  });
   return { gate, clock, compactor, report };
 }
 
@@ -39,6 +49,14 @@ it.each([
 ])('$name', async ({ disk, free }) => {
   await gateOn(disk).gate.admit(4 * mib);
   expect(disk.free).toBe(free);
+});
+
+it('gives up deleted files last, and only as many as the write needs', async () => {
+  const disk = { free: 10, dead: 10, garbage: 10, spared: 50 };
+  const { gate } = gateOn(disk);
+  expect([await gate.capacityBytes(), await gate.canHold(70 * mib), disk.spared]).toEqual([76 * mib, false, 50]);
+  await gate.admit(4 * mib);
+  expect(disk).toMatchObject({ free: 50, spared: 30 });
 });
 
 it('frees the space of a failed upload for the next small write', async () => {

@@ -10,6 +10,7 @@ import type { CairnClient } from '../../../src/client/cairn-client.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { command } from './name-writers.js';
 import {
+  aDeletedFile,
   aFile,
   aFolder,
   anEvent,
@@ -106,6 +107,8 @@ export function libraryOperations(directory: string): NamedOperation[] {
     row('files.checkQuota', 'write', nothing, ({ files }, name) => files.checkQuota(name, 1)),
     row('files.restore', 'write', aFile, ({ files }, _, id) => files.restore(id, 1)),
     row('files.prune', 'delete', aFile, ({ files }, _, id) => textOf(files.prune(id, { last: 1 }))),
+    row('files.deleted', 'read', aDeletedFile, async ({ files }, name) => !(await files.deleted({ name }).next()).done),
+    row('files.purgeDeleted', 'delete', aDeletedFile, ({ files }, name) => files.purgeDeleted(name)),
     row('files.delete', 'delete', aFile, ({ files }, _, id) => files.delete(id)),
     row('client.tree', 'read', aTree, async ({ client }, name) => textOf((await client.tree(name)).items())),
     row('client.checkout', 'read', aTree, async ({ client }, name) =>

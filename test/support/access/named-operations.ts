@@ -284,6 +284,12 @@ export async function aMultipartUpload({ s3Writer }: TeamCaller, name: string, b
   return `${uploadId} ${(await s3Writer.add(name, uploadId, 1, { body })).etag}`;
 }
 
+export const aDeletedFile: Create = async (root, name) => {
+  await aFile(root, name);
+  await aFile(root, name);
+  return created(root.http(`DELETE /files/${encoded(name)}`));
+};
+
 const aSource: Create = (root) => aFile(root, 'open/source');
 
 function s3Write(
@@ -331,6 +337,10 @@ const rows: readonly Row[] = [
   route('POST /api/v1/files/{file_id}/versions/{version}/restore', 'write', aFile),
   route('POST /api/v1/files/{file_id}/versions/prune', 'delete', aFile, { keep_last: 1 }),
   route('DELETE /api/v1/files/{file_id}', 'delete', aFile),
+  listing('GET /api/v1/deleted-files', aDeletedFile, (name) => `?prefix=${encoded(name)}`),
+  listing('GET /api/v1/deleted-files', aDeletedFile, (name) => `?file_name=${encoded(name)}`),
+  route('POST /api/v1/deleted-files/restore', 'write', aDeletedFile, { file_name: '{name}' }),
+  route('DELETE /api/v1/deleted-files', 'delete', aDeletedFile, undefined, {}, '?file_name={name}'),
   route('GET /files/{name...}', 'read', aFile),
   route('PUT /files/{name...}', 'write', nothing, { any: 'content' }),
   route('PUT /files/{name...}', 'write', aFile, { any: 'content' }, { 'if-match': '*' }),
@@ -726,6 +736,7 @@ const rows: readonly Row[] = [
   s3Write('PutObject', 'write', aFile, (s3, name) => s3.put(name, content, { 'if-match': '*' })),
   s3Write('CopyObject', 'write', aSource, (s3, name) => s3.copy(name, 'files/open/source')),
   s3Write('DeleteObject', 'delete', aFile, (s3, name) => s3.delete(name)),
+  s3Write('DeleteObject', 'delete', aFile, (s3, name) => s3.get(name, { method: 'DELETE', query: { versionId: '1' } })),
   s3Write('DeleteObjects', 'delete', aFile, (s3, name) => s3.deleteMany([name])),
   s3Write('CreateMultipartUpload', 'write', nothing, (s3, name) => s3.create(name)),
   s3Write('UploadPart', 'write', aMultipartUpload, (s3, name, id) => s3.part(name, id, 2, { body: content })),

@@ -21,8 +21,8 @@ type CopyOptions struct {
 	IfMatch  string
 }
 
-// Copy gives newName the content and type of one version of a file, without transferring or storing it again. It adds no
-// version if newName has both already.
+// Copy gives newName the content, type and S3 headers of one version of a file, without transferring or storing it
+// again. It adds no version if newName has them already.
 func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyOptions) (*FileInfo, error) {
 	if err := checkFileName(newName); err != nil {
 		return nil, err
@@ -35,7 +35,11 @@ func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyO
 	if options.Version != 0 {
 		query.Set("version", strconv.Itoa(options.Version))
 	}
-	var source, copied FileInfo
+	var copied FileInfo
+	var source struct {
+		FileInfo
+		S3Headers map[string]string `json:"s3_headers"`
+	}
 	if _, err := c.calls.data(ctx, call{method: http.MethodGet, path: pathOf(query, "files", fileID, "info")}, &source); err != nil {
 		return nil, err
 	}
@@ -47,6 +51,9 @@ func (c *Client) Copy(ctx context.Context, fileID, newName string, options CopyO
 	}
 	if contentType := cmp.Or(options.ContentType, source.ContentType); contentType != "" {
 		request["content_type"] = contentType
+	}
+	if source.S3Headers != nil {
+		request["s3_headers"] = source.S3Headers
 	}
 	add := call{method: http.MethodPost, path: pathOf(nil, "files", "stored")}.withJSON(request)
 	add.header.Set("Idempotency-Key", rand.Text())

@@ -113,9 +113,14 @@ func (c *Client) RestoreVersion(ctx context.Context, fileID string, version int)
 	return info.withEntryType(), nil
 }
 
-// Delete removes a file and all its versions.
+// Delete removes a file and all its versions, which may get a grace period for "cairn file restore".
 func (c *Client) Delete(ctx context.Context, fileID string) error {
-	return c.delete(ctx, fileID, nil)
+	return c.delete(ctx, fileID, url.Values{}, nil)
+}
+
+// Purge is Delete without a grace period. The deleted files of the same name lose theirs too.
+func (c *Client) Purge(ctx context.Context, fileID string) error {
+	return c.delete(ctx, fileID, url.Values{"purge": {"true"}}, nil)
 }
 
 // DeleteIfMatch is Delete with the condition of UploadOptions.IfMatch.
@@ -131,18 +136,17 @@ func (c *Client) DeleteIfMatch(ctx context.Context, fileID, ifMatch string) erro
 	if info.Manifest == "" {
 		return errCannotMatch()
 	}
-	return c.delete(ctx, fileID, condition)
+	return c.delete(ctx, fileID, url.Values{}, condition)
 }
 
-func (c *Client) delete(ctx context.Context, file string, condition http.Header) error {
+func (c *Client) delete(ctx context.Context, file string, query url.Values, condition http.Header) error {
 	fileID, err := c.idOf(ctx, file)
 	if err != nil {
 		return err
 	}
-	var query url.Values
 	if fileID != file {
 		// A file that was renamed after the lookup is no longer the one that the caller means.
-		query = url.Values{"file_name": {file}}
+		query.Set("file_name", file)
 	}
 	path := pathOf(query, "files", fileID)
 	_, err = c.calls.data(ctx, call{method: http.MethodDelete, path: path, header: condition, isOnce: true}, nil)

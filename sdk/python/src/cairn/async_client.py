@@ -184,9 +184,9 @@ class AsyncClient(ContentClient):
         if_exists: IfExists = "version",
         if_match: str | None = None,
     ) -> FileInfo:
-        """Gives `new_name` the content and type of one version of a file, without transferring or storing it again.
+        """Gives `new_name` the content, type and S3 headers of one version of a file, without transferring it.
 
-        Adds no version if `new_name` has both already. `if_exists` and `if_match` concern `new_name`.
+        Adds no version if `new_name` has them already. `if_exists` and `if_match` concern `new_name`.
         """
         headers = {"idempotency-key": uuid.uuid4().hex, **match_header(if_match)}
         body = {"file_name": check_text(new_name, "new_name"), "if_exists": if_exists}
@@ -195,20 +195,23 @@ class AsyncClient(ContentClient):
         if "manifest" not in source:
             raise old_server("copy")
         body["manifest"] = source["manifest"]
+        if "s3_headers" in source:
+            body["s3_headers"] = source["s3_headers"]
         if content_type := content_type or source["content_type"]:
             body["content_type"] = content_type
         path = path_of("files", "stored")
         copied = await keyed_post(self._calls, path, body, headers)
         return cast(FileInfo, copied)
 
-    async def delete(self, file_id: str, *, if_match: str | None = None) -> None:
-        """Deletes a file and all its versions. `if_match` is as in `upload`."""
+    async def delete(self, file_id: str, *, if_match: str | None = None, purge: bool = False) -> None:
+        """Deletes a file and all its versions. With `purge` they get no grace period. `if_match` is as in `upload`."""
         headers = match_header(if_match)
         found_id = await id_of(self._calls, file_id)
         if headers and "manifest" not in await self.get_file_info(found_id):
             raise cannot_match()
         # A file that was renamed after the lookup is no longer the one that the caller means.
-        path = path_of("files", found_id, file_name=None if found_id == file_id else file_id)
+        name = None if found_id == file_id else file_id
+        path = path_of("files", found_id, file_name=name, purge="true" if purge else None)
         await self._calls.data("DELETE", path, headers=headers, is_repeatable=False)
 
     async def create_upload_session(

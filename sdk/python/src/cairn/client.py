@@ -165,9 +165,9 @@ class Client:
         """Restores an earlier version as the latest one."""
         return run(self._client.restore_version(file_id, version))
 
-    def delete(self, file_id: str, *, if_match: str | None = None) -> None:
-        """Deletes a file and all its versions. `if_match` is as in `upload`."""
-        run(self._client.delete(file_id, if_match=if_match))
+    def delete(self, file_id: str, *, if_match: str | None = None, purge: bool = False) -> None:
+        """Deletes a file and all its versions. With `purge` they get no grace period. `if_match` is as in `upload`."""
+        run(self._client.delete(file_id, if_match=if_match, purge=purge))
 
     def create_upload_session(
         self,

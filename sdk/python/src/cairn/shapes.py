@@ -21,5 +21,7 @@ class FileEntry(TypedDict):
 class FileInfo(FileEntry):
     manifest: NotRequired[str]
     """The digest of the chunk list, for `if_match`. Servers of 0.1.0 omit it."""
+    s3_headers: NotRequired[dict[str, str]]
+    """Only from `get_file_info`, for a version that S3 has written: its user metadata, content headers and MD5."""
     chunk_count: int
     replica_count: int

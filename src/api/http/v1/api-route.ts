@@ -157,12 +157,13 @@ export function decodePart(part: string): string {
  * parameters to the router. Throws `invalid_argument` naming the invalid parameter.
  */
 export function readQuery<Shape extends TObject>(sent: URLSearchParams, shape: Shape): Static<Shape> {
-  const values: Record<string, string | number | string[]> = {};
+  const values: Record<string, string | number | boolean | string[]> = {};
   for (const [name, { type }] of Object.entries(shape.properties)) {
     const [value, ...more] = sent.getAll(name);
     if (value === undefined) continue;
     if (type === 'array') values[name] = [value, ...more];
     else if (more.length > 0) throw invalidParameter(name, 'must not be repeated');
+    else if (type === 'boolean' && (value === 'true' || value === 'false')) values[name] = value === 'true';
     else values[name] = type === 'integer' ? wholeNumber(name, value) : value;
   }
   return checkShape(Value.Default(shape, values), shape);

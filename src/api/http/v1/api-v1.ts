@@ -9,6 +9,7 @@ import { type UploadLinkDeps, uploadLinkRoutes } from '../upload-link-routes.js'
 import { apiRoute, routerRows } from './api-route.js';
 import { batchRoutes } from './batch-routes.js';
 import { type ClusterRoutesDeps, clusterRoutes } from './cluster-routes.js';
+import { deletedFileRoutes } from './deleted-file-routes.js';
 import { digestRoutes } from './digest-routes.js';
 import { type FileRoutesDeps, fileRoutes } from './file-routes.js';
 import { folderRoutes } from './folder-routes.js';
@@ -22,6 +23,7 @@ export function apiV1Routes(deps: ApiV1Deps): Route[] {
   const routes = [
     batchRoutes,
     fileRoutes,
+    deletedFileRoutes,
     digestRoutes,
     folderRoutes,
     uploadRoutes,

@@ -33,7 +33,9 @@ export async function downloadFile(
   const { content } = await openFileContent(exchange, file, contentType, more, modifiedAt);
   const { tag, headers: plain } = content;
   // An empty file has no piece to make a zstd frame of.
-  const coding = responseCoding(exchange, info.size === 0 ? ['gzip'] : ['zstd', 'gzip']);
+  const coding = more['content-encoding']
+    ? undefined
+    : responseCoding(exchange, info.size === 0 ? ['gzip'] : ['zstd', 'gzip']);
   const headers = coding === undefined ? plain : encodedHeaders(plain, tag);
   const unmodified = respondToCondition(exchange, tag, headers, content.modifiedAt);
   if (unmodified !== undefined) return unmodified;

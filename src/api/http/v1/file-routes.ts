@@ -34,7 +34,17 @@ import {
   pageOf,
 } from './file-shapes.js';
 import { fileUploadRoute } from './file-upload-route.js';
-import { chunksQuery, count, ifExistsQuery, pageData, pageQuery, version, versionQuery } from './schemas.js';
+import {
+  chunksQuery,
+  count,
+  ifExistsQuery,
+  pageData,
+  pageQuery,
+  purgeQuery,
+  s3Headers,
+  version,
+  versionQuery,
+} from './schemas.js';
 import { uploadHeaders, uploadOptions } from './upload-options.js';
 import { whenFile } from './when-file.js';
 
@@ -142,6 +152,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         file_name: Type.String(),
         manifest: digest,
         content_type: Type.Optional(Type.String()),
+        s3_headers: s3Headers,
         ...ifExistsQuery,
       }),
       data: fileDetails,
@@ -153,6 +164,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         const info = await files.addStored(body.file_name, parseHash(body.manifest), {
           signal: exchange.signal,
           ...options,
+          s3Headers: body.s3_headers,
         });
         return fileDetailsData(info, cluster.replicasMin());
       },
@@ -178,6 +190,7 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
         expected_version: Type.Optional(
           Type.Integer({ ...version, description: 'Deletes the file only if this is its latest version' }),
         ),
+        ...purgeQuery,
       }),
       async handle(call) {
         const { fileId, when } = await accessTo(files, call, 'delete');
@@ -185,6 +198,7 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
         const { file_name: name, version, expected_version: expected } = call.query;
         const hasOthers = version !== undefined && (await files.versions(fileId, { pageSize: 1 })).total > 1;
         await files.delete(fileId, {
+          purges: call.query.purge,
           when(current) {
             when(current);
             if (name !== undefined && name !== current?.name) throw fileNotFound(fileId);
@@ -235,11 +249,13 @@ function contentRoutes({ files, cluster, random, isAudited }: FileRoutesDeps): A
       summary: "Get a file's metadata",
       query: versionQuery,
       data: fileDetails,
-      handle: async ({ exchange, path, query }) =>
-        fileDetailsData(
-          (await openFileAs(files, exchange.principal, path('file_id'), query)).info,
-          cluster.replicasMin(),
-        ),
+      async handle({ exchange, path, query }) {
+        const { info } = await openFileAs(files, exchange.principal, path('file_id'), query);
+        return {
+          ...fileDetailsData(info, cluster.replicasMin()),
+          ...(info.s3Headers && { s3_headers: info.s3Headers }),
+        };
+      },
     }),
     apiRoute({
       method: 'GET',

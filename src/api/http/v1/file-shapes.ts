@@ -7,7 +7,7 @@ import type { ExpiringVersions } from '../../../base/names/keep-rule.js';
 import { formatChecksum, formatChunkId } from '../../../format/chunk/chunk.js';
 import type { PlacedChunk } from '../../../format/chunk/manifest-reader.js';
 import type { FileInfo, PageOf, StoredFile } from '../../../names/file/file-info.js';
-import { count, time } from './schemas.js';
+import { count, s3Headers, time } from './schemas.js';
 
 const fileId = Type.String({ pattern: '^f_[0-9a-f]{12,}$' });
 
@@ -63,6 +63,7 @@ export const fileDetails = Type.Object(
     chunk_count: count,
     replica_count: count,
     manifest: digest,
+    s3_headers: s3Headers,
     writer: Type.Optional(writer),
     expiring,
   },

@@ -53,4 +53,16 @@ export const errorBody = Type.Object(
   { $id: 'Error' },
 );
 
+export const purgeQuery = {
+  purge: Type.Optional(
+    Type.Boolean({ description: 'The versions get no grace period, and the deleted files of this name lose theirs' }),
+  ),
+};
+
+export const s3Headers = Type.Optional(
+  Type.Record(Type.String(), Type.String(), {
+    description: 'The user metadata, content headers and MD5 (`cairn-md5`, not verified) that S3 returns',
+  }),
+);
+
 export const ifExistsQuery = { if_exists: Type.Optional(oneOf(['version', 'fail'])) };

@@ -27,7 +27,7 @@ import { declaredBytes } from '../request-body.js';
 import { type ApiRoute, apiRoute, dataTag } from './api-route.js';
 import { invalidParameter } from './check-shape.js';
 import { expiringData, pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
-import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, time } from './schemas.js';
+import { chunksQuery, count, ifExistsQuery, oneOf, pageData, pageQuery, s3Headers, time } from './schemas.js';
 import { timedPart } from './timed-part.js';
 import { sessionOptions, uploadHeaders, uploadOptions } from './upload-options.js';
 
@@ -148,11 +148,7 @@ function sessionRoutes({ uploads }: UploadRoutesDeps): ApiRoute[] {
         file_size: Type.Integer({ minimum: 0 }),
         chunk_size: Type.Optional(Type.Integer({ minimum: 1 })),
         content_type: Type.Optional(Type.String()),
-        s3_headers: Type.Optional(
-          Type.Record(Type.String(), Type.String(), {
-            description: 'The user metadata, content headers and MD5 (`cairn-md5`, not verified) that S3 returns',
-          }),
-        ),
+        s3_headers: s3Headers,
         if_exists: Type.Optional(ifExists),
         sender: Type.Optional(sender),
         copy_of: Type.Optional(copyOf),

@@ -47,7 +47,7 @@ export function fileService(deps: FileCallDeps): ServiceImpl<typeof FileService>
     renameFile: (request, context) => renameFile(deps, request, principalOf(context)),
     async deleteFile(request, context) {
       admitName(principalOf(context), 'delete', request.name);
-      await files.deleteByName(request.name, ifMatch(request.ifMatch));
+      await files.deleteByName(request.name, ifMatch(request.ifMatch), request.purge);
       return {};
     },
     createFileUpload: (request, context) => createUpload(deps, request, context),

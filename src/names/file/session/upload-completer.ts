@@ -5,20 +5,18 @@ import { agreedTime } from '../../../base/clock.js';
 import { errorCode, rethrowWithoutDigests } from '../../../base/errors.js';
 import { fileLimits } from '../../../base/limits/file.js';
 import { decodeWriter } from '../../../base/names/writer.js';
+import type { Manifest } from '../../../format/chunk/manifest-builder.js';
 import { checkSha256 } from '../check-sha256.js';
 import type { FileCatalog } from '../file-catalog.js';
 import type { StoredFile } from '../file-info.js';
-import { manifestsReferrer } from '../file-roots.js';
 import { firstChunks } from '../list-chunks.js';
 import { withMinReplicas } from '../min-replicas-store.js';
 import { refuseMissingChunks } from '../missing-chunks.js';
 import type { NamedFilesDeps } from '../named-files.js';
 import type { ExtraTxn } from '../put-versions.js';
-import { decodeDoneRow, encodeUploadRow, type PartRow, type UploadMetadata, uploadKeys } from '../upload-rows.js';
+import { decodeDoneRow, encodeUploadRow, type UploadMetadata, uploadKeys } from '../upload-rows.js';
 import type { VersionAttributes } from '../version-attributes.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
-import { joinParts, readPart } from './join-parts.js';
-import { type NewPart, readParts, readUploadInParts, refuseLostParts } from './numbered-parts.js';
 import { withResumedWriter } from './receive-part.js';
 import { withWholeSize } from './upload-quota.js';
 import { checkRepeated, hashTerms } from './upload-repeats.js';
@@ -40,8 +38,6 @@ import {
 interface UploadCompleterDeps extends NamedFilesDeps, Pick<UploadWriterDeps, 'staging'> {
   readonly catalog: FileCatalog;
   openWriter(held: HeldUpload): Promise<UploadWriter>;
-  /** Throws once the server is stopping. */
-  checkOpen(): void;
 }
 
 export interface CompletedUpload extends StoredFile {
@@ -54,28 +50,25 @@ export interface CompleteUploadOptions extends Omit<VersionOptions, keyof Versio
   readonly isRestored?: boolean | undefined;
   /** Throws `conflict` unless the last sender had this name. */
   readonly sender?: string | undefined;
-  /** Required for a session that takes numbered parts. Any other then counts as missing. */
-  readonly parts?: PartsChoice | undefined;
 }
 
-export interface PartsChoice extends Pick<NewPart, 'name'> {
-  /** Identifies the choice. Only a retry with the same one gets the result of an earlier completion. */
-  readonly id: string;
-  /** Returns the parts of the file, in order. If it throws, nothing is changed. `read` yields the bytes of a part. */
-  select(stored: readonly PartRow[], read: (part: PartRow) => AsyncIterable<Uint8Array>): Promise<readonly PartRow[]>;
-}
+/** What a retry must have in common with the first completion. `partsId` is the `PartsChoice.id` of a multipart upload. */
+type Repeated = CompleteUploadOptions & { readonly partsId?: string | undefined };
 
 export class UploadCompleter {
   constructor(private readonly deps: UploadCompleterDeps) {}
 
   /** See `UploadSessions.complete`. The caller must hold the session's lease. */
-  async complete(uploadId: string, options: CompleteUploadOptions): Promise<CompletedUpload> {
+  complete(uploadId: string, options: CompleteUploadOptions): Promise<CompletedUpload> {
+    return this.once(uploadId, options, async () => this.#complete(await readUpload(this.deps.kv, uploadId), options));
+  }
+
+  /** Calls `complete`, unless the session has been completed. */
+  async once(uploadId: string, options: Repeated, complete: () => Promise<CompletedUpload>): Promise<CompletedUpload> {
     const done = await this.findDone(uploadId, options);
     if (done !== undefined) return done;
     try {
-      const [{ kv }, { parts }] = [this.deps, options];
-      const held = await (parts ? readUploadInParts(kv, uploadId, parts.name) : readUpload(kv, uploadId));
-      return await this.#complete(held, options);
+      return await complete();
     } catch (error) {
       // The client may be retrying after a lost connection to another server, which has since completed the upload.
       const doneThere = await this.findDone(uploadId, options).catch(() => undefined);
@@ -86,12 +79,12 @@ export class UploadCompleter {
   /** Returns the earlier result of `complete`, if there is one. Throws if it is not what the options ask for. */
   async findDone(
     uploadId: string,
-    { sender, expectedSha256, copiesMin, parts }: CompleteUploadOptions = {},
+    { sender, expectedSha256, copiesMin, partsId }: Repeated = {},
   ): Promise<CompletedUpload | undefined> {
     const item = isUploadId(uploadId) ? await this.deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
     const done = decodeDoneRow(item.value);
-    if (done.parts !== parts?.id) throw noSuchUpload(uploadId);
+    if (done.parts !== partsId) throw noSuchUpload(uploadId);
     const { fileId, version, metadata, sha256, sender: last = sender } = done;
     checkSender({ uploadId, sender: last ?? undefined }, sender);
     const { info, manifest } = await this.deps.catalog.find(fileId, version);
@@ -106,70 +99,61 @@ export class UploadCompleter {
   }
 
   async #complete(held: HeldUpload, options: CompleteUploadOptions): Promise<CompletedUpload> {
-    const { kv, store, staging, budget } = this.deps;
+    const { store, staging, budget } = this.deps;
     const { row } = held;
-    const { sender, when, ifExists, copiesMin, expectedSha256, idempotencyKey, isRestored, parts, ...others } = options;
+    const { sender, when, ifExists, copiesMin, expectedSha256, idempotencyKey, isRestored, ...others } = options;
     others satisfies NoOptions;
     checkSender(row, sender);
-    const { uploadId, size, offset, tail, name, contentType, s3Headers, metadata } = row;
-    if (parts === undefined) refuseUploadInParts(row);
-    if (parts === undefined && offset < size) throw incompleteUpload(row);
-    const stored = parts ? await readParts(kv, uploadId) : [];
-    const chosen = (await parts?.select(stored, (part) => readPart(this.deps, part))) ?? [];
-    if (parts) await this.deps.catalog.checkNew({ name, when, ifExists: row.ifExists });
+    refuseUploadInParts(row);
+    if (row.offset < row.size) throw incompleteUpload(row);
     const writer = await this.deps.openWriter(held);
     try {
-      const manifest = await withResumedWriter(writer, budget, async (rest) => {
-        await joinParts(this.deps, rest, chosen).catch(async (error: unknown) => {
-          if (['conflict', 'corrupt'].includes(errorCode(error))) await refuseLostParts(store, chosen);
-          throw error;
-        });
-        return writer.finish(await rest.finish());
-      });
+      const manifest = await withResumedWriter(writer, budget, async (rest) => writer.finish(await rest.finish()));
       const { deletedCount } = this.deps.retention;
       try {
         await refuseMissingChunks(withMinReplicas(store, copiesMin), manifest);
         await checkSha256(this.deps, manifest, row.expectedSha256);
       } catch (error) {
         // Only a new upload can replace the blobs. Drop the session, or clients would keep resuming it.
-        if (!parts && ['conflict', 'digest_mismatch'].includes(errorCode(error))) await dropUpload(this.deps, held);
+        if (['conflict', 'digest_mismatch'].includes(errorCode(error))) await dropUpload(this.deps, held);
         throw error;
       }
       if (expectedSha256 !== row.expectedSha256) await checkSha256(this.deps, manifest, expectedSha256);
-      const extra = this.#endOf(held, expectedSha256 ?? row.expectedSha256, parts?.id);
-      const added = {
-        name,
-        manifest,
-        attributes: { contentType, writer: decodeWriter(row.by), s3Headers },
-        when,
-        extra,
-        isRestored,
-        deletedCount,
-        ifExists: ifExists === 'fail' ? ifExists : row.ifExists,
-        idempotencyKey: row.idempotencyKey ?? idempotencyKey,
-      };
-      const info = await withWholeSize(this.deps, row, () => this.deps.catalog.addCharged(added));
-      if (this.deps.rules.keepRuleOf(row.name) || info.size < size) this.deps.rules.onFreed?.(row.name);
-      // If the key has found an earlier version, nothing has ended the session yet.
-      if (added.idempotencyKey !== undefined)
-        await kv.txn({ compares: extra.compares, success: extra.operations(info) });
-      if (tail !== undefined) await staging.remove(tail.name);
-      return { ...info, chunks: await firstChunks(store, manifest), metadata };
-    } catch (error) {
-      // No row references the chunks that the join has written, and they may be what has filled the disk.
-      if (parts) writer.releaseChunks();
-      throw error;
+      const completed = await this.commit(held, manifest, { ...options, deletedCount });
+      if (row.tail !== undefined) await staging.remove(row.tail.name);
+      return completed;
     } finally {
       await writer.close();
-      // The file does not have the chunks at the seams.
-      if (parts)
-        this.deps.retention.release(
-          manifestsReferrer(
-            store,
-            stored.map(({ manifest }) => manifest.root),
-          ),
-        );
     }
+  }
+
+  /** Adds the version, and ends the session. `deletedCount` is from before the caller has found all chunks of the manifest. */
+  async commit(
+    held: HeldUpload,
+    manifest: Manifest,
+    options: Repeated & { readonly deletedCount: number },
+  ): Promise<CompletedUpload> {
+    const { kv, store, rules, catalog } = this.deps;
+    const { row } = held;
+    const { name, size, contentType, s3Headers, metadata } = row;
+    const { when, ifExists, expectedSha256, idempotencyKey, isRestored, deletedCount, partsId } = options;
+    const extra = this.#endOf(held, expectedSha256 ?? row.expectedSha256, partsId);
+    const added = {
+      name,
+      manifest,
+      attributes: { contentType, writer: decodeWriter(row.by), s3Headers },
+      when,
+      extra,
+      isRestored,
+      deletedCount,
+      ifExists: ifExists === 'fail' ? ifExists : row.ifExists,
+      idempotencyKey: row.idempotencyKey ?? idempotencyKey,
+    };
+    const info = await withWholeSize(this.deps, row, () => catalog.addCharged(added));
+    if (rules.keepRuleOf(name) || info.size < size) rules.onFreed?.(name);
+    // If the key has found an earlier version, nothing has ended the session yet.
+    if (added.idempotencyKey !== undefined) await kv.txn({ compares: extra.compares, success: extra.operations(info) });
+    return { ...info, chunks: await firstChunks(store, manifest), metadata };
   }
 
   /** The writes that end the session atomically with the commit of its version. */

@@ -14,6 +14,7 @@ import { absent } from '../../../meta/keys.js';
 import type { Operation } from '../../../meta/kv.js';
 import { type UploadRow, uploadIdCharacters, uploadKeys } from '../upload-rows.js';
 import { hasReceivedChunks } from './received-chunks.js';
+import { UploadCounts } from './upload-counts.js';
 import { findUploads, putIndexEntry, type UploadIndex } from './upload-index.js';
 import type { UploadLeases } from './upload-leases.js';
 import { isIdle, supersededCost, uploadCost } from './upload-quota.js';
@@ -76,8 +77,11 @@ type Attempt = UploadRow | Blocked | undefined;
 
 export class UploadCreator {
   readonly #names = new NameLocks();
+  readonly #counts: UploadCounts;
 
-  constructor(private readonly deps: UploadCreatorDeps) {}
+  constructor(private readonly deps: UploadCreatorDeps) {
+    this.#counts = new UploadCounts(deps);
+  }
 
   /**
    * A client that starts over leaves its session behind. So if the new one fits the quotas only in place of others of its
@@ -116,6 +120,7 @@ export class UploadCreator {
       const [retried] = await findUploads(kv, retriedStart, (row) => isRetryOf(row, terms, placement));
       if (retried !== undefined) return retried.row;
     }
+    await this.#counts.add(terms);
     const surplus = await this.#surplusOf(placement.group);
     return this.#admit(terms, source, async (left) => {
       throwIfCanceled(placement.signal);

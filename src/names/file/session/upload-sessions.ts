@@ -1,11 +1,10 @@
 // Resumable uploads. A session uploads one file of known size, in order, over any number of requests and server
 // restarts. Its offset counts the durable bytes, and decreases only if staged bytes are lost, or can never fit. After the last
 // byte the client completes the session, which commits a version of the file. Idle sessions expire.
-// A session can instead take numbered parts, of which its completion chooses some.
+// The sessions that take numbered parts instead are filled and completed by `MultipartUploads`.
 // A request that names its sender cannot complete or abort the session of another. Errors name no stored chunk, because
 // another sender may have sent it.
 
-import { NameLocks } from '../../../base/async/name-locks.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { agreedTime } from '../../../base/clock.js';
 import { type Digest, emptyDigest } from '../../../base/digest.js';
@@ -33,15 +32,10 @@ import {
   uploadKeys,
 } from '../upload-rows.js';
 import type { NoOptions, VersionOptions } from '../version-options.js';
-import {
-  type NewPart,
-  type NumberedPartSink,
-  NumberedParts,
-  type PartsPage,
-  readUploadInParts,
-} from './numbered-parts.js';
+import { MultipartUploads } from './multipart-uploads.js';
 import { type PartOptions, type PartSink, receivePart } from './receive-part.js';
 import { type ReceivedChunk, receivedChunks, withClaimant } from './received-chunks.js';
+import { isDiskFull, type SessionDisk } from './session-disk.js';
 import { type CompletedUpload, type CompleteUploadOptions, UploadCompleter } from './upload-completer.js';
 import { ignoreNotFound, isOverQuota, UploadCreator, type UploadPlacement } from './upload-creator.js';
 import { type FoundUploads, findUploads, scanUploads, UploadIndex } from './upload-index.js';
@@ -73,12 +67,6 @@ const deletedUploadBytesMin = 16 * mib;
 
 /** The IDs of unfinished uploads in one refusal, which travel in a header. */
 const refusalUploadsCountMax = 32;
-
-/** See `SpaceGate`. */
-interface SessionDisk {
-  canHold(bytes: number): Promise<boolean>;
-  forgetFreeSpace(): void;
-}
 
 export interface UploadSessionsDeps extends NamedFilesDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {
   /** Undefined unless the chunks go to this server's disk, and it is no cache. */
@@ -124,17 +112,16 @@ export interface AppendOptions extends PartOptions {
 
 export class UploadSessions {
   readonly repeats: UploadRepeats;
+  readonly multipart: MultipartUploads;
   readonly #catalog: FileCatalog;
   readonly #index: UploadIndex;
   readonly #leases: UploadLeases;
   readonly #creator: UploadCreator;
   readonly #completer: UploadCompleter;
-  readonly #parts: NumberedParts;
   /** A grace period after startup, since clients could not resume while the server was down. */
   readonly #expiresFrom: number;
   /** Deleting one session may make room for the others. */
   readonly #spaceChecks = new Semaphore(1);
-  readonly #joins = new NameLocks();
   #closed = false;
   #sweeps: Task | undefined;
 
@@ -151,13 +138,16 @@ export class UploadSessions {
       append: ({ uploadId, offset, sender }, bytes) => this.append(uploadId, offset, bytes, { sender }),
       checkOpen: () => this.#checkOpen(),
     });
-    this.#completer = new UploadCompleter({
-      ...deps,
-      catalog: this.#catalog,
-      openWriter: (held) => this.#openWriter(held),
+    const completing = { ...deps, catalog: this.#catalog, openWriter: (held: HeldUpload) => this.#openWriter(held) };
+    this.#completer = new UploadCompleter(completing);
+    this.multipart = new MultipartUploads({
+      ...completing,
+      index: this.#index,
+      completer: this.#completer,
+      abort: (uploadId) => this.abort(uploadId),
+      working: (uploadId, work) => this.#working(uploadId, work),
       checkOpen: () => this.#checkOpen(),
     });
-    this.#parts = new NumberedParts(deps);
     this.#expiresFrom = agreedTime(deps.clock).now + uploadStartupGraceMilliseconds;
   }
 
@@ -373,21 +363,6 @@ export class UploadSessions {
     }
   }
 
-  /** See `NumberedParts.begin`. */
-  beginNumberedPart(part: NewPart): Promise<NumberedPartSink> {
-    return this.#parts.begin(part);
-  }
-
-  /** See `NumberedParts.page`. */
-  partsOf(uploadId: string, name: string, after: number, limit: number): Promise<PartsPage> {
-    return this.#parts.page(uploadId, name, after, limit);
-  }
-
-  /** Like `UploadIndex.byName`, for the sessions that take numbered parts. */
-  async *listInParts(prefixes: readonly string[], matches: (name: string) => boolean): AsyncGenerator<UploadRow> {
-    for await (const { row } of this.#index.byName(prefixes, matches)) if (row.partsCount !== undefined) yield row;
-  }
-
   /** Clients would otherwise keep resuming a session that has wrong bytes. */
   async #dropWrong(writer: UploadWriter): Promise<void> {
     writer.releaseChunks();
@@ -400,9 +375,8 @@ export class UploadSessions {
    * Otherwise its bytes would keep the disk full until it expires.
    */
   async #dropIfBlocking(writer: UploadWriter, error: unknown): Promise<never> {
-    const isDiskFull = error instanceof CairnError && error.code === 'no_space' && error.subject?.kind !== 'namespace';
     const { disk, kv, rules } = this.deps;
-    if (!isDiskFull || disk === undefined) throw error;
+    if (!isDiskFull(error) || disk === undefined) throw error;
     const { uploadId, name, size, offset, exceedsDisk } = writer.row;
     disk.forgetFreeSpace();
     // GC takes only the chunks that the row does not reference.
@@ -430,9 +404,7 @@ export class UploadSessions {
    * A session whose content lacks the checksum with which it was created is deleted.
    */
   async complete(uploadId: string, options: CompleteUploadOptions = {}): Promise<CompletedUpload> {
-    const complete = () => this.#working(uploadId, () => this.#completer.complete(uploadId, options));
-    // Joining parts takes seconds. A client whose retry is refused meanwhile gives up, although its file is stored.
-    return options.parts === undefined ? complete() : this.#joins.hold(uploadId, complete);
+    return this.#working(uploadId, () => this.#completer.complete(uploadId, options));
   }
 
   /** See `UploadCompleter.findDone`. */
@@ -460,12 +432,6 @@ export class UploadSessions {
       this.deps.rules.onFreed?.(held.row.name);
       await this.#restoreSourceOf(held.row);
     });
-  }
-
-  /** Like `abort`. Any session but one that takes numbered parts for this name counts as missing. */
-  async abortInParts(uploadId: string, name: string): Promise<void> {
-    await readUploadInParts(this.deps.kv, uploadId, name);
-    await this.abort(uploadId);
   }
 
   /** Gives the source of an aborted copy its whole lifetime back. */

@@ -60,7 +60,7 @@ async function start(quotaBytes: number, countMilliseconds = 0) {
     chunking: { kind: 'fixed', chunkBytes: 4096 } as const,
     budget: new ByteBudget(64 << 20),
     isShared: () => false,
-    disk: { canHold: async () => true, forgetFreeSpace() {} },
+    disk: { canHold: async () => true, forgetFreeSpace() {}, async expectGarbageBeside() {} },
     index,
     kv,
     clock,

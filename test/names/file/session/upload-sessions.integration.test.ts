@@ -5,12 +5,13 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
-import { errorCode } from '../../../../src/base/errors.js';
+import { CairnError, errorCode } from '../../../../src/base/errors.js';
 import { fileLimits } from '../../../../src/base/limits/file.js';
 import { protocolLimits } from '../../../../src/base/limits/protocol.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { formatChunkId } from '../../../../src/format/chunk/chunk.js';
 import type { Chunking } from '../../../../src/format/chunk/chunking.js';
+import type { Manifest } from '../../../../src/format/chunk/manifest-builder.js';
 import { ManifestReader } from '../../../../src/format/chunk/manifest-reader.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import { prefixRange } from '../../../../src/meta/keys.js';
@@ -537,47 +538,89 @@ describe('numbered parts', () => {
     size = piece.length,
     skip = 0,
   ) {
-    const sink = await sessions.beginNumberedPart({ uploadId, name, number, size });
+    const sink = await sessions.multipart.beginPart({ uploadId, name, number, size });
     const pieces = (async function* () {
       yield piece;
     })();
     await receiveNumberedPart(deps.budget, sink, { size, pieces, details: () => ({ skip }) });
   }
 
-  itRandom('give the manifest of a whole upload, whether they are sent or copied', 60, (random) => {
-    const chunking = random.pick<Chunking>([small, small, { kind: 'fixed', chunkBytes: 500 }]);
-    // Without a budget, the writer spills a chunk.
-    const large = random.chance(0.1) && {
-      chunking: { kind: 'fixed', chunkBytes: 100_000 } as const,
-      budget: new ByteBudget(0),
-    };
-    return withProcess(async (process) => {
-      const { sessions, files, deps } = process;
-      const scale = large ? 100 : 1;
-      // Zeros have no boundaries, so their chunks end at the maximum size.
-      const runs = Array.from({ length: 4 }, () => random.between(0, 9000 * scale));
-      const content = Buffer.concat(runs.map((size) => (random.chance(0.3) ? Buffer.alloc(size) : random.bytes(size))));
-      const whole = await files.upload('whole', content);
-      const reader = new ManifestReader(deps.store, manifestOfFile(whole));
-      const boundaries = (await all(reader.chunksFrom(0))).map(({ offset }) => offset);
-      const near = () => Math.min(content.length, Math.max(0, random.pick([0, ...boundaries]) + random.between(-2, 2)));
-      const cuts = Array.from({ length: random.between(0, 8) }, () =>
-        random.chance(0.5) ? near() : random.between(0, content.length),
-      );
-      const ends = [...cuts.sort((a, b) => a - b), content.length];
-      const { uploadId } = await sessions.create(name, 0, { inParts: true });
-      const adding = ends.map(async (end, index) => {
-        const start = ends[index - 1] ?? 0;
-        if (start === end || random.chance(0.6))
-          return addPart(process, uploadId, index + 1, content.subarray(start, end));
-        const chunks = await all(reader.chunksIn({ start, end }));
-        await addPart(process, uploadId, index + 1, chunks, end - start, start - chunks[0]!.offset);
-      });
-      await Promise.all(adding);
-      expect(await sessions.info(uploadId)).toMatchObject({ size: content.length });
-      expect((await sessions.complete(uploadId, { parts: allParts })).manifest).toEqual(whole.manifest);
-    }, large || { chunking });
+  const diskWith = (hasRoom: boolean) => ({
+    canHold: async () => hasRoom,
+    forgetFreeSpace() {},
+    async expectGarbageBeside() {},
   });
+
+  itRandom(
+    'give the manifest of a whole upload, or without room its content, whether they are sent or copied',
+    90,
+    (random) => {
+      const hasRoom = random.chance(2 / 3);
+      const chunking = random.pick<Chunking>([small, small, { kind: 'fixed', chunkBytes: 500 }]);
+      // Without a budget, the writer spills a chunk.
+      const large = random.chance(0.1) && {
+        chunking: { kind: 'fixed', chunkBytes: 100_000 } as const,
+        budget: new ByteBudget(0),
+      };
+      return withProcess(
+        async (process) => {
+          const { sessions, files, deps } = process;
+          const scale = large ? 100 : 1;
+          // Zeros have no boundaries, so their chunks end at the maximum size.
+          const runs = Array.from({ length: 4 }, () => random.between(0, 9000 * scale));
+          const content = Buffer.concat(
+            runs.map((size) => (random.chance(0.3) ? Buffer.alloc(size) : random.bytes(size))),
+          );
+          const whole = await files.upload('whole', content);
+          const reader = new ManifestReader(deps.store, manifestOfFile(whole));
+          const boundaries = (await all(reader.chunksFrom(0))).map(({ offset }) => offset);
+          const near = () =>
+            Math.min(content.length, Math.max(0, random.pick([0, ...boundaries]) + random.between(-2, 2)));
+          const cuts = Array.from({ length: random.between(0, 8) }, () =>
+            random.chance(0.5) ? near() : random.between(0, content.length),
+          );
+          const ends = [...cuts.sort((a, b) => a - b), content.length];
+          const { uploadId } = await sessions.create(name, 0, { inParts: true });
+          const adding = ends.map(async (end, index) => {
+            const start = ends[index - 1] ?? 0;
+            if (start === end || random.chance(0.6))
+              return addPart(process, uploadId, index + 1, content.subarray(start, end));
+            const chunks = await all(reader.chunksIn({ start, end }));
+            await addPart(process, uploadId, index + 1, chunks, end - start, start - chunks[0]!.offset);
+          });
+          await Promise.all(adding);
+          expect(await sessions.info(uploadId)).toMatchObject({ size: content.length });
+          const joined = await sessions.multipart.complete(uploadId, allParts);
+          if (hasRoom) expect(joined.manifest).toEqual(whole.manifest);
+          else expect((await bytesOf(files.openVersion(joined).bytes())).equals(content)).toBe(true);
+        },
+        { disk: diskWith(hasRoom), ...(large || { chunking }) },
+      );
+    },
+  );
+
+  it.each([
+    { when: 'the disk lacks room', hasRoom: false },
+    { when: 'a write of a seam finds the disk full', hasRoom: true },
+  ])('keep their own chunks if $when', ({ hasRoom }) =>
+    withProcess(
+      async (process, _, store) => {
+        const [{ sessions, files, deps }, content] = [process, seededRandom(4).bytes(60_000)];
+        const { uploadId } = await sessions.create(name, 0, { inParts: true });
+        for (const index of [0, 1, 2])
+          await addPart(process, uploadId, index + 1, content.subarray(index * 20_000, (index + 1) * 20_000));
+        const parts = await readParts(deps.kv, uploadId);
+        const chunksOf = async (manifest: Manifest) =>
+          (await all(new ManifestReader(store, manifest).chunksFrom(0))).map(({ digest }) => hex(digest.hash));
+        const stored = (await Promise.all(parts.map(({ manifest }) => chunksOf(manifest)))).flat();
+        if (hasRoom) vi.spyOn(store, 'write').mockRejectedValueOnce(new CairnError('no_space', 'the disk is full'));
+        const joined = await sessions.multipart.complete(uploadId, allParts);
+        expect(await chunksOf(manifestOfFile(joined))).toEqual(stored);
+        expect(await bytesOf(files.openVersion(joined).bytes())).toEqual(Buffer.from(content));
+      },
+      { disk: diskWith(hasRoom) },
+    ),
+  );
 
   it('survive a restart, and are read only at their seams', () =>
     withDirectory(async (directory) => {
@@ -590,7 +633,7 @@ describe('numbered parts', () => {
       // A new size must not apply to an upload that has begun.
       const after = await Process.start(directory, store, { chunking: { kind: 'fixed', chunkBytes: 7 } });
       const open = vi.spyOn(store, 'open');
-      const { fileId, chunkCount } = await after.sessions.complete(uploadId, { parts: allParts });
+      const { fileId, chunkCount } = await after.sessions.multipart.complete(uploadId, allParts);
       expect(open.mock.calls.length).toBeLessThan(chunkCount / 5);
       expect(await bytesOf((await after.files.open(fileId)).bytes())).toEqual(Buffer.from(content));
       await after.stop();
@@ -604,7 +647,7 @@ describe('numbered parts', () => {
         await addPart(process, uploadId, index + 1, content.subarray(index * 20_000, (index + 1) * 20_000));
       const release = vi.spyOn(deps.retention, 'release');
       vi.spyOn(deps.retention, 'commitRoot').mockRejectedValueOnce(new Error('the disk is full'));
-      await expect(sessions.complete(uploadId, { parts: allParts })).rejects.toThrow('the disk is full');
+      await expect(sessions.multipart.complete(uploadId, allParts)).rejects.toThrow('the disk is full');
       const released = new Set<string>();
       for (const [referrer] of release.mock.calls)
         await referrer.mark(new CallbackMarks((blob) => void released.add(hex(blob))));
@@ -620,9 +663,9 @@ describe('numbered parts', () => {
       const [part] = await readParts(process.deps.kv, uploadId);
       const [chunk] = await all(new ManifestReader(store, part!.manifest).chunksFrom(3));
       await store.delete([chunk!.digest.hash]);
-      await expect(sessions.complete(uploadId, { parts: allParts })).rejects.toThrow('upload that part again');
+      await expect(sessions.multipart.complete(uploadId, allParts)).rejects.toThrow('upload that part again');
       await addPart(process, uploadId, 7, content);
-      expect(await sessions.complete(uploadId, { parts: allParts })).toMatchObject({ size: content.length });
+      expect(await sessions.multipart.complete(uploadId, allParts)).toMatchObject({ size: content.length });
     }));
 
   it('cannot count on the quota of a part that has shrunk meanwhile', () => {
@@ -631,7 +674,7 @@ describe('numbered parts', () => {
       async (process) => {
         const { uploadId } = await process.sessions.create(name, 0, { inParts: true });
         await addPart(process, uploadId, 1, Buffer.alloc(5000));
-        const slow = await process.sessions.beginNumberedPart({ uploadId, name, number: 1, size: 5000 });
+        const slow = await process.sessions.multipart.beginPart({ uploadId, name, number: 1, size: 5000 });
         await addPart(process, uploadId, 1, Buffer.alloc(1));
         const part = { size: 5000, pieces: streamOf([Buffer.alloc(5000)]), details: () => ({}) };
         await expect(receiveNumberedPart(process.deps.budget, slow, part)).rejects.toMatchObject({ code: 'conflict' });

@@ -1,0 +1,52 @@
+// The calls for deleted files in their grace period. A server of 0.11.0 has no such files, and lacks the routes.
+
+import { CairnError } from '../../base/errors.js';
+import { protocolLimits } from '../../base/limits/protocol.js';
+import { refuseOtherOptions } from '../arguments.js';
+import type { DeletedFile, FileDetails } from './file-shapes.js';
+import { type FileCalls, getCall, jsonBody, query } from './http-call.js';
+import { type MatchOptions, matchHeader } from './if-match.js';
+
+const route = '/api/v1/deleted-files';
+
+export interface DeletedQuery {
+  /** Selects the latest version of each deleted file with this prefix. By default, that of all. */
+  readonly prefix?: string | undefined;
+  /** Selects all deleted versions of this name instead. */
+  readonly name?: string | undefined;
+}
+
+export async function* listDeleted(
+  calls: FileCalls,
+  { prefix, name, ...others }: DeletedQuery,
+): AsyncGenerator<DeletedFile> {
+  refuseOtherOptions(others);
+  const fields = { prefix, file_name: name, page_size: protocolLimits.filesCursorPageCountMax };
+  let token: string | undefined;
+  do {
+    const page = await calls
+      .data<{ files: DeletedFile[]; next_page_token?: string }>(
+        getCall(route + query({ ...fields, page_token: token })),
+      )
+      .catch((error: unknown) =>
+        error instanceof CairnError && error.reason === 'old_server' ? undefined : Promise.reject(error),
+      );
+    yield* page?.files ?? [];
+    token = page?.next_page_token;
+  } while (token !== undefined);
+}
+
+export function restoreDeleted(
+  calls: FileCalls,
+  name: string,
+  version: number | undefined,
+  ifMatch: MatchOptions['ifMatch'],
+): Promise<FileDetails> {
+  const { body, headers } = jsonBody({ file_name: name, version });
+  const call = { method: 'POST', path: `${route}/restore`, body, isIdempotent: false } as const;
+  return calls.data({ ...call, headers: { ...headers, ...matchHeader(ifMatch) } });
+}
+
+export async function purgeDeleted(calls: FileCalls, name: string): Promise<void> {
+  await calls.data({ method: 'DELETE', path: route + query({ file_name: name }), isIdempotent: false });
+}
