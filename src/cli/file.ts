@@ -5,7 +5,6 @@ import { posix } from 'node:path';
 import { type Command, Option } from 'commander';
 import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { fileLimits } from '../base/limits/file.js';
 import { protocolLimits } from '../base/limits/protocol.js';
 import { isFolderMarker } from '../base/names/folder-marker.js';
 import { unstoredMessageWarning } from '../base/names/version-message.js';
@@ -33,10 +32,11 @@ import {
 } from './command/version-options.js';
 import { expiringOf, warnExpiring } from './command/warn-expiring.js';
 import { withFileClient } from './command/with-service.js';
-import { type WriterFlags, writerColumn, writerOption } from './command/writer-option.js';
+import { type WriterFlags, writerOption } from './command/writer-option.js';
 import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
+import { listDeleted, listVersions, purgeDeleted } from './files/deleted-files.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { addUploadCommands } from './files/upload-commands.js';
 import { writePieces } from './files/write-pieces.js';
@@ -251,7 +251,7 @@ export function addFileCommand(program: Command): void {
   add('restore', {
     summary: 'make an earlier version the latest, or bring back a deleted file',
     details: [
-      'Prints the number of the latest version. A deleted file returns with all its versions. If another file has its name by now, that one gets the restored content as a new version.',
+      'Prints the number of the latest version. The version may be that of a deleted file. Without a version, a deleted file returns with all its versions, or if another file has its name by now, becomes the next version of that one.',
     ],
     examples: ['cairn file restore report.pdf 2', 'cairn file restore report.pdf'],
   })
@@ -300,7 +300,7 @@ export function addFileCommand(program: Command): void {
   add('rm', {
     summary: 'delete files with all their versions',
     details: [
-      'Deletes nothing if an argument does not exist. With --yes it also purges the deleted files of these names, and nothing can be restored.',
+      'Deletes nothing if an argument does not exist. With --yes, the files get no grace period, so they cannot be restored.',
       'With -r, deletes all files below each folder, and prints "id<tab>name" for each. Without --yes, it only counts them. It refuses the top folder.',
     ],
     examples: ['cairn file rm report.pdf', 'cairn file rm -r trips/2026 --yes'],
@@ -308,14 +308,16 @@ export function addFileCommand(program: Command): void {
     .argument('<file...>', 'file names or IDs; with -r, folders')
     .option('-r, --recursive', 'delete folders with all their files')
     .option('--yes', 'confirm the deletion of folders, or of files that have several versions')
-    .option('--dry-run', 'with -r, print the files without deleting them')
+    .option('--deleted', 'purge the deleted files of these names instead, which could still be restored')
+    .option('--dry-run', 'with -r or --deleted, print the files without deleting them')
     .action((ids: string[], flags: FileFlags, command: Command) =>
       run(command, async (client, context) => {
+        if (flags.deleted) return purgeDeleted(client, context, ids, flags);
         if (flags.recursive) return removeFolders(client, context, ids, flags);
-        if (flags.dryRun) throw new CairnError('invalid_argument', '--dry-run requires -r');
+        if (flags.dryRun) throw new CairnError('invalid_argument', '--dry-run requires -r or --deleted');
         await deleteAll(context, ids, {
           field: 'name',
-          check: async (file) => (flags.yes && (await hasDeleted(client, file))) || requireFile(client, file),
+          check: (file) => requireFile(client, file),
           async confirm(file) {
             if (flags.yes) return;
             const { total } = await client.versions(await idOf(client, file), { pageSize: 1 });
@@ -403,59 +405,6 @@ async function move(client: FileClient, context: CommandContext, from: string, t
     });
   show(context, moved, `moved ${count(moved.count, 'file', 'files')}`);
   warnExpiring(context, expiringOf(moved), 'move the files back out of that namespace');
-}
-
-async function listDeleted(client: FileClient, context: CommandContext, prefix: string | undefined): Promise<void> {
-  for await (const each of client.deleted({ prefix })) {
-    show(context, each, {
-      ID: each.file_id,
-      SIZE: each.file_size,
-      NAME: formatPath(each.file_name),
-      UNTIL: each.expires_at,
-    });
-    await context.output.ready();
-  }
-}
-
-async function listVersions(
-  client: FileClient,
-  context: CommandContext,
-  file: string,
-  flags: WriterFlags,
-): Promise<void> {
-  const rowOf = (each: FileEntry) => ({ VERSION: each.version, SIZE: each.file_size, TIME: each.modified_at });
-  const showsDeleted = await hasDeleted(client, file);
-  const fileId = showsDeleted ? (await client.find(file))?.file_id : await idOf(client, file);
-  for (let page = 1, more = fileId !== undefined; more; page++) {
-    const found = await client.versions(fileId!, { page, pageSize: fileLimits.filesPageCountMax });
-    for (const each of found.versions)
-      show(context, each, {
-        ...rowOf(each),
-        ...writerColumn(flags, each.writer),
-        ...(showsDeleted && { DELETED: '' }),
-      });
-    await context.output.ready();
-    more = page * found.page_size < found.total;
-  }
-  for await (const each of showsDeleted ? client.deleted({ name: file }) : []) {
-    show(context, each, {
-      ...rowOf(each),
-      ...writerColumn(flags, undefined),
-      DELETED: `deleted, kept until ${each.expires_at}`,
-    });
-    await context.output.ready();
-  }
-}
-
-/** False also for a caller that may not see deleted files. The command's next call then reports any lack of rights. */
-async function hasDeleted(client: FileClient, file: string): Promise<boolean> {
-  if (isFileId(file)) return false;
-  try {
-    return !(await client.deleted({ name: file }).next()).done;
-  } catch (error) {
-    if (!['unauthenticated', 'permission_denied', 'invalid_argument'].includes(errorCode(error))) throw error;
-    return false;
-  }
 }
 
 /** As in b3sum, a line whose name has escapes starts with a backslash. */

@@ -63,6 +63,8 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect((await root.s3('files', { query: { versions: '', prefix: 'open/gone/' } })).text).not.toContain('a.txt');
     expect(await (await root.client.files()).snapshot('open/gone/', 'snapshot')).toMatchObject({ count: 1 });
     expect(await visitor.status('GET /api/v1/deleted-files?prefix=open/')).toBe(401);
+    const stranger = await teams.scoped({ other: ['read'] });
+    expect(await stranger.get('/api/v1/deleted-files?prefix=open/')).toContain('"files":[]');
 
     const again = await root.http(`PUT /files/${name}`, 'third');
     expect([again.status, JSON.parse(again.text).data.version]).toEqual([201, 3]);
@@ -81,7 +83,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
       'first',
     ]);
     expect(await run('file', 'restore', 'back')).toMatchObject({
-      code: 1,
+      code: 3,
       stderr: expect.stringContaining('no deleted file'),
     });
   });
@@ -99,9 +101,9 @@ describe.each([0, 2])('with %i workers', (workers) => {
   it('counts against no quota until it is restored', async () => {
     await cairn('namespace', 'set', 'quota', '--quota', '100KiB', '--yes');
     await write('quota/a', randomBytes(40 * kib), randomBytes(40 * kib));
-    expect((await root.s3Writer.put('quota/a', randomBytes(40 * kib))).text).toMatch(
-      /Earlier versions of files take 40(\.0)? KiB.*--keep-last/,
-    );
+    await expect
+      .poll(async () => (await root.s3Writer.put('quota/a', randomBytes(40 * kib))).text)
+      .toMatch(/Earlier versions of files take 40(\.0)? KiB.*--keep-last/);
     await root.s3Writer.delete('quota/a');
     await write('quota/b', randomBytes(90 * kib));
     expect((await run('file', 'restore', 'quota/a')).stderr).toContain('quota');
@@ -110,27 +112,30 @@ describe.each([0, 2])('with %i workers', (workers) => {
   });
 
   it.each<[string, (name: string) => Promise<unknown>]>([
-    ['file rm --yes', (name) => cairn('file', 'rm', '--yes', name)],
-    ['file rm -r --yes', (name) => cairn('file', 'rm', '-r', '--yes', name.slice(0, -2))],
-    ['purge in TypeScript', async (name) => (await root.client.files()).delete(name, { purge: true })],
-  ])('is purged by %s, with or without a successor', async (how, purge) => {
-    for (const successor of [['new', 'newer'], []]) {
-      const name = `${how}/a`;
-      await write(name, 'first', 'second');
-      await root.s3Writer.delete(name);
-      if (successor.length > 0) await write(name, ...successor);
-      await purge(name);
-      expect([await deletedNames(name), await root.get(`/files/${name}`)]).toEqual([[], 404]);
-    }
-  });
-
-  it.each<[string, (name: string) => Promise<unknown>]>([
+    ['rm', (name) => cairn('file', 'rm', '--yes', name)],
+    ['rm-r', (name) => cairn('file', 'rm', '-r', '--yes', name.slice(0, -2))],
     ['http', (name) => root.http(`DELETE /files/${name}?purge=true`)],
     ['rpc', (name) => root.rpc(FileService).deleteFile({ name, purge: true })],
-  ])('is not left by a purge through %s', async (name, purge) => {
+  ])('stays when %s purges its successor, which leaves none', async (how, purge) => {
+    const name = `${how}/a`;
     await write(name, 'first', 'second');
+    await root.s3Writer.delete(name);
+    await write(name, 'new', 'newer');
     await purge(name);
-    expect([await deletedNames(name), await root.get(`/files/${name}`)]).toEqual([[], 404]);
+    expect([await deletedNames(name), await root.get(`/files/${name}`)]).toEqual([[name], 404]);
+    expect([await cairn('file', 'restore', name), await root.get(`/files/${name}`)]).toEqual(['2\n', 'second']);
+  });
+
+  it.each([['purged/a'], ['-r', 'purged']])('is purged by file rm --deleted %s', async (...args) => {
+    await write('purged/a', 'first', 'second');
+    await root.s3Writer.delete('purged/a');
+    await write('purged/a', 'stays');
+    expect((await run('file', 'rm', '--deleted', ...args)).stderr).toContain('1 deleted file with');
+    expect(await run('file', 'rm', '--deleted', '--yes', ...args, 'none')).toMatchObject({ code: 3 });
+    expect(await cairn('file', 'rm', '--deleted', '--dry-run', ...args)).toContain('purged/a');
+    expect(await deletedNames('purged/')).toEqual(['purged/a']);
+    await cairn('file', 'rm', '--deleted', '--yes', ...args);
+    expect([await deletedNames('purged/'), await root.get('/files/purged/a')]).toEqual([[], 'stays']);
   });
 
   it('needs the rights to read and to write for a restore', async () => {
@@ -153,13 +158,13 @@ describe.each([0, 2])('with %i workers', (workers) => {
 
   it('is not what a delete by versionId leaves', async () => {
     const [name, visitor] = ['open/versions', teams.as(undefined)];
-    const { manifest } = await write(name, 'first', 'second', 'third');
+    const { manifest } = await write(name, 'first', 'second', 'withdrawn');
     const read = async (versionId?: string) => {
       const response = await visitor.s3Writer.get(name, { query: { versionId } });
       return response.status === 200 ? response.text : outcomeOf(response);
     };
     const byDigest = () => visitor.status(`GET /blobs/${manifest!.slice('blake3:'.length)}`);
-    expect([await read(), await read('1'), await byDigest()]).toEqual(['third', 'first', 200]);
+    expect([await read(), await read('1'), await byDigest()]).toEqual(['withdrawn', 'first', 200]);
     expect(await deleteVersion(name, '1', { 'if-match': '"other"' })).toBe('412 PreconditionFailed');
     for (const versionId of ['1', '3', '9']) expect(await deleteVersion(name, versionId)).toBe('204');
     expect([await read(), await read('1'), await read('3'), await byDigest()]).toEqual([

@@ -539,7 +539,7 @@ table.scan().to_arrow()`;
       await shell('diff -r copy stored');
     });
 
-    it('s3fs reads the versions that overwrites add, until a delete destroys them', async () => {
+    it('s3fs reads the versions that overwrites add, until a delete hides them', async () => {
       const put = (text: string) => runAs('AWS CLI', `printf ${text} | aws s3 cp - s3://files/ml/notes.txt`);
       const read = () => runAs('s3fs', versions.code, 'python');
       await put('first');
@@ -547,7 +547,7 @@ table.scan().to_arrow()`;
       expect(await read()).toBe("2 b'second'\n1 b'first'\n");
       await runAs('AWS CLI', 'aws s3 rm s3://files/ml/notes.txt');
       await put('third');
-      expect(await read()).toBe("1 b'third'\n");
+      expect(await read()).toBe("3 b'third'\n");
     });
 
     if (protocol === 'http')

@@ -6,15 +6,19 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { kib, mib } from '../../src/base/units.js';
 import { makeSmallDisk, smallDisks } from '../support/disk/small-disk.js';
+import { freePorts } from '../support/network/free-ports.js';
 import { runCairn, startCairnServer } from '../support/processes/cairn-process.js';
+import { S3Client } from '../support/protocols/s3-client.js';
+import { outcomeOf, S3Writer } from '../support/protocols/s3-writer.js';
 import { describeWith } from '../support/runner/shared.js';
 import { testDirectory } from '../support/servers/tiers.js';
 
 const blockBytes = 128 * kib;
+const fixedBlocks = ['--chunking', 'fixed:128KiB'];
 
-async function serveOnSmallDisk() {
+async function serveOnSmallDisk(...more: string[]) {
   const disk = await makeSmallDisk('160m');
-  const flags = ['--data', join(disk.directory, 'data'), '--workers', '1', '--chunking', 'fixed:128KiB'];
+  const flags = ['--data', join(disk.directory, 'data'), '--workers', '1', ...more];
   const server = await startCairnServer(flags, { ownProcess: true });
   onTestFinished(() => server.stop().then(disk.remove));
   return {
@@ -29,7 +33,7 @@ async function serveOnSmallDisk() {
 
 /** Stores an image of 110 MiB, and then keeps only a version without every fifth block. */
 async function serveWithDeadSpace() {
-  const served = await serveOnSmallDisk();
+  const served = await serveOnSmallDisk(...fixedBlocks);
   const blocks = Array.from({ length: (110 * mib) / blockBytes }, () => randomBytes(blockBytes));
   const image = Buffer.concat(blocks.filter((_, index) => index % 5 > 0));
   for (const version of [Buffer.concat(blocks), image])
@@ -49,6 +53,33 @@ describeWith('a nearly full disk', 'root on Linux', smallDisks, () => {
     expect(server.stderr()).not.toContain('the disk is full');
   });
 
+  it.each([
+    { method: 'PUT', path: '/files/new' },
+    { method: 'POST', path: '/blobs' },
+  ])('takes $method $path into the space of a deleted file in its grace period', async ({ method, path }) => {
+    const { cairn, send } = await serveOnSmallDisk();
+    for (const _ of [1, 2]) expect(await send('PUT', '/files/old', randomBytes(50 * mib))).toBe(true);
+    expect(await send('DELETE', '/files/old')).toBe(true);
+    expect((await cairn('file', 'ls', '--deleted')).stdout).toContain('old');
+    expect(await send(method, path, randomBytes(80 * mib))).toBe(true);
+  });
+
+  it('completes a multipart upload that has no room beside its parts', async () => {
+    const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const { send, read } = await serveOnSmallDisk(
+      '--s3-writes',
+      '--listen',
+      '127.0.0.1:0',
+      '--listen',
+      `s3=${address}`,
+    );
+    const [client, content] = [new S3Client(`http://${address}`), randomBytes(120 * mib)];
+    onTestFinished(() => client.close());
+    expect(outcomeOf(await new S3Writer(client).putInParts('model', content, 5 * mib))).toBe('200');
+    expect(await send('PUT', '/files/other', randomBytes(2 * mib))).toBe(true);
+    expect((await read('/files/model')).equals(content)).toBe(true);
+  });
+
   it('shows its dead space until `cairn gc` frees it', async () => {
     const { cairn, read } = await serveWithDeadSpace();
     const deadBytes = async () => Number(/^cairn_store_dead_bytes\S* (\d+)/m.exec(String(await read('/metrics')))![1]);
@@ -60,7 +91,7 @@ describeWith('a nearly full disk', 'root on Linux', smallDisks, () => {
   });
 
   it.each(['a session', 'one request'])('accepts what it accepted before it has refused %s', async (how) => {
-    const { disk, cairn, send } = await serveOnSmallDisk();
+    const { disk, cairn, send } = await serveOnSmallDisk(...fixedBlocks);
     const [path, bytes] = [join(await testDirectory(), 'large'), randomBytes(30 * mib)];
     await writeFile(path, bytes);
     expect(await send('PUT', '/files/old', randomBytes(2 * mib))).toBe(true);
@@ -73,7 +104,7 @@ describeWith('a nearly full disk', 'root on Linux', smallDisks, () => {
   });
 
   it('gives back the space of an upload that does not fit', async () => {
-    const { cairn, send } = await serveOnSmallDisk();
+    const { cairn, send } = await serveOnSmallDisk(...fixedBlocks);
     const path = join(await testDirectory(), 'large');
     await writeFile(path, randomBytes(170 * mib));
     expect((await cairn('file', 'put', path)).stderr).toContain('its upload was deleted');

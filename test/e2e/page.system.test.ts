@@ -2,6 +2,7 @@
 
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/connect.js';
@@ -103,6 +104,39 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
         expect(complaints).toEqual([]);
         await page.context().close();
       } finally {
+        await server.close();
+      }
+    }));
+
+  it('shows the headers that S3 has stored, no marker, and no binary data as a table', () =>
+    withDirectory(async (directory) => {
+      const { server, url } = await serve(undefined, { data: join(directory, 'data') });
+      const client = connect(url);
+      try {
+        const [files, bytes] = [await client.files(), gzipSync('a,b\n1,2\n')];
+        const terms = { contentType: 'text/csv', s3Headers: { 'content-encoding': 'gzip' } };
+        await files.uploadStream('s3/encoded.csv', bytes.length, [bytes], terms);
+        await files.upload('s3/binary.csv', bytes);
+        await files.upload('s3/', new Uint8Array());
+        const { page, complaints } = await openPage(browser, `${url}/#/files/s3`);
+        await page.getByRole('link', { name: 'encoded.csv' }).waitFor();
+        expect(await page.getByRole('row').getByRole('link').allTextContents()).toEqual(['binary.csv', 'encoded.csv']);
+        await page.getByRole('link', { name: 'encoded.csv' }).click();
+        await page.getByText('content-encoding').waitFor();
+        await page.getByRole('button', { name: 'Show as text' }).waitFor();
+        await page.goBack();
+        await page.getByRole('link', { name: 'binary.csv' }).click();
+        await page.getByText('This looks like binary data').waitFor();
+        expect(await page.getByRole('table').count()).toBe(0);
+        await page.goBack();
+        await files.upload('s3/binary.csv', Buffer.from('second'));
+        await page.getByRole('button', { name: 'Delete folder' }).click();
+        await page.getByRole('dialog').getByText('2 files').waitFor();
+        await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+        await page.getByText('No files yet').waitFor();
+        expect([await Array.fromAsync(files.deleted()), complaints]).toEqual([[], []]);
+      } finally {
+        client.close();
         await server.close();
       }
     }));

@@ -82,7 +82,7 @@ async function deleteKey(
   { key, versionId, preconditions }: Deletion,
 ): Promise<boolean> {
   authorizeKey(exchange, 'delete', key);
-  const [version, when] = [versionNumberOf(versionId), whenFile(preconditions)];
+  const [version, when] = [versionNumberOf(versionId || undefined), whenFile(preconditions)];
   return (version === undefined ? files.deleteByName(key, when) : files.deleteVersion(key, version, when)).then(
     () => true,
     (error: unknown) => (errorCode(error) === 'not_found' ? false : Promise.reject(error)),

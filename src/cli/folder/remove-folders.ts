@@ -1,4 +1,4 @@
-// cairn file rm -r: deletes the files of folders, a page at a time, and purges those that were deleted before. It stops at the first failure.
+// cairn file rm -r: deletes the files of folders, a page at a time. It stops at the first failure.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { TaskGroup } from '../../base/async/task-group.js';
@@ -8,7 +8,6 @@ import { isFolderMarker } from '../../base/names/folder-marker.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
 import type { CommandContext } from '../command/command-context.js';
-import { unlessGone } from '../command/delete-all.js';
 import { count, formatPath } from '../terminal/format.js';
 import { folderPrefix } from './folder-argument.js';
 
@@ -40,13 +39,6 @@ export async function removeFolders(
       else if (dryRun) files.forEach(print);
       await output.ready();
     }
-    for await (const file of client.deleted({ prefix })) {
-      throwIfCanceled(signal);
-      fileCount++;
-      if (deletes) await client.purgeDeleted(file.file_name).catch(unlessGone);
-      if (deletes || dryRun) print(file);
-      await output.ready();
-    }
   }
   if (yes || dryRun) return;
   const message = `this would permanently delete ${count(fileCount, 'file', 'files')} with all versions: confirm with --yes`;
@@ -61,7 +53,7 @@ async function checkedPrefixes(client: FileClient, folders: readonly string[]): 
     throw new CairnError('invalid_argument', 'the top folder cannot be deleted: name a folder other than "" or /');
   for (const folder of folders) {
     const { done } = await client.listPages({ prefix: folderPrefix(folder), pageSize: 1 }).next();
-    if (done && (await client.deleted({ prefix: folderPrefix(folder) }).next()).done)
+    if (done)
       throw new CairnError('not_found', `there is no folder ${JSON.stringify(folder)}`, {
         subject: { kind: 'argument', id: folder },
       });

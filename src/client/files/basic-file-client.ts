@@ -108,7 +108,7 @@ export interface DeleteFileOptions extends MatchOptions {
   readonly version?: number | undefined;
   /** Throws `failed_precondition` unless this is the file's latest version. Unlike `ifMatch`, it notices equal content. */
   readonly expectedVersion?: number | undefined;
-  /** The file cannot be restored afterwards, nor can the deleted files of its name. */
+  /** The file gets no grace period, so it cannot be restored. */
   readonly purge?: boolean | undefined;
 }
 
@@ -138,16 +138,6 @@ interface Cancelable {
 function post(path: string, request: object, more?: HttpCall['headers']) {
   const { body, headers } = jsonBody(request);
   return { method: 'POST', path, body, headers: { ...headers, ...more } } as const;
-}
-
-/** If a call finds nothing under a name, tries its deleted files. If that finds nothing either, the first error stands. */
-function orOfDeleted<T>(file: string, call: Promise<T>, ofDeleted: () => Promise<T>): Promise<T> {
-  return call.catch(async (error: unknown) => {
-    if (errorCode(error) !== 'not_found' || isFileId(file)) throw error;
-    return ofDeleted().catch((other: unknown) =>
-      Promise.reject(['not_found', 'permission_denied'].includes(errorCode(other)) ? error : other),
-    );
-  });
 }
 
 export abstract class BasicFileClient<Session extends UploadSession = UploadSession> {
@@ -548,8 +538,8 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
   }
 
   /**
-   * Restores an earlier version as the latest one. For a name, it may be that of a deleted file, which returns with all its
-   * versions if the name is free. Without `version`, restores the file that was deleted last.
+   * Restores an earlier version as the latest one. For a name, it may be a version of a deleted file. Without `version`,
+   * restores the file that was deleted last: with all its versions if the name is free, and otherwise as the next version.
    */
   async restore(file: string, version?: number, { ifMatch, ...others }: MatchOptions = {}): Promise<FileDetails> {
     refuseOtherOptions(others);
@@ -558,9 +548,16 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       this.#deps.onChange?.(restored.file_id);
       return restored;
     };
-    if (version !== undefined) return orOfDeleted(file, this.#restore(file, version, ifMatch), ofDeleted);
-    if (isFileId(file)) throw wrongArgument('version', 'is required, unless the file is given by its name');
-    return ofDeleted();
+    if (version === undefined) {
+      if (isFileId(file)) throw wrongArgument('version', 'is required, unless the file is given by its name');
+      return ofDeleted();
+    }
+    return this.#restore(file, version, ifMatch).catch(async (error: unknown) => {
+      if (errorCode(error) !== 'not_found' || isFileId(file)) throw error;
+      // The first error says best what is missing.
+      const isMissing = (other: unknown) => ['not_found', 'permission_denied'].includes(errorCode(other));
+      return ofDeleted().catch((other: unknown) => Promise.reject(isMissing(other) ? error : other));
+    });
   }
 
   async #restore(file: string, version: number, ifMatch: MatchOptions['ifMatch']): Promise<FileDetails> {
@@ -607,17 +604,6 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
       : options;
     refuseOtherOptions(others, deletesAllVersions);
     if (typeof (purge ?? false) !== 'boolean') throw wrongType('purge', 'a boolean', purge);
-    const deleting = this.#delete(file, { name, version, expectedVersion, ifMatch, purge });
-    const isPlainPurge = purge && (name ?? version ?? expectedVersion ?? ifMatch) === undefined;
-    return isPlainPurge ? orOfDeleted(file, deleting, () => this.purgeDeleted(file)) : deleting;
-  }
-
-  /** Ends the grace period of the deleted files of this name. Throws `not_found` if there are none. */
-  purgeDeleted(name: string): Promise<void> {
-    return purgeDeleted(this.#deps.calls, stringArgument(name, 'name'));
-  }
-
-  async #delete(file: string, { name, version, expectedVersion, ifMatch, purge }: DeleteFileOptions): Promise<void> {
     const fileId = await this.idOf(file);
     // Servers before 0.6.0 ignore `version` and `expected_version`.
     if (
@@ -639,6 +625,11 @@ export abstract class BasicFileClient<Session extends UploadSession = UploadSess
         purge: purge ? 'true' : undefined,
       });
     await this.#deps.calls.data({ method: 'DELETE', path, headers, isIdempotent: false });
+  }
+
+  /** Ends the grace period of the deleted files of this name. Throws `not_found` if there are none. */
+  purgeDeleted(name: string): Promise<void> {
+    return purgeDeleted(this.#deps.calls, stringArgument(name, 'name'));
   }
 
   async #onlyVersion(fileId: string, version: number): Promise<FileDetails> {

@@ -1,6 +1,6 @@
 // The calls for deleted files in their grace period. A server of 0.11.0 has no such files, and lacks the routes.
 
-import { CairnError } from '../../base/errors.js';
+import { errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { refuseOtherOptions } from '../arguments.js';
 import type { DeletedFile, FileDetails } from './file-shapes.js';
@@ -28,9 +28,7 @@ export async function* listDeleted(
       .data<{ files: DeletedFile[]; next_page_token?: string }>(
         getCall(route + query({ ...fields, page_token: token })),
       )
-      .catch((error: unknown) =>
-        error instanceof CairnError && error.reason === 'old_server' ? undefined : Promise.reject(error),
-      );
+      .catch((error: unknown) => (errorCode(error) === 'not_found' ? undefined : Promise.reject(error)));
     yield* page?.files ?? [];
     token = page?.next_page_token;
   } while (token !== undefined);

@@ -1,5 +1,5 @@
-// Deleted files in their grace period. They can be listed and restored until they are purged: when that period ends, when a
-// delete is confirmed, by an erasure, or for a write that lacks space. Each change is conditional on the deleted file's row.
+// Deleted files in their grace period. They can be listed and restored until they are purged: when that period ends, on
+// request, by an erasure, or for a write that lacks space. Each change is conditional on the deleted file's row.
 
 import { agreedTime, type Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -8,8 +8,8 @@ import { nextNameTime } from '../../base/names/name-time.js';
 import { rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
 import type { Task } from '../../base/tasks/task.js';
 import type { TaskRunner } from '../../base/tasks/task-runner.js';
-import { absent, compareKeys, nextKey, prefixRange, unchanged } from '../../meta/keys.js';
-import type { KeyRange, KvStore } from '../../meta/kv.js';
+import { absent, compareKeys, keyText, nextKey, prefixRange, unchanged } from '../../meta/keys.js';
+import type { KeyRange, KeyValue, KvStore } from '../../meta/kv.js';
 import { rowsIn, withinRanges } from '../../meta/within-ranges.js';
 import { decodeUsedNumber, deletedFilesNamed, deletedKeys, deletesOfDeleted } from './deleted-rows.js';
 import { countsOfFile, readCounts, sumCounts } from './file-counts.js';
@@ -107,15 +107,15 @@ export class DeletedFiles {
   }
 
   /**
-   * Brings back the file that `find` returns, with its id and all its versions, unless another file has the name. Returns its
+   * Brings back the file that was deleted last, with its id and all its versions, unless another file has the name. Returns its
    * latest version if it did.
    */
-  async undelete(name: string, number: number | undefined, when?: Condition): Promise<FileInfo | undefined> {
+  async undelete(name: string, when?: Condition): Promise<FileInfo | undefined> {
     const { kv, clock, rules, adder } = this.deps;
     const { info } = await adder.change<{ readonly info?: FileInfo }>(async () => {
       const byName = fileKeys.byName(name);
       if ((await kv.get(byName)) !== undefined) return {};
-      const { item, row: old } = await this.find(name, number);
+      const { item, row: old } = await this.find(name, undefined);
       when?.(undefined);
       const used = await kv.get(deletedKeys.numberOf(name));
       const counts = await readCounts(kv, old.fileId);
@@ -140,12 +140,10 @@ export class DeletedFiles {
 
   /** Purges the deleted files of a name, and forgets their numbers. Returns whether there were any. */
   async purgeNamed(name: string): Promise<boolean> {
-    const { kv } = this.deps;
-    const used = await kv.get(deletedKeys.numberOf(name));
-    if (used === undefined) return false;
     let hasPurged = false;
-    for await (const item of rowsIn(kv, deletedFilesNamed(name))) hasPurged = (await this.purge(item.key)) || hasPurged;
-    await kv.txn({ compares: [unchanged(used.key, used)], success: [{ kind: 'delete', range: { start: used.key } }] });
+    for await (const { key } of rowsIn(this.deps.kv, deletedFilesNamed(name)))
+      hasPurged = (await this.purge(key)) || hasPurged;
+    await this.#forgetNumber(name);
     return hasPurged;
   }
 
@@ -156,9 +154,10 @@ export class DeletedFiles {
       if (decodeFileRow(value).deleted!.until <= time) await this.purge(key);
       await pause();
     }
-    for await (const item of rowsIn(kv, prefixRange(deletedKeys.numberOf('')))) {
-      const success = [{ kind: 'delete', range: { start: item.key } } as const];
-      if (decodeUsedNumber(item).until <= time) await kv.txn({ compares: [unchanged(item.key, item)], success });
+    const numbers = deletedKeys.numberOf('');
+    for await (const item of rowsIn(kv, prefixRange(numbers))) {
+      if (decodeUsedNumber(item).until <= time)
+        await this.#forgetNumber(keyText(item.key.subarray(numbers.length)), item);
       await pause();
     }
   }
@@ -220,6 +219,15 @@ export class DeletedFiles {
     return sweeps;
   }
 
+  /** Does nothing if the name has a deleted file, or has got one since the row was read. */
+  async #forgetNumber(name: string, known?: KeyValue): Promise<void> {
+    const { kv } = this.deps;
+    const used = known ?? (await kv.get(deletedKeys.numberOf(name)));
+    if (used === undefined || (await kv.range(deletedFilesNamed(name), { limit: 1, keysOnly: true })).items.length > 0)
+      return;
+    await kv.txn({ compares: [unchanged(used.key, used)], success: [{ kind: 'delete', range: { start: used.key } }] });
+  }
+
   /** Skips the files whose purge has begun. */
   async *#sparedIn(range: KeyRange, rows: Pick<KvStore, 'range'> = this.deps.kv): AsyncGenerator<FoundFile> {
     for await (const item of rowsIn(rows, range)) {
@@ -231,7 +239,5 @@ export class DeletedFiles {
 
 export function noDeletedFile(name: string, version?: number): CairnError {
   const which = version === undefined ? '' : ` with a version ${version}`;
-  return new CairnError('not_found', `there is no deleted file ${JSON.stringify(name)}${which}`, {
-    subject: { kind: 'file', id: name },
-  });
+  return new CairnError('not_found', `there is no deleted file ${JSON.stringify(name)}${which}`);
 }

@@ -20,7 +20,7 @@ export function deletedFilesNamed(name: string): KeyRange {
   return prefixRange(deletedKeys.below(`${name}\0`));
 }
 
-/** The highest version number of a name's deleted files. A new file continues there, so that no number gets other content. */
+/** The highest version number of a name's deleted files. A new file continues there, so that theirs get no other content. */
 export interface UsedNumber {
   readonly version: number;
   /** The end of the last of their grace periods. */

@@ -2,6 +2,7 @@
 // conditional on the rows that it read, and is retried on conflict. All writers in a process share one catalog, so that
 // it can keep them from starving each other.
 
+import { NameLocks } from '../../base/async/name-locks.js';
 import { agreedTime } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -66,6 +67,8 @@ export class FileCatalog {
   readonly #remover: FileRemover;
   readonly #rules: WriteRules;
   readonly #batches: PruneBatches<VersionRow>;
+  /** Tools delete all versions of a file at once, and these would force each other to retry. */
+  readonly #versionDeletes = new NameLocks();
   readonly #cursors = new ListCursors();
 
   constructor(private readonly deps: FileCatalogDeps) {
@@ -276,7 +279,11 @@ export class FileCatalog {
   }
 
   /** See `NamedFiles.deleteVersion`. */
-  async deleteVersion(name: string, number: number, when?: Condition): Promise<void> {
+  deleteVersion(name: string, number: number, when?: Condition): Promise<void> {
+    return this.#versionDeletes.hold(name, () => this.#deleteVersion(name, number, when));
+  }
+
+  async #deleteVersion(name: string, number: number, when: Condition | undefined): Promise<void> {
     const { kv, clock } = this.deps;
     const alone = await this.#adder.change(async () => {
       const found = await this.#read(fileKeys.byName(name));
@@ -290,14 +297,16 @@ export class FileCatalog {
         if (previous === undefined) return undefined;
         const at = nextNameTime(agreedTime(clock).now, timesOfFile(fileInfo(row, version)));
         const latest = { ...previous, hash: undefined };
-        row = { ...row, latest, lastNumber: lastNumberOf(row), renamed: { version: latest.version, at } };
+        // A running prune may have chosen `previous`. That of 0.11.0 notices the change only by this time.
+        const moved = { version: row.moved?.version ?? 0, at: (row.moved?.at ?? 0) + 1 };
+        row = { ...row, latest, moved, lastNumber: lastNumberOf(row), renamed: { version: latest.version, at } };
       }
       if ((await this.#commitRemoval({ ...found, row }, [version])) === undefined) return undefined;
       this.#release([version.manifest.root]);
       return false;
     });
     // The file goes with its only version, unless it has got another meanwhile.
-    if (alone && !(await this.#deleteUnchanged(alone, { purges: true }))) await this.deleteVersion(name, number, when);
+    if (alone && !(await this.#deleteUnchanged(alone, { purges: true }))) await this.#deleteVersion(name, number, when);
   }
 
   /** Returns false, and deletes nothing, if the file is gone or has another name or latest version by now. */
@@ -312,10 +321,9 @@ export class FileCatalog {
     );
   }
 
-  /** See `NamedFiles.delete`. `known` saves a read, and may be outdated. */
-  async delete(fileId: string, options: DeleteOptions, known?: FoundFile): Promise<void> {
-    const name = await this.#remover.delete(fileId, options, known);
-    if (options.purges) await this.deleted.purgeNamed(name);
+  /** See `NamedFiles.delete`. */
+  delete(fileId: string, options: DeleteOptions): Promise<void> {
+    return this.#remover.delete(fileId, options);
   }
 
   /** Like `delete`, for the file that has this name at the time of the change. */
@@ -327,7 +335,7 @@ export class FileCatalog {
         if (current?.name !== name) throw nameNotFound(name);
         when?.(current);
       };
-      await this.delete(found.row.fileId, { when: check, purges }, found);
+      await this.#remover.delete(found.row.fileId, { when: check, purges }, found);
     };
     // The local state may lack the name, or have it for an earlier file.
     await remove(localState).catch((error) => (errorCode(error) === 'not_found' ? remove() : Promise.reject(error)));

@@ -69,12 +69,11 @@ export class FileRemover {
 
   constructor(private readonly deps: FileRemoverDeps) {}
 
-  /** Returns the file's name. Throws `not_found` if there is no such file. `known` saves a read, and may be outdated. */
-  async delete(fileId: string, options: DeleteOptions, known?: FoundFile): Promise<string> {
+  /** Throws `not_found` if there is no such file. `known` saves a read, and may be outdated. */
+  async delete(fileId: string, options: DeleteOptions, known?: FoundFile): Promise<void> {
     const { row, unfinished } = await this.#enqueue(fileId, options, known);
     this.deps.rules.onFreed?.(row.name, rowCost(row.bytes, row.versions));
     if (unfinished !== undefined) await this.deps.deleted.purge(unfinished);
-    return row.name;
   }
 
   #enqueue(fileId: string, { when, purges }: DeleteOptions, known: FoundFile | undefined): Promise<Removed> {

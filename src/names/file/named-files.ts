@@ -212,10 +212,7 @@ export class NamedFiles {
     return folderFiles(this.deps.kv, request);
   }
 
-  /**
-   * Deletes a file, whose versions may get a grace period. With `purges` they get none, and the deleted files of its name lose
-   * theirs. Throws `not_found` if there is no such file.
-   */
+  /** Deletes a file, whose versions may get a grace period. Throws `not_found` if there is no such file. */
   delete(fileId: string, options: DeleteOptions = {}): Promise<void> {
     return this.#catalog.delete(fileId, options);
   }
@@ -234,17 +231,16 @@ export class NamedFiles {
   }
 
   /**
-   * Makes a version of a deleted file the latest of its name, by default the one that was deleted last. If the name is free, the
-   * file returns with its id and all its versions. Throws `not_found`.
+   * Makes a version of a deleted file the latest of its name. Without `version`, takes the file that was deleted last, which
+   * returns with its id and all its versions if the name is free. Throws `not_found`.
    */
   async restoreDeleted(
     name: string,
     version: number | undefined,
     { when, writer }: Pick<UploadOptions, 'when' | 'writer'>,
   ): Promise<FileInfo> {
-    const back = await this.deleted.undelete(name, version, when);
-    if (back !== undefined)
-      return (version ?? back.version) === back.version ? back : this.restore(back.fileId, version!, { writer });
+    const back = version === undefined ? await this.deleted.undelete(name, when) : undefined;
+    if (back !== undefined) return back;
     const { manifest, contentType, s3Headers } = (await this.deleted.find(name, version)).version;
     const options = { contentType, s3Headers, when, writer, isRestored: true, addsEqual: true };
     const release = this.hold(manifest);

@@ -434,7 +434,12 @@ export class Evictor implements Quota {
     if (obstacle.cause === 'use' && this.#survey.hasPassingValues && (await this.#awaitPassingValue())) return;
     const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
     const triesAgain = isPassing && waiting.some(({ failedTries }) => failedTries + 1 < gcLimits.evictionTriesCountMax);
-    if (!triesAgain && (await this.#started!.freeSpared?.(Math.max(bytes, this.#excessOver(marks.low))))) return;
+    if (
+      waiting.length > 0 &&
+      !triesAgain &&
+      (await this.#started!.freeSpared?.(Math.max(bytes, this.#excessOver(marks.low))))
+    )
+      return;
     for (const write of served) {
       if (write.isAdmitted) break;
       write.failedTries++;

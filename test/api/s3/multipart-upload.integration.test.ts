@@ -11,6 +11,7 @@ import { all } from '../../support/content/trees.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
 import { fieldOf, outcomeOf, S3Writer } from '../../support/protocols/s3-writer.js';
 import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { seededRandom } from '../../support/simulation/random.js';
 
 const directory = suiteDirectory('s3-multipart');
 const outcome = async (response: ReturnType<S3Writer['get']>) => outcomeOf(await response);
@@ -154,6 +155,15 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect([spy.mock.calls.length, read.mock.calls.length]).toEqual([2, 0]);
   });
 
+  it('leaves no dead space at the seams of its parts', async () => {
+    const own = await startTeams(join(directory, `seams-${workers}`), { workers, s3Writes: true });
+    onTestFinished(() => own.close());
+    await own.root.s3Writer.putInParts('seams', Buffer.from(seededRandom(1).bytes(64 * mib)), 8 * mib);
+    await own.runTasks(60);
+    const { bytes, deadBytes = 0 } = await own.root.client.usage();
+    expect(bytes + deadBytes).toBeLessThan(65 * mib);
+  });
+
   it('counts its parts in the quota until a writer aborts it', async () => {
     await cairn('namespace', 'set', 'quota', '--quota', '8MiB', '--yes');
     const member = await teams.scoped({ quota: ['write'] });
@@ -258,9 +268,9 @@ describe.each([0, 2])('with %i workers', (workers) => {
   });
 
   it('keeps the connection of a slow completion alive, and then sends its result or breaks off', async () => {
-    const { complete } = UploadSessions.prototype;
-    const slow = vi.spyOn(UploadSessions.prototype, 'complete').mockImplementation(async function (
-      this: UploadSessions,
+    const { complete } = MultipartUploads.prototype;
+    const slow = vi.spyOn(MultipartUploads.prototype, 'complete').mockImplementation(async function (
+      this: MultipartUploads,
       ...call
     ) {
       await new Promise((resolve) => setTimeout(resolve, 4500));

@@ -48,9 +48,11 @@ it('shows a marker only as its folder', async () => {
   expect((await cairn('file', 'ls', 'dir/')).stdout).toMatch(/^\S+\t0\tdir\/a\n$/);
   expect((await cairn('file', 'rm', '-r', 'dir')).stderr).toContain('delete 1 file ');
   expect(await cairn('file', 'get', 'dir/')).toMatchObject({ code: 2, stderr: expect.stringContaining('is a folder') });
-  expect(
-    [...`${await teams.root.get('/files/dir/')}`.matchAll(/<a href="\.\/(.*?)"/g)].map(([, href]) => href),
-  ).toEqual(['a', 'empty/']);
+  expect([...`${await teams.root.get('/files/dir/')}`.matchAll(/<a href="(.*?)"/g)].map(([, href]) => href)).toEqual([
+    '../',
+    'empty/',
+    'a',
+  ]);
   expect(await cairn('file', 'rm', '-r', 'dir', '--yes')).toMatchObject({ code: 0 });
   expect((await s3.client.send('files', { query: { prefix: 'dir/' } })).text).not.toContain('<Key>');
 });

@@ -51,12 +51,10 @@ class ModelName {
     const file = this.deleted.find(versionIn);
     if (file === undefined) return false;
     const version = versionIn(file)!;
-    if (this.live === undefined) {
-      this.deleted = this.deleted.filter((each) => each !== file);
+    if (this.live === undefined && wanted === undefined) {
+      this.deleted.shift();
       this.live = { versions: file.versions, lastNumber: Math.max(file.lastNumber, this.used.number) };
-      if (version === file.versions[0]) return true;
-    }
-    this.write(version.text);
+    } else this.write(version.text);
     return true;
   }
 
@@ -110,6 +108,7 @@ itRandom('keeps exactly the versions of the model', 25, (random) => {
           'restore',
           'version',
           'purge',
+          'purge deleted',
           'wait',
         ]);
         if (action === 'write') {
@@ -118,8 +117,11 @@ itRandom('keeps exactly the versions of the model', 25, (random) => {
         } else if (action === 'delete' || action === 'purge') {
           expect(await found(files.deleteByName(name, undefined, action === 'purge'))).toBe(state.live !== undefined);
           if (state.live === undefined) continue;
-          state.delete(clock.now(), name.startsWith('kept') ? 48 : 0);
-          if (action === 'purge') state.purgeUntil(Number.POSITIVE_INFINITY);
+          if (action === 'purge') state.live = undefined;
+          else state.delete(clock.now(), name.startsWith('kept') ? 48 : 0);
+        } else if (action === 'purge deleted') {
+          expect(await files.deleted.purgeNamed(name)).toBe(state.deleted.length > 0);
+          state.purgeUntil(Number.POSITIVE_INFINITY);
         } else if (action === 'restore') {
           const wanted = random.chance(0.5) ? number : undefined;
           expect(await found(files.restoreDeleted(name, wanted, {}))).toBe(state.restore(wanted));
@@ -171,6 +173,15 @@ it('does not prune a version that has become the latest since the scan', () =>
     });
     expect(await files.prune(fileId, { last: 1 })).toEqual([]);
     expect((await files.versions(fileId)).items.map(({ version }) => version)).toEqual([1]);
+  }));
+
+it('deletes many versions of a file at once, without conflicts', () =>
+  withFiles(async ({ files, deps: { kv } }) => {
+    const numbers = Array.from({ length: 50 }, (_, index) => 50 - index);
+    for (const number of numbers) await files.upload('a', Buffer.of(number));
+    const txn = vi.spyOn(kv, 'txn');
+    await Promise.all(numbers.map((number) => files.deleteVersion('a', number)));
+    expect([txn.mock.calls.length, await files.findByName('a')]).toEqual([50, undefined]);
   }));
 
 it('keeps a version that arrives while the only other one is being deleted', () =>

@@ -21,6 +21,7 @@ import {
   surplusOf,
   underKeepRule,
   type Version,
+  type Versions,
   versionsIn,
   withoutGrace,
 } from './state.js';
@@ -218,6 +219,37 @@ export function remove(world: World, slot: Slot, routes = slot.kind.removals): C
     send: (via) => route(via, slot.name),
     effects: (state) => [changed(state, slot, [])],
     refusals: (state) => missing(state, slot),
+  };
+}
+
+/** `versions` are those of the file that the name has just lost. */
+export function restoreDeleted(slot: Slot, versions: Versions): Call {
+  return {
+    title: `restore the deleted file ${slot.name}`,
+    slots: [slot],
+    needs: [
+      ['read', slot.namespace],
+      ['write', slot.namespace],
+    ],
+    adds: { namespace: slot.namespace, bytes: namedBytes(new Map([[slot, versions]]), slot.namespace) },
+    send: (via) => via.send('POST /api/v1/deleted-files/restore', { file_name: slot.name }),
+    effects: (state) => [changed(state, slot, versions)],
+    refusals: () => [],
+  };
+}
+
+export function removeFileVersion(world: World, slot: Slot): Call {
+  const { number } = world.random.pick(world.versions(slot)).listed!;
+  return {
+    title: `remove version ${number} of the file ${slot.name}`,
+    slots: [slot],
+    needs: rightsToRemove(world, slot),
+    send: (via) => s3Ok(via.s3Writer.get(slot.name, { method: 'DELETE', query: { versionId: `${number}` } })),
+    effects(state) {
+      const left = versionsIn(state, slot).filter(({ listed }) => listed?.number !== number);
+      return [changed(state, slot, underKeepRule(withoutGrace(left), world.settingsOf(slot.namespace)))];
+    },
+    refusals: () => [],
   };
 }
 

@@ -19,6 +19,7 @@ const lastingPrefixes = [
   'tree/deleted/',
   // For a day.
   'upload/done/',
+  'file/deleted/number/',
   // The order of cache entries, until later saves clean it up.
   'retain/entries/',
   // The sessions and the commit log, until it is packed.
@@ -41,6 +42,9 @@ export async function expectEmptyAfterDeletion(world: World, rowsBefore: readonl
     if (remove === undefined || versions.length === 0) continue;
     await remove(via, name).catch((error) => (codeOf(error) === 'not_found' ? undefined : Promise.reject(error)));
   }
+  const files = await via.files();
+  for (const name of new Set((await collect(files.deleted())).map(({ file_name }) => file_name)))
+    await files.purgeDeleted(name);
   const access = await via.client.access();
   for (const namespace of namespaces) {
     await access.setNamespace({ namespace, quotaBytes: 0, keep: {}, isWriteOnce: false, isPublic: false });

@@ -70,6 +70,7 @@ export class Workload {
         [9, () => this.#race()],
         [22, () => this.#interrupt()],
         [3, () => this.#browse()],
+        [6, () => this.#deleteAndRestore()],
         [3, () => setGrant(world, random.pick(world.accounts), random.pick(namespaces), randomOperations(world))],
         [3, () => this.#changeSettings()],
         [3, () => this.#damage()],
@@ -131,6 +132,7 @@ export class Workload {
       [when(kind.family === 'versions' && count > 1, 8), () => calls.prune(world, slot)],
       [when(kind === tree && count > 1, 6), () => calls.removeVersion(world, slot)],
       [when(isFile, 3), () => calls.removeById(world, slot)],
+      [when(isFile, 4), () => calls.removeFileVersion(world, slot)],
       [when(isFile, 16), () => calls.copy(world, slot, slot)],
       [when(isFile, 8), () => calls.copy(world, slot, this.#otherFile(slot))],
       [when(isFile, 6), () => calls.renameById(world, slot, this.#otherFile(slot))],
@@ -177,6 +179,20 @@ export class Workload {
 
   async #perform(call: Call): Promise<void> {
     await this.#auditor.judge([await this.#send(call)]);
+  }
+
+  /** A file with several versions stays whole after its delete, although nobody can read it. */
+  async #deleteAndRestore(): Promise<void> {
+    const { world } = this;
+    const isSpared = (slot: Slot) => world.versions(slot).filter(({ mayVanish }) => !mayVanish).length > 1;
+    const slots = namespaces.flatMap((namespace) => slotsIn(world, file, namespace)).filter(isSpared);
+    if (slots.length === 0) return;
+    const slot = world.random.pick(slots);
+    const versions = world.versions(slot);
+    await this.#perform(calls.remove(world, slot));
+    if (world.versions(slot).length > 0) return;
+    await (world.random.chance(0.3) ? this.#collect() : this.#browse());
+    await this.#perform(calls.restoreDeleted(slot, versions));
   }
 
   /** Several servers do not order the first writes of a key, so both calls for a key go to one. */
@@ -256,7 +272,9 @@ export class Workload {
     const namespace = world.random.pick(namespaces);
     const fileIds = slotsIn(world, file, namespace).flatMap((slot) => world.versions(slot)[0]?.listed?.fileId ?? []);
     await this.#ask(world.random.pick(world.callers), [
-      ...['files', 'folders', 'folders/archive'].map((list) => `GET /api/v1/${list}?prefix=${namespace}/`),
+      ...['files', 'deleted-files', 'folders', 'folders/archive'].map(
+        (list) => `GET /api/v1/${list}?prefix=${namespace}/`,
+      ),
       ...fileIds.flatMap((id) =>
         ['info', 'chunks', 'versions', 'digest'].map((part) => `GET /api/v1/files/${id}/${part}`),
       ),

@@ -20,6 +20,7 @@ it.each([
   ['photo.txt', 'image/png', 'image'],
   ['notes.md', 'text/plain; charset=utf-8', 'markdown'],
   ['main.ts', 'video/mp2t', 'text'],
+  ['log.csv.gz', 'text/csv', 'unknown'],
   ['photo.jpg', 'application/octet-stream', 'image'],
 ])('previews %s of the type %s as %s', (name, type, kind) => {
   expect(kindOf({ name, type })).toBe(kind);

@@ -118,7 +118,7 @@ func (c *Client) Delete(ctx context.Context, fileID string) error {
 	return c.delete(ctx, fileID, url.Values{}, nil)
 }
 
-// Purge is Delete without a grace period. The deleted files of the same name lose theirs too.
+// Purge is Delete without a grace period.
 func (c *Client) Purge(ctx context.Context, fileID string) error {
 	return c.delete(ctx, fileID, url.Values{"purge": {"true"}}, nil)
 }

@@ -7,6 +7,7 @@ import { checkFileName } from '../../../names/file/file-name.js';
 import { cursorPageSize } from '../../../names/file/page.js';
 import { type DataOperation, namespacesOf } from '../../auth/grants.js';
 import { authorizeName, type Principal } from '../../auth/principal.js';
+import { forSessions } from '../../auth/upload-access.js';
 import { writerOf } from '../../auth/writers.js';
 import { decodePageToken, encodePageToken } from '../../rpc/call/page-token.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
@@ -35,10 +36,9 @@ export function deletedFileRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[
         page_size: pageQuery.page_size,
       }),
       data: Type.Object({ files: Type.Array(deletedFile), next_page_token: Type.Optional(Type.String()) }),
-      async handle({
-        exchange: { principal },
-        query: { prefix, file_name: name, page_token: token, page_size: size },
-      }) {
+      async handle({ exchange, query: { prefix, file_name: name, page_token: token, page_size: size } }) {
+        // A public namespace does not show what has been withdrawn from it.
+        const principal = forSessions(exchange.principal);
         if (name !== undefined && prefix !== undefined)
           throw invalidParameter('prefix', 'must not be combined with file_name');
         if (name !== undefined) admit(principal, name, 'read');
@@ -62,7 +62,7 @@ export function deletedFileRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[
       need: 'write:name',
       refusedInMaintenance: true,
       isConditional: true,
-      summary: 'Restore a deleted file with all its versions, or add one of them to the file that has its name now',
+      summary: 'Restore a deleted file with all its versions, or add one of them as the next version of its name',
       body: Type.Object({ file_name: Type.String(), version: Type.Optional(version) }),
       data: fileDetails,
       async handle({ exchange: { principal }, body, preconditions }) {

@@ -54,9 +54,7 @@ export const errorBody = Type.Object(
 );
 
 export const purgeQuery = {
-  purge: Type.Optional(
-    Type.Boolean({ description: 'The versions get no grace period, and the deleted files of this name lose theirs' }),
-  ),
+  purge: Type.Optional(Type.Boolean({ description: 'The file gets no grace period, so it cannot be restored' })),
 };
 
 export const s3Headers = Type.Optional(

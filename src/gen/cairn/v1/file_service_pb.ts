@@ -633,7 +633,7 @@ export type DeleteFileRequest = Message<"cairn.v1.DeleteFileRequest"> & {
   ifMatch?: string | undefined;
 
   /**
-   * The file cannot be restored afterwards, nor can earlier files of this name.
+   * The file gets no such grace period.
    *
    * @generated from field: bool purge = 3;
    */
