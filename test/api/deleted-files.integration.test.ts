@@ -76,7 +76,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     await root.rpc(FileService).deleteFile({ name: 'back' });
     await cairn('gc');
     expect(await cairn('file', 'ls', '--deleted', 'back')).toMatch(new RegExp(`^${id}\t6\tback\t20.*Z\n$`));
-    expect(await cairn('du')).toContain('back (deleted)');
+    expect(await cairn('du')).toContain('(deleted) back');
     expect(await cairn('file', 'restore', 'back')).toBe('2\n');
     expect([await root.get(`/api/v1/files/${id}`), await root.get('/files/back?version=1')]).toEqual([
       'second',

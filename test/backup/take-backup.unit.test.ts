@@ -56,7 +56,7 @@ it('includes data that is deleted during the backup', async () => {
     ...source,
     async *list(options) {
       await original.pins.remove('release').catch(() => {});
-      await original.files.delete(fileId).catch(() => {});
+      await original.files.delete(fileId, { purges: true }).catch(() => {});
       await original.collector.collectAll();
       yield* source.list(options);
     },
@@ -88,7 +88,7 @@ it('starts over if a server restart has ended the GC hold', async () => {
       if (restarts++ === 0) {
         restart();
         await original.pins.remove('release');
-        await original.files.delete(fileId);
+        await original.files.delete(fileId, { purges: true });
         await original.collector.collectAll();
       }
       yield* source.list(options);
@@ -131,7 +131,7 @@ it('restores into a store whose files were all deleted', async () => {
   const before = await contentsOf(original.plain, original.kv);
   const repository = await openRepositoryIn();
   await backUp(original, repository);
-  await original.files.delete(fileId);
+  await original.files.delete(fileId, { purges: true });
   await original.collector.collectAll();
   expect(await restoreInto(original, repository)).toEqual(before);
 });
@@ -144,7 +144,7 @@ it('copies only new blobs, and deletes those that only pruned snapshots referenc
   const wasThere = await contentsOf(original.plain, original.kv);
   expect((await backUp(original, repository)).copiedBytes).toBe(0);
   await original.pins.remove('release');
-  await original.files.delete(fileId);
+  await original.files.delete(fileId, { purges: true });
   await original.collector.collectAll();
   await original.store.write(Buffer.from('new'));
   const last = await backUp(original, repository);

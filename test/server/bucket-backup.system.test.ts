@@ -39,7 +39,7 @@ it('opens from another machine, and prunes unreferenced data', async () => {
   const first = await openIn(bucket, true);
   await backUp(original, first);
   await first.close();
-  await original.files.delete(fileId);
+  await original.files.delete(fileId, { purges: true });
   await original.files.upload('other', seededRandom(2).bytes(100_000));
   await original.collector.collectAll();
   const second = await openIn(bucket, true);

@@ -22,8 +22,9 @@ export function fileRoots({ store, kv }: RootDeps): RootKind {
   const nameOf = async (fileId: string) => {
     const file = await kv.get(fileKeys.byId(fileId));
     if (file !== undefined) return decodeFileRow(file.value).name;
+    // No namespace covers this label, so only the readers of the whole store see it.
     const deleted = await kv.get(deletedKeys.nameOf(fileId));
-    return deleted === undefined ? fileId : `${Buffer.from(deleted.value).toString()} (deleted)`;
+    return deleted === undefined ? fileId : `(deleted) ${Buffer.from(deleted.value).toString()}`;
   };
   return {
     prefix: versionsPrefix,

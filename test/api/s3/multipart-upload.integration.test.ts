@@ -161,7 +161,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
     await own.root.s3Writer.putInParts('seams', Buffer.from(seededRandom(1).bytes(64 * mib)), 8 * mib);
     await own.runTasks(60);
     const { bytes, deadBytes = 0 } = await own.root.client.usage();
-    expect(bytes + deadBytes).toBeLessThan(65 * mib);
+    expect(bytes! + deadBytes).toBeLessThan(65 * mib);
   });
 
   it('counts its parts in the quota until a writer aborts it', async () => {

@@ -394,7 +394,7 @@ describe.each([0, 2])('with %i workers', (workers) => {
       expect(text).toMatch(/cairn sync.*cairn file put/);
     }
     for (const target of ['', 'files', 'files/ml/a.txt']) {
-      for (const call of ['acl', 'versioning', 'uploads', 'uploadId', 'attributes'])
+      for (const call of ['acl', 'lifecycle', 'uploads', 'uploadId', 'attributes'])
         expect(await as().outcome(target, { query: { [call]: '' } }), call).toBe('501 NotImplemented');
     }
     expect((await as().send('files/ml/a.txt', { query: { 'x-id': 'GetObject', v: '2' } })).text).toBe(content);

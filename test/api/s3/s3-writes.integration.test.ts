@@ -305,10 +305,9 @@ describe.each([0, 2])('with %i workers', (workers) => {
   });
 
   describe('a delete', () => {
-    it('deletes all versions, but never in place of one, or against its condition', async () => {
+    it('deletes all versions, but never for another call, or against its condition', async () => {
       await s3.put('gone', 'one');
       const { etag } = (await s3.put('gone', 'two')).headers;
-      expect(await outcome(s3.get('gone', { method: 'DELETE', query: { versionId: '1' } }))).toBe('501 NotImplemented');
       expect(await outcome(s3.get('gone', { method: 'DELETE', query: { tagging: '' } }))).toBe('501 NotImplemented');
       expect(await outcome(s3.delete('gone', { 'if-match': '"a"' }))).toBe('412 PreconditionFailed');
       expect([await outcome(s3.delete('gone', { 'if-match': etag! })), await outcome(s3.delete('gone'))]).toEqual([

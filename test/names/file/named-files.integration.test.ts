@@ -124,7 +124,7 @@ describe('files', () => {
       }
       expect(await files.counts()).toEqual({ files: 0, versions: 0, chunks: 0, bytes: 0 });
       const again = await files.upload('name', text('third'));
-      expect(again.version).toBe(1);
+      expect(again.version).toBe(3);
       expect(again.fileId).not.toBe(fileId);
     }));
 
@@ -540,7 +540,7 @@ describe('files', () => {
         get: { value: (key: Uint8Array) => kv.get(key) },
         range: { value: (...asked: Parameters<KvStore['range']>) => kv.range(...asked) },
       });
-      await new NamedFiles({ ...deps, kv: dying }).delete(fileId).catch(() => {});
+      await new NamedFiles({ ...deps, kv: dying }).delete(fileId, { purges: true }).catch(() => {});
       expect(await kv.count(prefixRange(textKey('file/')))).toBe(await kv.count(prefixRange(textKey('file/count/'))));
     }));
 });

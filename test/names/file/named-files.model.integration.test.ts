@@ -212,7 +212,7 @@ async function prune(world: World): Promise<void> {
 async function remove(world: World): Promise<void> {
   const file = world.someFile();
   if (file === undefined) return;
-  await world.service.delete(file.fileId);
+  await world.service.delete(file.fileId, { purges: true });
   world.files.delete(file.fileId);
   world.deleted.push(file.fileId);
 }

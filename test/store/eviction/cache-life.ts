@@ -338,7 +338,7 @@ export class CacheLife {
       await files.prune(fileId, { last: 1 }, { before: items[0]!.version });
     } else {
       this.#forgetFile(fileId);
-      await files.delete(fileId);
+      await files.delete(fileId, { purges: true });
     }
   }
 
