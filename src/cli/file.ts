@@ -36,7 +36,7 @@ import { type WriterFlags, writerOption } from './command/writer-option.js';
 import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
-import { listDeleted, listVersions, purgeDeleted } from './files/deleted-files.js';
+import { listDeleted, listVersions, purgeDeleted, restoreFolder } from './files/deleted-files.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { addUploadCommands } from './files/upload-commands.js';
 import { writePieces } from './files/write-pieces.js';
@@ -253,12 +253,18 @@ export function addFileCommand(program: Command): void {
     details: [
       'Prints the number of the latest version. The version may be that of a deleted file. Without a version, a deleted file returns with all its versions, or if another file has its name by now, becomes the next version of that one.',
     ],
-    examples: ['cairn file restore report.pdf 2', 'cairn file restore report.pdf'],
+    examples: ['cairn file restore report.pdf 2', 'cairn file restore report.pdf', 'cairn file restore -r reports'],
   })
     .argument('<file>', `${fileHelp}; a deleted file needs its name`)
     .argument('[version]', 'version to restore (default: the file that was deleted last)')
-    .action((file: string, version: string | undefined, _: object, command: Command) =>
+    .option(
+      '-r, --recursive',
+      'restore the last deleted file of each name below a folder, and print "version<tab>name"',
+    )
+    .action((file: string, version: string | undefined, flags: FileFlags, command: Command) =>
       run(command, async (client, context) => {
+        if (flags.recursive && version !== undefined) throw new CairnError('invalid_argument', '-r takes no version');
+        if (flags.recursive) return restoreFolder(client, context, file);
         const info = await client.restore(file, version === undefined ? undefined : parseCount(version, 'version'));
         show(context, info, `${info.version}`);
         warnExpiring(context, expiringOf(info), 'move the file out of its namespace');

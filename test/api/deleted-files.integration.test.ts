@@ -98,6 +98,23 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect(await root.s3Writer.get('ml/table')).toMatchObject({ text: 'good', headers: { 'x-amz-meta-run': '1' } });
   });
 
+  it('under --keep-within is also what a delete by versionId leaves, and returns with its folder', async () => {
+    await write('ml/set/a', 'first', 'second');
+    await write('ml/set/b', 'good');
+    for (const versionId of ['1', '2']) await deleteVersion('ml/set/a', versionId);
+    await root.s3Writer.delete('ml/set/b');
+    await write('ml/set/b', 'bad');
+    await cairn('gc');
+    expect(await cairn('file', 'restore', '-r', 'ml/set')).toBe('2\tml/set/a\n3\tml/set/b\n');
+    expect(await cairn('file', 'restore', '-r', 'ml/set')).toBe('');
+    expect([await root.get('/files/ml/set/a'), await root.get('/files/ml/set/b')]).toEqual(['second', 'good']);
+    expect([await cairn('file', 'restore', 'ml/set/a', '1'), await root.get('/files/ml/set/a')]).toEqual([
+      '3\n',
+      'first',
+    ]);
+    expect(await run('file', 'restore', '-r', 'ml/none')).toMatchObject({ code: 3 });
+  });
+
   it('counts against no quota until it is restored', async () => {
     await cairn('namespace', 'set', 'quota', '--quota', '100KiB', '--yes');
     await write('quota/a', randomBytes(40 * kib), randomBytes(40 * kib));

@@ -65,6 +65,6 @@ export function unlessGone(error: unknown): void {
 /** Throws `failed_precondition` for more than one version. `alternatives` are the commands that delete less. */
 export function refuseSeveralVersions(name: string, versionsCount: number, alternatives: string): void {
   if (versionsCount <= 1) return;
-  const message = `${formatPath(name)} has ${versionsCount} versions: pass --yes to delete them all, or use ${alternatives}`;
+  const message = `${formatPath(name)} has ${versionsCount} versions: pass --yes to delete them all, or use ${alternatives}. That cannot be undone`;
   throw new CairnError('failed_precondition', message);
 }

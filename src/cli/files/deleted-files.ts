@@ -1,7 +1,7 @@
-// The parts of `cairn file` that concern deleted files in their grace period: `ls --deleted`, `rm --deleted` and `versions`.
+// The parts of `cairn file` that concern deleted files in their grace period: `ls --deleted`, `restore -r`, `rm --deleted` and `versions`.
 
 import { throwIfCanceled } from '../../base/async/interruptible.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError, errorCode, withMessage } from '../../base/errors.js';
 import { fileLimits } from '../../base/limits/file.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { DeletedFile, FileEntry } from '../../client/files/file-shapes.js';
@@ -22,6 +22,24 @@ export async function listDeleted(
   for await (const file of client.deleted({ prefix })) await showDeleted(context, file);
 }
 
+/** Restores the last deleted file of each name below the folder, and stops at the first failure. */
+export async function restoreFolder(client: FileClient, context: CommandContext, folder: string): Promise<void> {
+  let last: string | undefined;
+  for await (const { file_name: name } of client.deleted({ prefix: prefixOf(folder) })) {
+    throwIfCanceled(context.signal);
+    if (name === last) continue;
+    last = name;
+    const restored = await client.restore(name).catch((cause: unknown) => {
+      if (cause instanceof CairnError && cause.code === 'already_exists' && cause.reason === undefined)
+        return undefined;
+      throw withMessage(cause, `${formatPath(name)}: ${(cause as Error).message}`);
+    });
+    if (restored === undefined) context.log(`${formatPath(name)} has already been restored`);
+    else await show(context, restored, { VERSION: restored.version, NAME: formatPath(name) });
+  }
+  if (last === undefined) throw noneDeleted(folder);
+}
+
 /** Purges nothing unless each name, or with `recursive` each folder, has a deleted file. */
 export async function purgeDeleted(
   client: FileClient,
@@ -31,12 +49,10 @@ export async function purgeDeleted(
 ): Promise<void> {
   const files: DeletedFile[] = [];
   for (const name of names) {
-    // An unset shell variable must not stand for the top folder.
-    if (name === '') throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
     const before = files.length;
-    for await (const file of client.deleted(recursive ? { prefix: folderPrefix(name) } : { name }))
+    for await (const file of client.deleted(recursive ? { prefix: prefixOf(name) } : { name }))
       if (file.file_id !== files.at(-1)?.file_id) files.push(file);
-    if (files.length === before) throw new CairnError('not_found', `${JSON.stringify(name)} has no deleted files`);
+    if (files.length === before) throw noneDeleted(name);
   }
   if (!yes && !dryRun) {
     const what = count(files.length, 'deleted file', 'deleted files');
@@ -91,6 +107,16 @@ async function hasDeleted(client: FileClient, file: string): Promise<boolean> {
     if (!['unauthenticated', 'permission_denied', 'invalid_argument'].includes(errorCode(error))) throw error;
     return false;
   }
+}
+
+function prefixOf(folder: string): string {
+  // An unset shell variable must not stand for the top folder.
+  if (folder === '') throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
+  return folderPrefix(folder);
+}
+
+function noneDeleted(name: string): CairnError {
+  return new CairnError('not_found', `${JSON.stringify(name)} has no deleted files`);
 }
 
 function showDeleted(context: CommandContext, file: DeletedFile): Promise<void> {

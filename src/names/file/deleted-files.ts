@@ -14,7 +14,7 @@ import { rowsIn, withinRanges } from '../../meta/within-ranges.js';
 import { decodeUsedNumber, deletedFilesNamed, deletedKeys, deletesOfDeleted } from './deleted-rows.js';
 import { countsOfFile, readCounts, sumCounts } from './file-counts.js';
 import { findVersionRow, newestFirst } from './file-history.js';
-import { type FileInfo, timesOfFile } from './file-info.js';
+import { type FileInfo, nameTimeOfFile, timesOfFile } from './file-info.js';
 import {
   decodeFileRow,
   decodeVersionRow,
@@ -108,21 +108,34 @@ export class DeletedFiles {
 
   /**
    * Brings back the file that was deleted last, with its id and all its versions, unless another file has the name. Returns its
-   * latest version if it did.
+   * latest version if it did. Throws `already_exists` for a repeated restore, which would go one delete further back.
    */
   async undelete(name: string, when?: Condition): Promise<FileInfo | undefined> {
     const { kv, clock, rules, adder } = this.deps;
     const { info } = await adder.change<{ readonly info?: FileInfo }>(async () => {
       const byName = fileKeys.byName(name);
-      if ((await kv.get(byName)) !== undefined) return {};
+      const live = foundFile(await kv.get(byName))?.row;
       const { item, row: old } = await this.find(name, undefined);
+      if (live?.latest.isRestored && nameTimeOfFile(fileInfo(live, live.latest)) >= old.deleted!.at)
+        throw new CairnError(
+          'already_exists',
+          `${JSON.stringify(name)} was restored after its last delete: name a version`,
+        );
+      if (live !== undefined) return {};
       when?.(undefined);
       const used = await kv.get(deletedKeys.numberOf(name));
       const counts = await readCounts(kv, old.fileId);
       // Another file may have had the name meanwhile, so the name's date must advance.
       const at = nextNameTime(agreedTime(clock).now, timesOfFile(fileInfo(old, old.latest)));
       const lastNumber = Math.max(lastNumberOf(old), decodeUsedNumber(used).version);
-      const row: FileRow = { ...old, deleted: undefined, lastNumber, renamed: { version: old.latest.version, at } };
+      const latest = { ...old.latest, isRestored: true };
+      const row: FileRow = {
+        ...old,
+        deleted: undefined,
+        latest,
+        lastNumber,
+        renamed: { version: old.latest.version, at },
+      };
       const { succeeded } = await rules.charge(name, rowCost(row.bytes, row.versions), () =>
         kv.txn({
           compares: [unchanged(item.key, item), absent(byName), unchanged(counts.key, counts.item)],

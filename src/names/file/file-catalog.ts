@@ -2,20 +2,17 @@
 // conditional on the rows that it read, and is retried on conflict. All writers in a process share one catalog, so that
 // it can keep them from starving each other.
 
-import { NameLocks } from '../../base/async/name-locks.js';
 import { agreedTime } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
-import { checkKeepRule, type ExpiringVersions, type KeepRule } from '../../base/names/keep-rule.js';
-import { nextNameTime } from '../../base/names/name-time.js';
+import { errorCode } from '../../base/errors.js';
+import type { ExpiringVersions } from '../../base/names/keep-rule.js';
 import { overwriteRefusal, rowCost, type Within, type WriteRules } from '../../base/names/namespace.js';
-import { PruneBatches, type PruneOptions } from '../../base/names/prune-batches.js';
 import { localState } from '../../meta/commit-retry.js';
-import { prefixRange, unchanged } from '../../meta/keys.js';
+import { prefixRange } from '../../meta/keys.js';
 import type { KeyValue, ReadOptions } from '../../meta/kv.js';
 import { DeletedFiles } from './deleted-files.js';
-import { hasNegativeCount, readCounts, sumCounts, sumOfCounts } from './file-counts.js';
-import { expiringOfFile, fileHistory, findVersionRow, newestFirst } from './file-history.js';
+import { sumOfCounts } from './file-counts.js';
+import { expiringOfFile, newestFirst, readVersionRow } from './file-history.js';
 import {
   type CursorPage,
   type CursorRequest,
@@ -25,22 +22,11 @@ import {
   nameNotFound,
   type PageOf,
   type PageRequest,
-  timesOfFile,
 } from './file-info.js';
 import { FileMover } from './file-mover.js';
 import { type DeleteOptions, FileRemover } from './file-remover.js';
 import { manifestsReferrer } from './file-roots.js';
-import {
-  decodeFileRow,
-  encodeCounts,
-  type FileRow,
-  fileInfo,
-  fileKeys,
-  fileNamesWithin,
-  lastNumberOf,
-  putsOfFile,
-  type VersionRow,
-} from './file-rows.js';
+import { decodeFileRow, fileInfo, fileKeys, fileNamesWithin } from './file-rows.js';
 import { ListCursors } from './list-cursors.js';
 import type { FoundVersion } from './open-file.js';
 import { cursorPageSize, readPage, resolvePage } from './page.js';
@@ -55,6 +41,7 @@ import {
   type VersionAdderDeps,
 } from './version-adder.js';
 import type { VersionOptions } from './version-options.js';
+import { VersionRemover } from './version-remover.js';
 
 export interface FileCatalogDeps extends VersionAdderDeps {
   readonly rules: WriteRules;
@@ -63,17 +50,14 @@ export interface FileCatalogDeps extends VersionAdderDeps {
 export class FileCatalog {
   readonly mover: FileMover;
   readonly deleted: DeletedFiles;
+  readonly versionRemover: VersionRemover;
   readonly #adder: VersionAdder;
   readonly #remover: FileRemover;
   readonly #rules: WriteRules;
-  readonly #batches: PruneBatches<VersionRow>;
-  /** Tools delete all versions of a file at once, and these would force each other to retry. */
-  readonly #versionDeletes = new NameLocks();
   readonly #cursors = new ListCursors();
 
   constructor(private readonly deps: FileCatalogDeps) {
     this.#rules = deps.rules;
-    this.#batches = new PruneBatches(deps.clock);
     this.#adder = new VersionAdder(deps);
     this.mover = new FileMover({
       kv: deps.kv,
@@ -81,7 +65,7 @@ export class FileCatalog {
       clock: deps.clock,
       rules: this.#rules,
       read: (fileId) => this.#readById(fileId),
-      remove: async (file) => void (await this.#deleteUnchanged(file, {})),
+      remove: async (file) => void (await this.#remover.deleteUnchanged(file)),
     });
     const shared = {
       ...deps,
@@ -93,6 +77,11 @@ export class FileCatalog {
       ...shared,
       deleted: this.deleted,
       find: (fileId, options) => this.#findById(fileId, options),
+    });
+    this.versionRemover = new VersionRemover({
+      ...shared,
+      remover: this.#remover,
+      read: (fileId) => this.#readById(fileId),
     });
   }
 
@@ -134,7 +123,7 @@ export class FileCatalog {
     return this.#adder.change(async () => {
       const found = await this.#readById(fileId);
       this.#condition(found.row.name, when)?.(fileInfo(found.row, found.row.latest));
-      const { manifest, attributes } = await this.#version(found.row, version);
+      const { manifest, attributes } = await readVersionRow(this.deps.kv, found.row, version);
       const row = nextVersion(this.deps.clock, found.row, {
         manifest,
         attributes: { ...attributes, writer },
@@ -151,7 +140,7 @@ export class FileCatalog {
   /** Throws `not_found` if there is no such file or version. Without `version`, finds the latest. */
   async find(fileId: string, version?: number): Promise<FoundVersion> {
     const { row } = await this.#readById(fileId);
-    const found = version === undefined ? row.latest : await this.#version(row, version);
+    const found = version === undefined ? row.latest : await readVersionRow(this.deps.kv, row, version);
     return { info: fileInfo(row, found), manifest: found.manifest };
   }
 
@@ -223,104 +212,6 @@ export class FileCatalog {
     return found && expiringOfFile(this.deps.kv, found.row, rule, agreedTime(this.deps.clock).now);
   }
 
-  /** See `NamedFiles.prune`. */
-  async prune(
-    fileId: string,
-    rule: KeepRule,
-    { when, ...options }: PruneOptions & { readonly when?: Condition | undefined } = {},
-  ): Promise<FileInfo[]> {
-    checkKeepRule(rule);
-    const pruned = await this.#adder.change(async () => {
-      const { item, row } = await this.#readById(fileId);
-      when?.(fileInfo(row, row.latest));
-      const remove = (versions: readonly VersionRow[]) => this.#remove(row, versions, when);
-      const history = { id: fileId, revision: item.revision, remove, ...fileHistory(this.deps.kv, row) };
-      return (await this.#batches.prune(history, rule, options))?.map((version) => fileInfo(row, version));
-    });
-    if (!options.isDryRun) this.#release(pruned.map(({ manifest }) => manifest));
-    return pruned;
-  }
-
-  /**
-   * Returns the new revision, or undefined after a conflict. `versions` must exclude the latest. A version that was added
-   * since `scanned` is no conflict: it cannot make a rule keep an older one, and would starve the prune of a busy file.
-   */
-  async #remove(scanned: FileRow, versions: readonly VersionRow[], when?: Condition): Promise<number | undefined> {
-    const { fileId, name } = scanned;
-    const { item, row } = await this.#readById(fileId);
-    when?.(fileInfo(row, row.latest));
-    const hasOnlyGrown = row.versions - scanned.versions === lastNumberOf(row) - lastNumberOf(scanned);
-    if (!hasOnlyGrown || row.name !== name || row.moved?.at !== scanned.moved?.at) return undefined;
-    return this.#commitRemoval({ item, row }, versions);
-  }
-
-  /** Like `#remove`. `row` must have the version that will be the latest. */
-  async #commitRemoval({ item, row }: FoundFile, versions: readonly VersionRow[]): Promise<number | undefined> {
-    const { fileId, name } = row;
-    const counts = await readCounts(this.deps.kv, fileId);
-    const sumOf = (field: 'chunkCount' | 'bytes') => versions.reduce((sum, { manifest }) => sum + manifest[field], 0);
-    const [chunks, bytes] = [sumOf('chunkCount'), sumOf('bytes')];
-    const less = { files: 0, versions: -versions.length, chunks: -chunks, bytes: -bytes };
-    const left = sumCounts(counts.counts, less);
-    if (hasNegativeCount(left)) return undefined;
-    const after = { versions: row.versions - versions.length, chunks: row.chunks - chunks, bytes: row.bytes - bytes };
-    const { succeeded, revision } = await this.deps.kv.txn({
-      compares: [unchanged(item.key, item), unchanged(counts.key, counts.item)],
-      success: [
-        ...putsOfFile({ ...row, ...after }),
-        { kind: 'put', key: counts.key, value: encodeCounts(left) },
-        ...versions.map(({ version }) => {
-          return { kind: 'delete', range: { start: fileKeys.version(fileId, version) } } as const;
-        }),
-      ],
-    });
-    if (succeeded) this.#rules.onFreed?.(name, bytes + rowCost(0, versions.length));
-    return succeeded ? revision : undefined;
-  }
-
-  /** See `NamedFiles.deleteVersion`. */
-  deleteVersion(name: string, number: number, when?: Condition): Promise<void> {
-    return this.#versionDeletes.hold(name, () => this.#deleteVersion(name, number, when));
-  }
-
-  async #deleteVersion(name: string, number: number, when: Condition | undefined): Promise<void> {
-    const { kv, clock } = this.deps;
-    const alone = await this.#adder.change(async () => {
-      const found = await this.#read(fileKeys.byName(name));
-      if (found === undefined) throw nameNotFound(name);
-      let { row } = found;
-      const version = await this.#version(row, number);
-      when?.(fileInfo(row, version));
-      if (row.versions === 1) return found;
-      if (version === row.latest) {
-        const { value: previous } = await newestFirst(kv, row, number - 1).next();
-        if (previous === undefined) return undefined;
-        const at = nextNameTime(agreedTime(clock).now, timesOfFile(fileInfo(row, version)));
-        const latest = { ...previous, hash: undefined };
-        // A running prune may have chosen `previous`. That of 0.11.0 notices the change only by this time.
-        const moved = { version: row.moved?.version ?? 0, at: (row.moved?.at ?? 0) + 1 };
-        row = { ...row, latest, moved, lastNumber: lastNumberOf(row), renamed: { version: latest.version, at } };
-      }
-      if ((await this.#commitRemoval({ ...found, row }, [version])) === undefined) return undefined;
-      this.#release([version.manifest.root]);
-      return false;
-    });
-    // The file goes with its only version, unless it has got another meanwhile.
-    if (alone && !(await this.#deleteUnchanged(alone, { purges: true }))) await this.#deleteVersion(name, number, when);
-  }
-
-  /** Returns false, and deletes nothing, if the file is gone or has another name or latest version by now. */
-  #deleteUnchanged(found: FoundFile, { purges }: DeleteOptions): Promise<boolean> {
-    const { fileId, name, latest } = found.row;
-    const when: Condition = (current) => {
-      if (current?.name !== name || current.version !== latest.version) throw fileNotFound(fileId);
-    };
-    return this.#remover.delete(fileId, { when, purges }, found).then(
-      () => true,
-      (error: unknown) => (errorCode(error) === 'not_found' ? false : Promise.reject(error)),
-    );
-  }
-
   /** See `NamedFiles.delete`. */
   delete(fileId: string, options: DeleteOptions): Promise<void> {
     return this.#remover.delete(fileId, options);
@@ -363,20 +254,10 @@ export class FileCatalog {
     if (found === undefined) throw fileNotFound(fileId);
     return found;
   }
-
-  async #version(row: FileRow, version: number): Promise<VersionRow> {
-    const found = await findVersionRow(this.deps.kv, row, version);
-    if (found === undefined) throw notFound(`${row.fileId} has no version ${version}`, row.fileId, version);
-    return found;
-  }
 }
 
 function isFileId(text: string): boolean {
   return /^f_[0-9a-f]{12,64}$/.test(text);
-}
-
-function notFound(message: string, fileId: string, version?: number): CairnError {
-  return new CairnError('not_found', message, { subject: { kind: 'file', id: fileId, version } });
 }
 
 function infoOf({ value }: KeyValue): FileInfo {

@@ -1,6 +1,7 @@
 // Reads the versions of a file from the newest down. Their rows sort the other way, so each read takes a window of
 // version numbers. The window widens where prunes have left few versions, and the scan ends when it has met them all.
 
+import { CairnError } from '../../base/errors.js';
 import { fileLimits } from '../../base/limits/file.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { type ExpiringVersions, type KeepRule, mayPrune } from '../../base/names/keep-rule.js';
@@ -20,6 +21,14 @@ export async function findVersionRow(
   const mayExist = Number.isInteger(version) && version >= 1 && version < latest.version;
   const item = mayExist ? await kv.get(fileKeys.version(fileId, version)) : undefined;
   return item && decodeVersionRow(item.value);
+}
+
+/** Throws `not_found` if the file has no such version. */
+export async function readVersionRow(kv: Pick<KvStore, 'get'>, row: FileRow, version: number): Promise<VersionRow> {
+  const found = await findVersionRow(kv, row, version);
+  if (found !== undefined) return found;
+  const subject = { kind: 'file', id: row.fileId, version } as const;
+  throw new CairnError('not_found', `${row.fileId} has no version ${version}`, { subject });
 }
 
 /** Yields the versions numbered `from` and below. */

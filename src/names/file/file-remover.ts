@@ -7,6 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { agreedTime, type Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import { metadataLimits } from '../../base/limits/metadata.js';
 import { rowCost, type WriteRules } from '../../base/names/namespace.js';
 import { graceAfterDelete } from '../../base/names/version-history.js';
@@ -74,6 +75,18 @@ export class FileRemover {
     const { row, unfinished } = await this.#enqueue(fileId, options, known);
     this.deps.rules.onFreed?.(row.name, rowCost(row.bytes, row.versions));
     if (unfinished !== undefined) await this.deps.deleted.purge(unfinished);
+  }
+
+  /** Returns false, and deletes nothing, if the file is gone or has another name or latest version by now. */
+  deleteUnchanged(found: FoundFile): Promise<boolean> {
+    const { fileId, name, latest } = found.row;
+    const when: Condition = (current) => {
+      if (current?.name !== name || current.version !== latest.version) throw fileNotFound(fileId);
+    };
+    return this.delete(fileId, { when }, found).then(
+      () => true,
+      (error: unknown) => (errorCode(error) === 'not_found' ? false : Promise.reject(error)),
+    );
   }
 
   #enqueue(fileId: string, { when, purges }: DeleteOptions, known: FoundFile | undefined): Promise<Removed> {

@@ -223,11 +223,11 @@ export class NamedFiles {
   }
 
   /**
-   * Deletes one version at once, and the file with its last one. No later version of the file gets that number. `when` is called
-   * with that version. Throws `not_found`.
+   * Deletes one version, and the file with its last one. It gets the grace period of a file with one version. No later version of
+   * the file gets its number. `when` is called with that version. Throws `not_found`.
    */
   deleteVersion(name: string, version: number, when?: Condition): Promise<void> {
-    return this.#catalog.deleteVersion(name, version, when);
+    return this.#catalog.versionRemover.deleteVersion(name, version, when);
   }
 
   /**
@@ -242,7 +242,7 @@ export class NamedFiles {
     const back = version === undefined ? await this.deleted.undelete(name, when) : undefined;
     if (back !== undefined) return back;
     const { manifest, contentType, s3Headers } = (await this.deleted.find(name, version)).version;
-    const options = { contentType, s3Headers, when, writer, isRestored: true, addsEqual: true };
+    const options = { contentType, s3Headers, when, writer, isRestored: true };
     const release = this.hold(manifest);
     return this.addStored(name, manifest, options).finally(release);
   }
@@ -266,7 +266,7 @@ export class NamedFiles {
     rule: KeepRule,
     options?: PruneOptions & { readonly when?: Condition | undefined },
   ): Promise<FileInfo[]> {
-    return this.#catalog.prune(fileId, rule, options);
+    return this.#catalog.versionRemover.prune(fileId, rule, options);
   }
 
   /** Adds a version with the content of an earlier one. Throws `not_found` if there is no such file or version. */

@@ -37,7 +37,7 @@ interface Change extends CallOptions {
 }
 
 const changes: readonly Change[] = [
-  { name: 'deleting a file', method: 'DELETE', path: () => file, about: () => file },
+  { name: 'deleting a file', method: 'DELETE', path: () => `${file}?purge=true`, about: () => file },
   { name: 'restoring a version', method: 'POST', path: () => `${file}/versions/1/restore`, about: () => file },
   {
     name: 'renaming a file',

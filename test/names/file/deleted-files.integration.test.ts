@@ -30,6 +30,7 @@ class ModelName {
   /** Newest first. */
   deleted: ModelFile[] = [];
   used = { number: 0, until: 0 };
+  hasRestored = false;
 
   write(text: string): void {
     this.live ??= { versions: [], lastNumber: this.used.number };
@@ -46,15 +47,27 @@ class ModelName {
     this.used = { number: Math.max(this.used.number, file.lastNumber), until: Math.max(this.used.until, until) };
   }
 
+  deleteVersion(number: number, now: number, withinHours: number): boolean {
+    const file = this.live;
+    const version = file?.versions.find((each) => each.number === number);
+    if (file === undefined || version === undefined) return false;
+    const left = file.versions.filter((each) => each !== version);
+    if (left.length > 0) this.live = { versions: [version], lastNumber: number };
+    this.delete(now, withinHours);
+    if (left.length > 0) this.live = { ...file, versions: left };
+    return true;
+  }
+
   restore(wanted: number | undefined): boolean {
     const versionIn = ({ versions }: ModelFile) => versions.find(({ number }) => number === (wanted ?? number));
     const file = this.deleted.find(versionIn);
     if (file === undefined) return false;
     const version = versionIn(file)!;
+    this.hasRestored = true;
     if (this.live === undefined && wanted === undefined) {
       this.deleted.shift();
       this.live = { versions: file.versions, lastNumber: Math.max(file.lastNumber, this.used.number) };
-    } else this.write(version.text);
+    } else if (this.live?.versions[0]?.text !== version.text) this.write(version.text);
     return true;
   }
 
@@ -124,11 +137,13 @@ itRandom('keeps exactly the versions of the model', 25, (random) => {
           state.purgeUntil(Number.POSITIVE_INFINITY);
         } else if (action === 'restore') {
           const wanted = random.chance(0.5) ? number : undefined;
-          expect(await found(files.restoreDeleted(name, wanted, {}))).toBe(state.restore(wanted));
+          const isRestored = await found(files.restoreDeleted(name, wanted, {})).catch(errorCode);
+          if (isRestored === 'already_exists')
+            expect([wanted, state.live && state.hasRestored]).toEqual([undefined, true]);
+          else expect(isRestored).toBe(state.restore(wanted));
         } else if (action === 'version') {
-          const left = state.live?.versions.filter((each) => each.number !== number) ?? [];
-          expect(await found(files.deleteVersion(name, number))).toBe(left.length < (state.live?.versions.length ?? 0));
-          state.live = left.length === 0 ? undefined : { ...state.live!, versions: left };
+          const hours = name.startsWith('kept') ? 48 : 0;
+          expect(await found(files.deleteVersion(name, number))).toBe(state.deleteVersion(number, clock.now(), hours));
         } else {
           clock.advance(random.pick([1, 23, 24]) * hour);
           await files.deleted.purgeUntil(clock.now());

@@ -65,7 +65,7 @@ const put = ({ files }: ServedFiles, name: string) => files.upload(name, Buffer.
 it('puts and deletes a lone file with one sync each', () =>
   withCounts(async (served, count) => {
     const written = { messages: 3, syncs: 1, rowsWritten: 13 };
-    expect(await count(() => put(served, 'a'))).toEqual({ ...written, reads: 3, rowsRead: 6 });
+    expect(await count(() => put(served, 'a'))).toEqual({ ...written, reads: 3, rowsRead: 7 });
     expect(await count(() => served.files.deleteByName('a'))).toEqual({ ...written, reads: 5, rowsRead: 8 });
   }));
 
