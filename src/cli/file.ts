@@ -33,10 +33,10 @@ import {
 import { expiringOf, warnExpiring } from './command/warn-expiring.js';
 import { withFileClient } from './command/with-service.js';
 import { type WriterFlags, writerOption } from './command/writer-option.js';
+import { listDeleted, listVersions, purgeDeleted, restoreFolder } from './deleted-files.js';
 import { addDeltaOption, likeOf } from './delta/delta-options.js';
 import { TransferMeter } from './delta/transfer-meter.js';
 import { warnChanged } from './files/changed-file.js';
-import { listDeleted, listVersions, purgeDeleted, restoreFolder } from './files/deleted-files.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { addUploadCommands } from './files/upload-commands.js';
 import { writePieces } from './files/write-pieces.js';

@@ -2,10 +2,10 @@
 
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { startTeams, type Teams } from '../../support/access/teams.js';
-import { runCairn } from '../../support/processes/cairn-process.js';
-import type { S3Writer } from '../../support/protocols/s3-writer.js';
-import { suiteDirectory } from '../../support/runner/suite-directory.js';
+import { startTeams, type Teams } from '../support/access/teams.js';
+import { runCairn } from '../support/processes/cairn-process.js';
+import type { S3Writer } from '../support/protocols/s3-writer.js';
+import { suiteDirectory } from '../support/runner/suite-directory.js';
 
 const directory = suiteDirectory('s3-objects-elsewhere');
 let teams: Teams;

@@ -1,18 +1,18 @@
 // The parts of `cairn file` that concern deleted files in their grace period: `ls --deleted`, `restore -r`, `rm --deleted` and `versions`.
 
-import { throwIfCanceled } from '../../base/async/interruptible.js';
-import { CairnError, errorCode, withMessage } from '../../base/errors.js';
-import { fileLimits } from '../../base/limits/file.js';
-import type { FileClient } from '../../client/files/file-client.js';
-import type { DeletedFile, FileEntry } from '../../client/files/file-shapes.js';
-import { isFileId } from '../../client/files/http-call.js';
-import type { CommandContext } from '../command/command-context.js';
-import { unlessGone } from '../command/delete-all.js';
-import { type WriterFlags, writerColumn } from '../command/writer-option.js';
-import { folderPrefix } from '../folder/folder-argument.js';
-import type { RemoveFlags } from '../folder/remove-folders.js';
-import { count, formatPath } from '../terminal/format.js';
-import type { Row } from '../terminal/output.js';
+import { throwIfCanceled } from '../base/async/interruptible.js';
+import { CairnError, errorCode, withMessage } from '../base/errors.js';
+import { fileLimits } from '../base/limits/file.js';
+import type { FileClient } from '../client/files/file-client.js';
+import type { DeletedFile, FileEntry } from '../client/files/file-shapes.js';
+import { isFileId } from '../client/files/http-call.js';
+import type { CommandContext } from './command/command-context.js';
+import { unlessGone } from './command/delete-all.js';
+import { type WriterFlags, writerColumn } from './command/writer-option.js';
+import { folderPrefix } from './folder/folder-argument.js';
+import type { RemoveFlags } from './folder/remove-folders.js';
+import { count, formatPath } from './terminal/format.js';
+import type { Row } from './terminal/output.js';
 
 export async function listDeleted(
   client: FileClient,
