@@ -99,6 +99,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
       'PutObject',
       'CopyObject',
       'DeleteObject',
+      'DeleteObject',
       'DeleteObjects',
       'CompleteMultipartUpload',
     ]);

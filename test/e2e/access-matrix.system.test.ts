@@ -207,6 +207,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
   it.each(cases)('$rule over $over needs $operation', async ({ over, rule, operation, create, attempt }) => {
     const needsCredentials =
       rule.endsWith('/CreateLink') ||
+      rule === 'S3 ListObjectVersions in files' ||
       rulesThat((each) => each === 'read:report' || each === 'read:metrics').includes(rule);
     const enough = rulesThat((each) => each === 'resume:name').includes(rule) ? ['read', 'write'] : [operation];
     const [outcomes, expected]: [string[], string[]] = [[], []];
@@ -218,7 +219,11 @@ describe.each([0, 3])('with %i workers', (workers) => {
       for (const caller of isLookAlike ? ['account of team-a'] : Object.keys(rights)) {
         const has = (namespace = '') => enough.some((each) => rights[caller]![namespace]?.includes(each));
         const isOpen =
-          owner === 'open' && operation === 'read' && !isSession(rule) && !(caller === 'anonymous' && needsCredentials);
+          owner === 'open' &&
+          operation === 'read' &&
+          !isSession(rule) &&
+          !rule.includes('/deleted-files') &&
+          !(caller === 'anonymous' && needsCredentials);
         const next = `${start}${++count}`;
         prepared ??= { name: next, id: await create(teams.root, next) };
         const { name, id } = prepared;
@@ -229,7 +234,7 @@ describe.each([0, 3])('with %i workers', (workers) => {
           // These two read blobs by digest, which any grant to read allows.
           (/\/(folders\/open|Assemble)$/.test(rule)
             ? caller.startsWith('short')
-            : /\/(folders\/snapshot|objects\/batch)$/.test(rule)) &&
+            : /\/(folders\/snapshot|objects\/batch|deleted-files\/restore)$/.test(rule)) &&
           promisedOutcome('write only', rule, rule.split('/')[1]!) !== 'succeeds';
         if (((has('*') || has(owner)) && !lacksRead) || isOpen) expected.push(`${caller}: ${name}`);
         // A read or a refusal leaves the name as the next caller needs it.
