@@ -205,6 +205,7 @@ describeWith('the examples of the manual', 'curl', curl, () => {
 
   it('use files on the command line', async () => {
     expect(await bash('cairn file versions', 'docs/guides/files.md')).toMatch(/\thello\.txt\n.*Hello, Cairn!\n1\t/s);
+    expect(await bash('cairn file restore', 'docs/guides/files.md')).toMatch(/\t7\tplan\.txt\t.*Z\n2\n$/);
     expect(await bash('cairn file snapshot', 'docs/guides/files.md')).toMatch(
       /moved 1 file\n.*trip@1\t.*wrote 1 file/s,
     );

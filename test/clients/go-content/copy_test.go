@@ -40,3 +40,31 @@ func TestFileLinkOptions(t *testing.T) {
 	equal(t, header.Get("Content-Type"), "a/b")
 	equal(t, strings.Contains(header.Get("Cache-Control"), "max-age"), true)
 }
+
+func TestCopyKeepsS3Headers(t *testing.T) {
+	f := connect(t)
+	id := must(f.files.Upload(ctx, "object", []byte("one")))
+	const headers = `"s3_headers":{"x-amz-meta-a":"1"}`
+	var info string
+	f.changeResponses("/info", func(body []byte) []byte {
+		info = string(body)
+		return []byte(strings.Replace(info, `"version":1`, `"version":1,`+headers, 1))
+	})
+	copied := must(f.files.Copy(ctx, id, "copy of object", cairn.CopyOptions{}))
+	must(f.files.GetFileInfo(ctx, copied.FileID))
+	equal(t, strings.Contains(info, headers), true)
+}
+
+func TestPurgeLeavesNoNumbers(t *testing.T) {
+	f := connect(t)
+	for name, next := range map[string]int{"deleted": 3, "purged": 1} {
+		must(f.files.Upload(ctx, name, []byte("one")))
+		must(f.files.Upload(ctx, name, []byte("two")))
+		if name == "purged" {
+			check(f.files.Purge(ctx, name))
+		} else {
+			check(f.files.Delete(ctx, name))
+		}
+		equal(t, must(f.files.GetFileInfo(ctx, must(f.files.Upload(ctx, name, []byte("three"))))).Version, next)
+	}
+}
