@@ -59,11 +59,11 @@ func TestPurgeLeavesNoNumbers(t *testing.T) {
 	f := connect(t)
 	for name, next := range map[string]int{"deleted": 3, "purged": 1} {
 		must(f.files.Upload(ctx, name, []byte("one")))
-		must(f.files.Upload(ctx, name, []byte("two")))
+		id := must(f.files.Upload(ctx, name, []byte("two")))
 		if name == "purged" {
-			check(f.files.Purge(ctx, name))
+			check(f.files.Purge(ctx, id))
 		} else {
-			check(f.files.Delete(ctx, name))
+			check(f.files.Delete(ctx, id))
 		}
 		equal(t, must(f.files.GetFileInfo(ctx, must(f.files.Upload(ctx, name, []byte("three"))))).Version, next)
 	}
