@@ -2,6 +2,7 @@ package main
 
 import (
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -48,7 +49,9 @@ func TestCopyKeepsS3Headers(t *testing.T) {
 	var info string
 	f.changeResponses("/info", func(body []byte) []byte {
 		info = string(body)
-		return []byte(strings.Replace(info, `"version":1`, `"version":1,`+headers, 1))
+		// The body must keep its length.
+		created := regexp.MustCompile(`"created_at":"[^"]*"`).FindString(info)
+		return []byte(strings.Replace(info, created, headers+strings.Repeat(" ", len(created)-len(headers)), 1))
 	})
 	copied := must(f.files.Copy(ctx, id, "copy of object", cairn.CopyOptions{}))
 	must(f.files.GetFileInfo(ctx, copied.FileID))
