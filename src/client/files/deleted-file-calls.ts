@@ -1,6 +1,5 @@
-// The calls for deleted files in their grace period. A server of 0.11.0 has no such files, and lacks the routes.
+// The calls for deleted files in their grace period.
 
-import { errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { refuseOtherOptions } from '../arguments.js';
 import type { DeletedFile, FileDetails } from './file-shapes.js';
@@ -24,13 +23,10 @@ export async function* listDeleted(
   const fields = { prefix, file_name: name, page_size: protocolLimits.filesCursorPageCountMax };
   let token: string | undefined;
   do {
-    const page = await calls
-      .data<{ files: DeletedFile[]; next_page_token?: string }>(
-        getCall(route + query({ ...fields, page_token: token })),
-      )
-      .catch((error: unknown) => (errorCode(error) === 'not_found' ? undefined : Promise.reject(error)));
-    yield* page?.files ?? [];
-    token = page?.next_page_token;
+    const call = getCall(route + query({ ...fields, page_token: token }));
+    const page = await calls.data<{ files: DeletedFile[]; next_page_token?: string }>(call);
+    yield* page.files;
+    token = page.next_page_token;
   } while (token !== undefined);
 }
 

@@ -181,7 +181,7 @@ export class Workload {
     await this.#auditor.judge([await this.#send(call)]);
   }
 
-  /** A file with several versions stays whole after its delete, although nobody can read it. */
+  /** A deleted file with several versions is unreadable, and a restore returns all of them. */
   async #deleteAndRestore(): Promise<void> {
     const { world } = this;
     const isSpared = (slot: Slot) => world.versions(slot).filter(({ mayVanish }) => !mayVanish).length > 1;
