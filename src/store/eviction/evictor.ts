@@ -433,13 +433,13 @@ export class Evictor implements Quota {
     const obstacle = this.#obstacleTo(bytes);
     if (obstacle.cause === 'use' && this.#survey.hasPassingValues && (await this.#awaitPassingValue())) return;
     const isPassing = obstacle.cause === 'use' || obstacle.cause === 'compaction';
-    const triesAgain = isPassing && waiting.some(({ failedTries }) => failedTries + 1 < gcLimits.evictionTriesCountMax);
-    if (
-      waiting.length > 0 &&
-      !triesAgain &&
-      (await this.#started!.freeSpared?.(Math.max(bytes, this.#excessOver(marks.low))))
-    )
+    const isLastTry =
+      !isPassing || waiting.some(({ failedTries }) => failedTries + 1 >= gcLimits.evictionTriesCountMax);
+    const wantedBytes = Math.max(bytes, this.#excessOver(marks.low));
+    if (waiting.length > 0 && isLastTry && (await this.#started!.freeSpared?.(wantedBytes))) {
+      for (const write of waiting) write.failedTries = 0;
       return;
+    }
     for (const write of served) {
       if (write.isAdmitted) break;
       write.failedTries++;

@@ -36,6 +36,9 @@ class ModelCache implements EvictableStore {
   dead = 0;
   diskHeadroomBytes = async () => Number.POSITIVE_INFINITY;
   compact = async () => this.reclaim(this.dead);
+  /** Unevictable, like the blobs of an upload in flight. */
+  readonly held = new Set<string>();
+  freeSpared = async () => false;
 
   constructor(keepSeconds = 60) {
     this.leases = new Leases(shareLeases(keepSeconds, undefined, { breaksLeases: true }));
@@ -52,13 +55,15 @@ class ModelCache implements EvictableStore {
       hashes.filter((hash) => !this.named.has(hashHex(hash)));
     const sweep = async (hashes: readonly BlobHash[], { cause }: SweepOptions = {}) => {
       if (typeof cause === 'object' && this.leases.now - this.remoteRank < cause.unusedSeconds) return [];
-      const deleted = hashes.filter((hash) => this.collectable.has(hashHex(hash)) === (cause === undefined));
+      const unheld = hashes.filter((hash) => !this.held.has(hashHex(hash)));
+      const deleted = unheld.filter((hash) => this.collectable.has(hashHex(hash)) === (cause === undefined));
       await this.evict(deleted);
       return deleted;
     };
     this.evictor.start({
       ...noEvictionHooks,
       store: this,
+      freeSpared: () => this.freeSpared(),
       retaining: { findEvictable, sweep, passingValues: () => [], async untilValuePassed() {} },
     });
   }
@@ -223,6 +228,24 @@ it('admits a write as soon as it fits, while the compaction continues', async ()
   cache.reclaim(blobBytes);
   await new Promise(setImmediate);
   expect(isAdmitted).toBe(true);
+});
+
+it('frees the deleted files before it refuses a write, although a later write has tries left', async () => {
+  const cache = new ModelCache();
+  await cache.writeLarge(0.7 * bytesMax, cache.held);
+  await cache.writeLarge(0.29 * bytesMax, cache.held);
+  const [spared] = cache.blobs.values();
+  let later: Promise<void> | undefined;
+  const { list } = cache;
+  cache.list = (query) => {
+    later ??= cache.evictor.takeAfterEviction(0.02 * bytesMax);
+    return list(query);
+  };
+  cache.freeSpared = async () => (await cache.evict([spared!.hash]))[0]!;
+  await cache.evictor.forgetObstacle();
+  await cache.evictor.takeAfterEviction(0.02 * bytesMax);
+  await later;
+  expect(cache.blobs.size).toBe(1);
 });
 
 it('stops evicting, and says why, if compaction frees nothing', async () => {
