@@ -85,14 +85,18 @@ describe.each([
     expect(await read({ name: 'empty' })).toHaveLength(0);
   });
 
-  it('resumes a read after a new version, but not in another file of that name', async () => {
-    const { name, version, etag } = await write('replaced');
+  // The numbers of a name begin again only after a purge.
+  it.each([
+    { purge: true, code: Code.FailedPrecondition },
+    { purge: false, code: Code.NotFound },
+  ])('resumes a read after a new version, but not in another file of that name (purge: $purge)', async (after) => {
+    const { name, version, etag } = await write(`replaced-${after.purge}`);
     const rest = { name, version, offset: 1n, ifMatch: etag };
     await write(name, two);
     expect(await read(rest)).toEqual(one.subarray(1));
-    await files.deleteFile({ name });
+    await files.deleteFile({ name, purge: after.purge });
     await write(name, two);
-    await fails(read(rest), Code.FailedPrecondition);
+    await fails(read(rest), after.code);
   });
 
   it('pages through a folder, and through versions while more are added', async () => {
