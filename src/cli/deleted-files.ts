@@ -9,7 +9,8 @@ import { isFileId } from '../client/files/http-call.js';
 import type { CommandContext } from './command/command-context.js';
 import { unlessGone } from './command/delete-all.js';
 import { type WriterFlags, writerColumn } from './command/writer-option.js';
-import { folderPrefix } from './folder/folder-argument.js';
+import { show } from './files/stored-file.js';
+import { folderPrefix, nonEmptyName } from './folder/folder-argument.js';
 import type { RemoveFlags } from './folder/remove-folders.js';
 import { count, formatPath } from './terminal/format.js';
 import type { Row } from './terminal/output.js';
@@ -25,7 +26,7 @@ export async function listDeleted(
 /** Restores the last deleted file of each name below the folder, and stops at the first failure. */
 export async function restoreFolder(client: FileClient, context: CommandContext, folder: string): Promise<void> {
   let last: string | undefined;
-  for await (const { file_name: name } of client.deleted({ prefix: prefixOf(folder) })) {
+  for await (const { file_name: name } of client.deleted({ prefix: folderPrefix(nonEmptyName(folder)) })) {
     throwIfCanceled(context.signal);
     if (name === last) continue;
     last = name;
@@ -35,7 +36,7 @@ export async function restoreFolder(client: FileClient, context: CommandContext,
       throw withMessage(cause, `${formatPath(name)}: ${(cause as Error).message}`);
     });
     if (restored === undefined) context.log(`${formatPath(name)} has already been restored`);
-    else await show(context, restored, { VERSION: restored.version, NAME: formatPath(name) });
+    else await showRow(context, restored, { VERSION: restored.version, NAME: formatPath(name) });
   }
   if (last === undefined) throw noneDeleted(folder);
 }
@@ -50,7 +51,7 @@ export async function purgeDeleted(
   const files: DeletedFile[] = [];
   for (const name of names) {
     const before = files.length;
-    for await (const file of client.deleted(recursive ? { prefix: prefixOf(name) } : { name }))
+    for await (const file of client.deleted(recursive ? { prefix: folderPrefix(nonEmptyName(name)) } : { name }))
       if (file.file_id !== files.at(-1)?.file_id) files.push(file);
     if (files.length === before) throw noneDeleted(name);
   }
@@ -83,7 +84,7 @@ export async function listVersions(
       total,
     } = await client.versions(fileId, { page, pageSize: fileLimits.filesPageCountMax });
     for (const each of versions)
-      await show(context, each, {
+      await showRow(context, each, {
         ...rowOf(each),
         ...writerColumn(flags, each.writer),
         ...(showsDeleted && { DELETED: '' }),
@@ -91,7 +92,7 @@ export async function listVersions(
     fileId = page * size < total ? versions[0]?.file_id : undefined;
   }
   for await (const each of showsDeleted ? client.deleted({ name: file }) : [])
-    await show(context, each, {
+    await showRow(context, each, {
       ...rowOf(each),
       ...writerColumn(flags, undefined),
       DELETED: `deleted, kept until ${each.expires_at}`,
@@ -110,18 +111,12 @@ async function hasDeleted(client: FileClient, file: string): Promise<boolean> {
   }
 }
 
-function prefixOf(folder: string): string {
-  // An unset shell variable must not stand for the top folder.
-  if (folder === '') throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
-  return folderPrefix(folder);
-}
-
 function noneDeleted(name: string): CairnError {
   return new CairnError('not_found', `${JSON.stringify(name)} has no deleted files`);
 }
 
 function showDeleted(context: CommandContext, file: DeletedFile): Promise<void> {
-  return show(context, file, {
+  return showRow(context, file, {
     ID: file.file_id,
     SIZE: file.file_size,
     NAME: formatPath(file.file_name),
@@ -129,8 +124,7 @@ function showDeleted(context: CommandContext, file: DeletedFile): Promise<void> 
   });
 }
 
-async function show({ output, json }: CommandContext, value: FileEntry, row: Row): Promise<void> {
-  if (json) output.line(JSON.stringify(value));
-  else output.row(row);
-  await output.ready();
+async function showRow(context: CommandContext, value: FileEntry, row: Row): Promise<void> {
+  show(context, value, row);
+  await context.output.ready();
 }

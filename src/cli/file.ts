@@ -1,27 +1,19 @@
 // cairn file: stores and reads named, versioned files.
 
-import { stat } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { type Command, Option } from 'commander';
 import { hashHex, parseHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { protocolLimits } from '../base/limits/protocol.js';
 import { isFolderMarker } from '../base/names/folder-marker.js';
 import { unstoredMessageWarning } from '../base/names/version-message.js';
-import { commandName } from '../base/node/command-name.js';
-import { ordinaryFile } from '../base/node/ordinary-file.js';
-import { resolveRange } from '../base/range.js';
-import { orFallBack } from '../client/delta/fall-back.js';
 import type { FileClient } from '../client/files/file-client.js';
-import type { FileDetails, FileEntry } from '../client/files/file-shapes.js';
 import { isFileId } from '../client/files/http-call.js';
-import { canBeBase, rememberBase, rememberedBase } from '../client/local/remembered-bases.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { deleteAll, refuseSeveralVersions, unlessGone } from './command/delete-all.js';
 import { addCommand, type CommandHelp } from './command/help.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
-import { parseRange, rangeHelp } from './command/range-argument.js';
-import { addReplicasOption, minReplicasOf } from './command/replicas-option.js';
+import { rangeHelp } from './command/range-argument.js';
+import { addReplicasOption } from './command/replicas-option.js';
 import { showFields } from './command/show-fields.js';
 import {
   addVersionOptions,
@@ -34,28 +26,21 @@ import { expiringOf, warnExpiring } from './command/warn-expiring.js';
 import { withFileClient } from './command/with-service.js';
 import { type WriterFlags, writerOption } from './command/writer-option.js';
 import { listDeleted, listVersions, purgeDeleted, restoreFolder } from './deleted-files.js';
-import { addDeltaOption, likeOf } from './delta/delta-options.js';
-import { TransferMeter } from './delta/transfer-meter.js';
-import { warnChanged } from './files/changed-file.js';
-import { spoolStdin } from './files/stdin-file.js';
+import { addDeltaOption } from './delta/delta-options.js';
+import { type GetFlags, getFile } from './files/get-file.js';
+import { type PutFlags, putFiles } from './files/put-files.js';
+import { idOf, infoOf, show } from './files/stored-file.js';
 import { addUploadCommands } from './files/upload-commands.js';
-import { writePieces } from './files/write-pieces.js';
-import { folderHelp, folderPrefix } from './folder/folder-argument.js';
+import { folderHelp, folderPrefix, nonEmptyName } from './folder/folder-argument.js';
 import { readablePages } from './folder/readable-pages.js';
-import { getRecursively, putRecursively, type RecursiveFlags } from './folder/recursive-commands.js';
+import { getRecursively, putRecursively } from './folder/recursive-commands.js';
 import { type RemoveFlags, removeFolders } from './folder/remove-folders.js';
 import { addExcludeOptions } from './sync/exclude-options.js';
-import { nameFiles } from './terminal/file-names.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
-import type { Row } from './terminal/output.js';
-import { uploadProgress } from './terminal/progress.js';
 
-interface FileFlags extends RecursiveFlags, RemoveFlags {
+interface FileFlags extends GetFlags, PutFlags, RemoveFlags {
   readonly recursive?: boolean;
   readonly deleted?: boolean;
-  readonly like?: string;
-  readonly range?: string;
-  readonly fileVersion?: string;
 }
 
 export function addFileCommand(program: Command): void {
@@ -91,7 +76,7 @@ export function addFileCommand(program: Command): void {
     .option('--fail-if-exists', 'fail if the name exists, instead of adding a version; -r still skips unchanged files');
   addExcludeOptions(putCommand, 'with -r: skip', 'each <path>').action(
     (paths: string[], flags: FileFlags, command: Command) =>
-      run(command, (client, context) => (flags.recursive ? putRecursively : put)(client, context, paths, flags)),
+      run(command, (client, context) => (flags.recursive ? putRecursively : putFiles)(client, context, paths, flags)),
   );
   addDeltaOption(
     add('get', {
@@ -112,7 +97,7 @@ export function addFileCommand(program: Command): void {
     )
     .option('--overwrite', 'with -r, replace local files that have other content')
     .action((id: string, flags: FileFlags, command: Command) =>
-      run(command, (client, context) => (flags.recursive ? getRecursively : get)(client, context, id, flags)),
+      run(command, (client, context) => (flags.recursive ? getRecursively : getFile)(client, context, id, flags)),
     );
   add('mv', {
     summary: 'rename or move a file or a folder',
@@ -340,61 +325,8 @@ function run(command: Command, work: (client: FileClient, context: CommandContex
   return runCommand(command, (context) => withFileClient(context, (client) => work(client, context)));
 }
 
-async function get(client: FileClient, context: CommandContext, id: string, flags: FileFlags): Promise<void> {
-  const { output: path } = flags;
-  if (flags.overwrite) throw new CairnError('invalid_argument', '--overwrite requires -r');
-  const marker = id.endsWith('/') ? await client.find(id) : undefined;
-  if (marker !== undefined && isFolderMarker(id, marker.file_size))
-    throw new CairnError('invalid_argument', `${JSON.stringify(id)} is a folder: add -r to download its files`);
-  if (flags.range !== undefined) return getRange(client, context, id, flags);
-  // Only the JSON output and the label of an id need a lookup.
-  const info = context.json || isFileId(id) ? await infoOf(client, id, flags) : undefined;
-  const label = formatPath(info?.file_name ?? id);
-  const meter = new TransferMeter(client, 'received');
-  const written = await client.download(info ?? id, {
-    version: versionOf(flags),
-    like: path,
-    onReused: meter.onReused,
-    signal: context.signal,
-    async to(pieces, { size = 0, manifest }, resumption) {
-      const isFile = await writePieces(context, { path, label, bytes: size, pieces, givesBuffers: true, resumption });
-      return isFile ? { size, manifest } : undefined;
-    },
-  });
-  if (written === undefined) return;
-  const { size, manifest } = written;
-  remember(path!, manifest, size);
-  if (context.json) {
-    context.output.line(JSON.stringify({ ...info, transfer: meter.counts() }));
-  } else if (meter.hasSaved(size)) {
-    context.log(`wrote ${formatPath(path!)} (${meter.describe(size)})`);
-  }
-}
-
-async function getRange(client: FileClient, context: CommandContext, id: string, flags: FileFlags): Promise<void> {
-  const wanted = parseRange(flags.range!);
-  const info = await infoOf(client, id, flags);
-  const { start, end } = resolveRange(info.file_size, wanted.start, wanted.length);
-  const length = end - start;
-  const options = { start, length, version: info.version, signal: context.signal };
-  // Only the blob client verifies a range. Release 0.1.0 reports no manifest to verify it against.
-  const pieces =
-    info.manifest === undefined
-      ? await client.downloadStream(info.file_id, options)
-      : context.client.getFile(info.manifest, options);
-  const isFile = await writePieces(context, {
-    path: flags.output,
-    label: formatPath(info.file_name),
-    bytes: length,
-    pieces,
-  });
-  if (isFile && context.json) context.output.line(JSON.stringify({ ...info, start, length }));
-}
-
 async function move(client: FileClient, context: CommandContext, from: string, to: string): Promise<void> {
-  // An unset shell variable must not stand for the top folder.
-  if (from === '' || to === '')
-    throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
+  for (const name of [from, to]) nonEmptyName(name);
   const file = from.endsWith('/') ? undefined : await (isFileId(from) ? client.info(from) : client.find(from));
   if (file !== undefined) {
     const name = to.endsWith('/') ? folderPrefix(to) + posix.basename(file.file_name) : to;
@@ -419,97 +351,9 @@ function checksumLine(digest: string, name: string): string {
   return `${escaped === name ? '' : '\\'}${hashHex(parseHash(digest))}  ${escaped}`;
 }
 
-async function put(client: FileClient, context: CommandContext, paths: string[], flags: FileFlags): Promise<void> {
-  if (flags.exclude !== undefined || flags.excludeFrom !== undefined)
-    throw new CairnError('invalid_argument', '--exclude and --exclude-from require -r');
-  if (flags.name !== undefined && paths.length > 1) {
-    throw new CairnError('invalid_argument', '--name requires exactly one file');
-  }
-  if (paths.includes('-')) {
-    if (flags.name === undefined) {
-      throw new CairnError(
-        'invalid_argument',
-        'standard input needs --name; to store it as a blob without a name, use `cairn put -`',
-      );
-    }
-    const spooled = await spoolStdin(context.signal);
-    await putFiles(client, context, [spooled.path], flags).finally(() => spooled.remove());
-    return;
-  }
-  await putFiles(client, context, paths, flags, async (path, { file_id, version }) => {
-    const info = await orFallBack(client.info(file_id, { version }), context.signal);
-    if (info !== undefined) remember(path, info.manifest, info.file_size);
-  });
-}
-
-/** Calls `onLarge` for each stored file that can be the base of a later upload. */
-async function putFiles(
-  client: FileClient,
-  context: CommandContext,
-  paths: string[],
-  flags: FileFlags,
-  onLarge?: (path: string, stored: FileEntry) => Promise<void>,
-): Promise<void> {
-  const manifest = await likeOf(
-    context,
-    flags.like,
-    async (file) => (await client.info(await idOf(client, file))).manifest,
-  );
-  const ifExists = flags.failIfExists === true ? 'fail' : 'version';
-  const copiesMin = minReplicasOf(flags);
-  for (const { path, name: ownName } of nameFiles(paths, flags.keepPaths === true)) {
-    const name = flags.name ?? ownName;
-    if ((await stat(path).catch(() => undefined))?.isDirectory()) {
-      throw new CairnError(
-        'invalid_argument',
-        `${path} is a directory: use \`${commandName()} sync\` to store it as a tree, or add -r to store its files`,
-      );
-    }
-    const { size, mtimeMs } = await ordinaryFile(path);
-    const isLarge = size > protocolLimits.smallFileBytesMax;
-    const progress = context.startProgress(formatPath(name));
-    progress.expect(size);
-    const meter = new TransferMeter(client, 'sent');
-    try {
-      const stored = await client.uploadFile(name, path, {
-        ifExists,
-        copiesMin,
-        like: manifest !== undefined ? { manifest } : isLarge ? rememberedBase(path) : undefined,
-        signal: context.signal,
-        onReused: meter.onReused,
-        onProgress: uploadProgress(progress),
-      });
-      show(context, { ...stored, transfer: meter.counts() }, `${stored.file_id}\t${formatPath(stored.file_name)}`);
-      if (!context.json && meter.hasSaved(size)) {
-        context.log(`put ${formatPath(name)} (${meter.describe(size)})`);
-      }
-      const after = await stat(path).catch(() => undefined);
-      if (after !== undefined && (after.size !== size || after.mtimeMs !== mtimeMs)) warnChanged(context, path);
-      if (isLarge) await onLarge?.(path, stored);
-    } finally {
-      progress.stop();
-    }
-  }
-}
-
-function remember(path: string, manifest: string | undefined, size: number): void {
-  if (manifest !== undefined && canBeBase(size)) rememberBase(path, { kind: 'manifest', hash: parseHash(manifest) });
-}
-
-function versionOf({ fileVersion }: FileFlags): number | undefined {
-  return fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
-}
-
-async function infoOf(client: FileClient, file: string, flags: FileFlags): Promise<FileDetails> {
-  const version = versionOf(flags);
-  return isFileId(file) ? client.info(file, { version }) : client.infoByName(file, { version });
-}
-
 async function* idsBelow(client: FileClient, folder: string): AsyncGenerator<string> {
-  // An unset shell variable must not stand for the top folder.
-  if (folder === '') throw new CairnError('invalid_argument', 'a name must not be empty; / is the top folder');
   let isEmpty = true;
-  for await (const files of client.listPages({ prefix: folderPrefix(folder) })) {
+  for await (const files of client.listPages({ prefix: folderPrefix(nonEmptyName(folder)) })) {
     isEmpty &&= files.length === 0;
     yield* files.map(({ file_id }) => file_id);
   }
@@ -518,20 +362,4 @@ async function* idsBelow(client: FileClient, folder: string): AsyncGenerator<str
 
 function requireFile(client: FileClient, file: string): Promise<unknown> {
   return isFileId(file) ? client.info(file) : idOf(client, file);
-}
-
-async function idOf(client: FileClient, file: string): Promise<string> {
-  if (isFileId(file)) return file;
-  const found = await client.find(file);
-  if (found === undefined)
-    throw new CairnError('not_found', `there is no file ${JSON.stringify(file)}`, {
-      subject: { kind: 'argument', id: file },
-    });
-  return found.file_id;
-}
-
-function show({ output, json }: CommandContext, value: object | FileEntry, shown: string | Row): void {
-  if (json) output.line(JSON.stringify(value));
-  else if (typeof shown === 'string') output.line(shown);
-  else output.row(shown);
 }
