@@ -154,7 +154,9 @@ async function appendBody({ streams }: StreamRoutesDeps, exchange: Exchange, key
   async function* untilDeadline() {
     for (; ; next = body.next()) {
       const read = await resultWithin(clock, Math.max(0, deadline - clock.monotonic()), next);
-      if (read === undefined || read.done) return;
+      // The append at the deadline may create the stream, even if no byte has arrived since the caller lost its right.
+      if (read === undefined) return await exchange.confirm();
+      if (read.done) return;
       yield read.value;
     }
   }

@@ -2,7 +2,8 @@
 
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { CallWatch } from '../../../src/api/auth/revocation-watch.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { atomicBodyMillisecondsMax, streamRoutes } from '../../../src/api/http/stream-routes.js';
@@ -10,6 +11,7 @@ import { createProtocolListener, type ProtocolListener } from '../../../src/api/
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { hashHex } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
 import { connectionLimits } from '../../../src/base/limits/connection.js';
 import { streamLimits } from '../../../src/base/limits/stream.js';
 import { systemRandom } from '../../../src/base/random.js';
@@ -184,6 +186,20 @@ describe('a POST to a stream that pauses', () => {
     manual.advance(2 * connectionLimits.stalledBodyMillisecondsMax);
     socket.write('2'.repeat(length - 1));
     await expect.poll(heard).toContain(`"size":${length}`);
+  });
+
+  it('creates no stream if its caller has lost the right meanwhile', async () => {
+    const manual = new ManualClock();
+    clock = manual;
+    const confirm = vi.fn<CallWatch['confirm']>();
+    using _watch = vi.spyOn(openAuthorizer, 'watch').mockReturnValue({ confirm, stop() {} });
+    const { heard, leave } = visit('h1', 'POST', '/streams/a', new Uint8Array(0), true);
+    onTestFinished(leave);
+    await expect.poll(() => confirm).toHaveBeenCalled();
+    confirm.mockRejectedValue(new CairnError('permission_denied', 'the grant is gone'));
+    manual.advance(atomicBodyMillisecondsMax);
+    await expect.poll(heard).toContain(' 403 ');
+    expect(await streams.count()).toBe(0);
   });
 
   it('continues after other appends', async () => {
