@@ -163,6 +163,29 @@ describe.each([0, 2])('with %i workers', (workers) => {
     expect([await restore('read'), await restore('write'), await restore('read', 'write')]).toEqual([403, 403, 200]);
   });
 
+  it('replaces no write-once file, and none that fails the condition of the restore', async () => {
+    const files = await root.client.files();
+    for (const name of ['once/a', 'matched']) {
+      await write(name, 'first', 'second');
+      await root.s3Writer.delete(name);
+    }
+    await cairn('namespace', 'set', 'once', '--write-once', '--yes');
+    await write('once/a', 'new');
+    const writer = await (await teams.scoped({ once: ['read', 'write'] })).client.files();
+    for (const version of [undefined, 1])
+      await expect(writer.restore('once/a', version)).rejects.toMatchObject({ code: 'already_exists' });
+
+    const { manifest: other } = await files.info('once/a');
+    const refusal = { code: 'failed_precondition' };
+    await expect(files.restore('matched', undefined, { ifMatch: other })).rejects.toMatchObject(refusal);
+    const { manifest } = await write('matched', 'third');
+    for (const version of [undefined, 1])
+      await expect(files.restore('matched', version, { ifMatch: other })).rejects.toMatchObject(refusal);
+    expect([await root.get('/files/once/a'), await root.get('/files/matched')]).toEqual(['new', 'third']);
+    await files.restore('matched', undefined, { ifMatch: manifest });
+    expect(await root.get('/files/matched')).toBe('second');
+  });
+
   it('is gone after an erasure', async () => {
     const { manifest } = await write('erased', 'first', 'erased content');
     await root.s3Writer.delete('erased');

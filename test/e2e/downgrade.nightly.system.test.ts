@@ -41,6 +41,27 @@ describeWith('a directory of this version', 'the whole git history', findRelease
     }
   });
 
+  it('keeps a deleted file through the last release, which neither shows nor collects it', async () => {
+    const [data, released] = [join(await testDirectory(), 'data'), await compileRelease(release)];
+    const during = async (program: string | undefined, work: (server: string) => Promise<void>) => {
+      const { url, stop } = await startCairnServer(['--data', data], { program, ownProcess: true });
+      await work(url).finally(() => stop('SIGTERM'));
+    };
+    await during(undefined, async (server) => {
+      for (const body of ['first', 'second']) await fetch(`${server}/files/a`, { method: 'PUT', body });
+      await fetch(`${server}/files/a`, { method: 'DELETE' });
+    });
+    await during(released, async (server) => {
+      for (const command of ['gc', 'status']) expect(await runCairn([command], { server })).toMatchObject({ code: 0 });
+      expect((await fetch(`${server}/files/a`)).status).toBe(404);
+      expect(await runCairn(['file', 'ls'], { server })).toMatchObject({ code: 0, stdout: '' });
+    });
+    await during(undefined, async (server) => {
+      expect(await runCairn(['file', 'restore', 'a'], { server })).toMatchObject({ code: 0, stdout: '2\n' });
+      expect(await (await fetch(`${server}/files/a?version=1`)).text()).toBe('first');
+    });
+  });
+
   it('goes back to the last release with its permanent mark and the place of its backups', async () => {
     const [directory, program] = [await testDirectory(), await compileRelease(release)];
     const data = join(directory, 'data');

@@ -99,6 +99,26 @@ async function expectPartsToSurvive(
   await expectContent(writer(2), key, Buffer.concat(parts.map((part) => acknowledged.get(part)!)));
 }
 
+/** A file with two versions is deleted. It must return whole after `crash` and GC. */
+async function expectDeletedToReturn(
+  writer: (index: number) => S3Writer,
+  mainUrl: () => string,
+  crash: () => Promise<void>,
+) {
+  const [key, first, second] = ['deleted', randomBytes(2 * mib), randomBytes(1000)];
+  const cairn = async (...args: string[]) =>
+    expect(await runCairn(args, { server: mainUrl() })).toMatchObject({ code: 0 });
+  for (const content of [first, second]) await writer(0).put(key, content);
+  for (const index of [0, 1, 2]) await expectContent(writer(index), key, second);
+  await writer(1).delete(key);
+  for (const index of [0, 1, 2]) expect(outcomeOf(await writer(index).get(key))).toBe('404 NoSuchKey');
+  await crash();
+  await cairn('gc');
+  await cairn('file', 'restore', key);
+  for (const index of [0, 1, 2]) await expectContent(writer(index), key, second);
+  expect((await writer(2).get(key, { query: { versionId: '1' } })).bytes.equals(first)).toBe(true);
+}
+
 describe('three nodes', () => {
   let group: RaftProcesses;
   const s3Urls = new Map<string, string>();
@@ -180,6 +200,13 @@ describe('three nodes', () => {
       () => group.urls[0]!,
       async () => killLeader((await group.leader())!),
     ));
+
+  it('restore a deleted file after kill -9 and GC', () =>
+    expectDeletedToReturn(
+      writer,
+      () => group.urls[0]!,
+      async () => killLeader((await group.leader())!),
+    ));
 });
 
 /** Starts a server, which `crash` kills and starts again. */
@@ -231,5 +258,6 @@ describeWith('a server on a bucket', 'MinIO', minioProgram, (program) => {
     expect((await expectContent(s3, 'ranges', content)).headers).toMatchObject({ etag, ...headers });
     await expectContent(s3, 'small', Buffer.from('small'));
     await expectPartsToSurvive(writer, url, crash);
+    await expectDeletedToReturn(writer, url, crash);
   });
 });

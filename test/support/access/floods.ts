@@ -234,6 +234,13 @@ export const floods: readonly Flood[] = [
   flood('POST /api/v1/files/{file_id}/versions/{version}/restore', async (caller, name, bytes) =>
     created(caller.http(`POST /api/v1/files/${await storeFile(caller, name, bytes)}/versions/1/restore`)),
   ),
+  // Deleted files count against no quota, so each write ends with one.
+  flood('POST /api/v1/deleted-files/restore', async (caller, name, bytes) => {
+    for (const content of [bytes, 'second']) await created(caller.http(`PUT /files/${name}`, content));
+    await created(caller.http(`DELETE /files/${name}`));
+    await created(caller.http('POST /api/v1/deleted-files/restore', { file_name: name }));
+    await created(caller.http(`DELETE /files/${name}`));
+  }),
 
   // Trees, pins and streams.
   flood('POST /api/v1/folders/snapshot', async (caller, name, bytes) => {

@@ -671,7 +671,7 @@ export const storeNothing = [
   ...['POST /lfs/{repository...}/locks/verify', 'POST /lfs/{repository...}/objects/batch'],
   ...['AbortFileUpload', 'DELETE /api/v1/tus/{upload_id}', 'DELETE /api/v1/uploads/{upload_id}'],
   ...['DELETE /links/upload/{token}/session', 'files.abortUploadSession', 'S3 AbortMultipartUpload'],
-  // It brings back what the name has had. test/e2e/deleted-files.integration.test.ts has its quota and rights.
+  // It brings back what the name has had. test/e2e/deleted-files.integration.test.ts has its quota, rights and conditions.
   'POST /api/v1/deleted-files/restore',
   ...['S3 ListMultipartUploads', 'S3 ListParts'],
   ...['CreateLink', 'access.createLink', 'StopStream', 'streams.stop', 'namedTrees.removePath'],
