@@ -9,9 +9,9 @@ import { isFileId } from '../client/files/http-call.js';
 import type { CommandContext } from './command/command-context.js';
 import { unlessGone } from './command/delete-all.js';
 import { type WriterFlags, writerColumn } from './command/writer-option.js';
-import { show } from './files/stored-file.js';
 import { folderPrefix, nonEmptyName } from './folder/folder-argument.js';
 import type { RemoveFlags } from './folder/remove-folders.js';
+import { show } from './stored-files/stored-file.js';
 import { count, formatPath } from './terminal/format.js';
 import type { Row } from './terminal/output.js';
 

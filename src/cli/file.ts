@@ -27,14 +27,14 @@ import { withFileClient } from './command/with-service.js';
 import { type WriterFlags, writerOption } from './command/writer-option.js';
 import { listDeleted, listVersions, purgeDeleted, restoreFolder } from './deleted-files.js';
 import { addDeltaOption } from './delta/delta-options.js';
-import { type GetFlags, getFile } from './files/get-file.js';
-import { type PutFlags, putFiles } from './files/put-files.js';
-import { idOf, infoOf, show } from './files/stored-file.js';
 import { addUploadCommands } from './files/upload-commands.js';
 import { folderHelp, folderPrefix, nonEmptyName } from './folder/folder-argument.js';
 import { readablePages } from './folder/readable-pages.js';
 import { getRecursively, putRecursively } from './folder/recursive-commands.js';
 import { type RemoveFlags, removeFolders } from './folder/remove-folders.js';
+import { type GetFlags, getFile } from './stored-files/get-file.js';
+import { type PutFlags, putFiles } from './stored-files/put-files.js';
+import { idOf, infoOf, show } from './stored-files/stored-file.js';
 import { addExcludeOptions } from './sync/exclude-options.js';
 import { count, formatPath, parseCount } from './terminal/format.js';
 

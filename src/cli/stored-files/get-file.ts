@@ -8,10 +8,10 @@ import { isFileId } from '../../client/files/http-call.js';
 import type { CommandContext } from '../command/command-context.js';
 import { parseRange } from '../command/range-argument.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
+import { writePieces } from '../files/write-pieces.js';
 import type { RecursiveFlags } from '../folder/recursive-commands.js';
 import { formatPath } from '../terminal/format.js';
 import { type FileVersionFlags, infoOf, remember, versionOf } from './stored-file.js';
-import { writePieces } from './write-pieces.js';
 
 export interface GetFlags extends RecursiveFlags, FileVersionFlags {
   readonly range?: string;

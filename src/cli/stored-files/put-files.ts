@@ -13,12 +13,12 @@ import type { CommandContext } from '../command/command-context.js';
 import { minReplicasOf } from '../command/replicas-option.js';
 import { likeOf } from '../delta/delta-options.js';
 import { TransferMeter } from '../delta/transfer-meter.js';
+import { warnChanged } from '../files/changed-file.js';
+import { spoolStdin } from '../files/stdin-file.js';
 import type { RecursiveFlags } from '../folder/recursive-commands.js';
 import { nameFiles } from '../terminal/file-names.js';
 import { formatPath } from '../terminal/format.js';
 import { uploadProgress } from '../terminal/progress.js';
-import { warnChanged } from './changed-file.js';
-import { spoolStdin } from './stdin-file.js';
 import { idOf, remember, show } from './stored-file.js';
 
 export interface PutFlags extends RecursiveFlags {
