@@ -39,6 +39,7 @@ class ModelCache implements EvictableStore {
   /** Unevictable, like the blobs of an upload in flight. */
   readonly held = new Set<string>();
   freeSpared = async () => false;
+  beforeRound: () => unknown = () => {};
 
   constructor(keepSeconds = 60) {
     this.leases = new Leases(shareLeases(keepSeconds, undefined, { breaksLeases: true }));
@@ -64,6 +65,10 @@ class ModelCache implements EvictableStore {
       ...noEvictionHooks,
       store: this,
       freeSpared: () => this.freeSpared(),
+      protectedBlobs: async () => {
+        await this.beforeRound();
+        return noEvictionHooks.protectedBlobs();
+      },
       retaining: { findEvictable, sweep, passingValues: () => [], async untilValuePassed() {} },
     });
   }
@@ -246,6 +251,18 @@ it('frees the deleted files before it refuses a write, although a later write ha
   await cache.evictor.takeAfterEviction(0.02 * bytesMax);
   await later;
   expect(cache.blobs.size).toBe(1);
+});
+
+it('lets a write wait for the space of purged files, and purges no more meanwhile', async () => {
+  const cache = new ModelCache();
+  for (const share of [0.7, 0.29]) await cache.writeLarge(share * bytesMax, cache.held);
+  const [spared] = cache.blobs.values();
+  let [purgesCount, roundsCount] = [0, 0];
+  cache.freeSpared = async () => ++purgesCount === 1;
+  cache.beforeRound = () => purgesCount > 0 && ++roundsCount === 2 && cache.evict([spared!.hash]);
+  await cache.evictor.forgetObstacle();
+  await cache.evictor.takeAfterEviction(0.02 * bytesMax);
+  expect(purgesCount).toBe(1);
 });
 
 it('stops evicting, and says why, if compaction frees nothing', async () => {
