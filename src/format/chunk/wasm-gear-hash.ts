@@ -1,4 +1,4 @@
-// The Gear hash as a hand-assembled WebAssembly loop. Each iteration takes two bytes, using a second table shifted by
+// The Gear hash as two hand-assembled WebAssembly loops. Each step takes two bytes, using a second table shifted by
 // one bit (section 3.7 of the FastCDC paper), which requires masks without the top bit. Input is copied into the
 // module's memory first. All hashers of one table share an instance, since each instance reserves gigabytes of address
 // space. That is safe because `find` is synchronous, and swaps its state in and out.
@@ -12,12 +12,32 @@ import type { GearTable, Halves } from './gear-table.js';
 const at = { table: 0, shiftedTable: 2048, hash: 4096, mask: 4104, shiftedMask: 4112, window: 65_536 };
 const windowBytes = 65_536;
 
+/** The first loop skips blocks of this size that have no boundary. The second finds its position. */
+const blockBytes = 32;
+
+// biome-ignore format: an instruction or two to a line
+const pairOfBlock = (offset: number) => [
+  0x20, 0x05, 0x42, 0x02, 0x86, // ahead << 2
+  0x20, 0x00, 0x2d, 0x00, offset, 0x41, 0x03, 0x74, 0x29, 0x03, 0x80, 0x10, // shifted table of the first byte
+  0x7c, 0x22, 0x05, 0x20, 0x04, 0x83, 0x50, 0x0d, 0x01, // ahead = their sum; no bit of the shifted mask: leave the block
+  0x20, 0x05, // ahead
+  0x20, 0x00, 0x2d, 0x00, offset + 1, 0x41, 0x03, 0x74, 0x29, 0x03, 0x00, // table entry of the second byte
+  0x7c, 0x22, 0x05, 0x20, 0x03, 0x83, 0x50, 0x0d, 0x01, // ahead = their sum; no bit of the mask: leave the block
+];
+
 // biome-ignore format: an instruction or two to a line
 const body = [
-  0x01, 0x03, 0x7e, // locals: 0 position, 1 end, both given; 2 hash, 3 mask, 4 shifted mask
+  0x01, 0x04, 0x7e, // locals: 0 position, 1 end, both given; 2 hash, 3 mask, 4 shifted mask, 5 the hash ahead
   0x41, 0x00, 0x29, 0x03, 0x80, 0x20, 0x21, 0x02, // hash = [4096]
   0x41, 0x00, 0x29, 0x03, 0x88, 0x20, 0x21, 0x03, // mask = [4104]
   0x41, 0x00, 0x29, 0x03, 0x90, 0x20, 0x21, 0x04, // shifted mask = [4112]
+  0x02, 0x40, 0x03, 0x40, // block, loop
+  0x20, 0x00, 0x41, blockBytes, 0x6a, 0x20, 0x01, 0x4b, 0x0d, 0x01, // position + blockBytes > end: leave the block
+  0x20, 0x02, 0x21, 0x05, // ahead = hash
+  ...Array.from({ length: blockBytes / 2 }, (_, pair) => pairOfBlock(2 * pair)).flat(),
+  0x20, 0x05, 0x21, 0x02, // hash = ahead
+  0x20, 0x00, 0x41, blockBytes, 0x6a, 0x21, 0x00, // position += blockBytes
+  0x0c, 0x00, 0x0b, 0x0b, // repeat; end of loop and block
   0x02, 0x40, // block
   0x03, 0x40, // loop
   0x20, 0x00, 0x20, 0x01, 0x4f, 0x0d, 0x01, // position >= end: leave the block
