@@ -472,7 +472,7 @@ describe('a worker that fails', () => {
       const script = `
         import { workerData } from 'node:worker_threads';
         if (Atomics.add(workerData.numbers.credentialGeneration, 0, 1) > 0) throw new Error('cannot start');
-        workerData.port.postMessage([{ kind: 'notify', service: 'startup', method: 'ready', args: [] }]);
+        workerData.port.postMessage([['notify', 'startup', 'ready', []]]);
         workerData.port.on('message', (messages) => {
           if (messages.some(({ method }) => method === 'snapshot')) throw new Error('a defect');
         });`;
@@ -513,7 +513,7 @@ describe('a worker that fails', () => {
       const script = `
         import { workerData } from 'node:worker_threads';
         const error = { code: 'unavailable', message: 'no such address' };
-        workerData.port.postMessage([{ kind: 'notify', service: 'startup', method: 'failed', args: [error] }]);`;
+        workerData.port.postMessage([['notify', 'startup', 'failed', [error]]]);`;
       const failures: Error[] = [];
       const starting = RequestWorkers.start({
         ...given,

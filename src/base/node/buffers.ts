@@ -49,7 +49,11 @@ export function returnBuffer(buffer: Uint8Array): void {
   abandonBuffer(buffer);
   if (ledger !== undefined) buffer.fill(poison);
   if (buffer.length < memoryLimits.pooledBufferBytesMin) return;
-  const memory = (buffer.buffer as ArrayBuffer).transferToFixedLength();
+  addToPool((buffer.buffer as ArrayBuffer).transferToFixedLength());
+}
+
+/** Takes memory of which no view exists, such as a buffer that another thread has sent back. */
+export function addToPool(memory: ArrayBuffer): void {
   idle.push(memory);
   idleBytes += memory.byteLength;
   while (idleBytes > idleBuffersBytesMax || idle.length > idleBuffersCountMax) {

@@ -1,5 +1,5 @@
 // The memory of one batch: complete chunks, followed by the chunk that is being received. It grows on demand, so that many
-// slow uploads use little memory. Growth beyond `freeBytes` is charged to a shared budget.
+// slow uploads use little memory. Growth beyond `freeChunkBytes` is charged to a shared budget.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { abandonBuffer, returnBuffer, takeBuffer } from '../../base/node/buffers.js';
@@ -9,7 +9,7 @@ import type { ChunkBatch } from './chunk-sink.js';
 
 const noBytes = new Uint8Array(0);
 /** What a buffer may take without a grant from the budget. */
-const freeBytes = 64 * kib;
+export const freeChunkBytes = 64 * kib;
 /** Every content-defined chunk fits. A batch of this size still takes only one group commit of the log. */
 const chunkBufferBytesMax = 4 * mib;
 /** Batches grow only while less of the budget is in use, which leaves the rest to single chunks and other transfers. */
@@ -36,7 +36,7 @@ export class ChunkBuffer {
 
   /** Like `batch`, if nothing but `release` follows. */
   get finalBatch(): ChunkBatch {
-    return this.#start <= freeBytes ? this.batch : { takeMemory: () => this.#giveAway(), ...this.batch };
+    return this.#start <= freeChunkBytes ? this.batch : { takeMemory: () => this.#giveAway(), ...this.batch };
   }
 
   get openChunk(): Uint8Array {
@@ -83,7 +83,7 @@ export class ChunkBuffer {
   }
 
   #resize(size: number, budgetBytesMax?: number): boolean {
-    const more = Math.max(0, size - freeBytes) - this.#grantedBytes;
+    const more = Math.max(0, size - freeChunkBytes) - this.#grantedBytes;
     if (more > 0 && !this.budget.take(more, budgetBytesMax)) return false;
     this.#grantedBytes += more;
     const grown = takeBuffer(size);

@@ -4,7 +4,7 @@
 //
 // Arguments and results are plain data. Three kinds of argument are special:
 //   - A `Uint8Array` over part of an unshared buffer is copied, also in a result: cloning would send all of it.
-//   - An `ArrayBuffer` that is itself an argument of a call is transferred: the caller loses it.
+//   - An `ArrayBuffer` that is itself an argument of a call is transferred: the caller loses it. See `giveBack`.
 //   - An `AbortSignal` as the last argument is forwarded. The service's signal also aborts when the channel ends.
 
 import {
@@ -16,6 +16,7 @@ import {
 } from 'node:worker_threads';
 import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, isError } from '../../base/errors.js';
 import { TransientMap } from '../../base/memory/transient-map.js';
+import { addToPool } from '../../base/node/buffers.js';
 
 /** Distinct lookups of one turn that a worker's later requests can join. */
 const coalescedCallsCountMax = 16;
@@ -43,18 +44,24 @@ export interface PlainError {
   readonly publicMessage?: string | undefined;
 }
 
-interface Invocation {
-  readonly service: string;
-  readonly method: string;
-  readonly args: readonly unknown[];
-}
-
+/** Arrays, because cloning the names of an object's properties costs more than cloning their values. */
 type Message =
-  | ({ readonly kind: 'call'; readonly id: number; readonly hasSignal: boolean } & Invocation)
-  | ({ readonly kind: 'notify' } & Invocation)
-  | { readonly kind: 'cancel'; readonly id: number }
-  | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
-  | { readonly kind: 'failure'; readonly id: number; readonly error: PlainError };
+  | readonly [kind: 'call', id: number, service: string, method: string, args: unknown[], hasSignal: boolean]
+  | readonly [kind: 'notify', service: string, method: string, args: unknown[]]
+  | readonly [kind: 'cancel', id: number]
+  | readonly [kind: 'result', id: number, result: unknown]
+  | readonly [kind: 'failure', id: number, error: PlainError]
+  | readonly [kind: 'memory', memory: ArrayBuffer];
+
+const givenBack = new WeakSet<ArrayBuffer>();
+
+/**
+ * For a service that is done with a transferred argument. If the call succeeds, the memory moves to the pool of the caller's
+ * thread, which saves that thread the page faults of new memory.
+ */
+export function giveBack(memory: ArrayBuffer): void {
+  givenBack.add(memory);
+}
 
 type Method = (...args: readonly unknown[]) => unknown;
 
@@ -133,7 +140,7 @@ export class Channel<Local, Peer> {
   /** Notifications arrive in order with all other messages. They are dropped once the channel has ended. */
   notifier<Name extends keyof Peer & string>(service: Name): Notifier<Peer[Name]> {
     return methodsOf((method, args) => {
-      if (this.#ended === undefined) this.#send({ kind: 'notify', service, method, args: detached(args) });
+      if (this.#ended === undefined) this.#send(['notify', service, method, detached(args)]);
     });
   }
 
@@ -153,9 +160,9 @@ export class Channel<Local, Peer> {
     const { promise } = pending;
     this.#pending.set(id, pending);
     for (const arg of args) if (arg instanceof ArrayBuffer) this.#transfer.push(arg);
-    this.#send({ kind: 'call', id, service, method, args: detached(args), hasSignal: signal !== undefined });
+    this.#send(['call', id, service, method, detached(args), signal !== undefined]);
     if (signal === undefined) return promise;
-    const cancel = () => this.#send({ kind: 'cancel', id });
+    const cancel = () => this.#send(['cancel', id]);
     if (signal.aborted) cancel();
     else signal.addEventListener('abort', cancel);
     return promise.finally(() => signal.removeEventListener('abort', cancel));
@@ -187,32 +194,37 @@ export class Channel<Local, Peer> {
   }
 
   #receive(message: Message): void {
-    if (message.kind === 'call') void this.#serve(message);
-    else if (message.kind === 'notify') this.#invoke(message, message.args);
-    else if (message.kind === 'cancel') this.#aborts.get(message.id)?.abort();
+    if (message[0] === 'call') void this.#serve(message);
+    else if (message[0] === 'notify') this.#invoke(message[1], message[2], message[3]);
+    else if (message[0] === 'cancel') this.#aborts.get(message[1])?.abort();
+    else if (message[0] === 'memory') addToPool(message[1]);
     else {
-      const pending = this.#pending.get(message.id);
-      this.#pending.delete(message.id);
-      if (message.kind === 'result') pending?.resolve(message.result);
-      else pending?.reject(fromPlainError(message.error));
+      const pending = this.#pending.get(message[1]);
+      this.#pending.delete(message[1]);
+      if (message[0] === 'result') pending?.resolve(message[2]);
+      else pending?.reject(fromPlainError(message[2]));
     }
   }
 
-  async #serve(call: Extract<Message, { kind: 'call' }>): Promise<void> {
-    const { id, args } = call;
-    const abort = call.hasSignal ? new AbortController() : undefined;
+  async #serve([, id, service, method, args, hasSignal]: Message & { 0: 'call' }): Promise<void> {
+    const abort = hasSignal ? new AbortController() : undefined;
     if (abort !== undefined) this.#aborts.set(id, abort);
     try {
-      const result = await this.#invoke(call, abort === undefined ? args : [...args, abort.signal]);
-      this.#send({ kind: 'result', id, result: detached(result) });
+      const result = detached(await this.#invoke(service, method, abort ? [...args, abort.signal] : args));
+      for (const arg of args) {
+        if (!(arg instanceof ArrayBuffer && givenBack.has(arg))) continue;
+        this.#transfer.push(arg);
+        this.#send(['memory', arg]);
+      }
+      this.#send(['result', id, result]);
     } catch (error) {
-      this.#send({ kind: 'failure', id, error: toPlainError(error) });
+      this.#send(['failure', id, toPlainError(error)]);
     } finally {
       this.#aborts.delete(id);
     }
   }
 
-  #invoke({ service, method }: Invocation, args: readonly unknown[]): unknown {
+  #invoke(service: string, method: string, args: readonly unknown[]): unknown {
     return this.#services.get(service)![method]!(...args);
   }
 }

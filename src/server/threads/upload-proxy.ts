@@ -11,6 +11,7 @@ import { freeBuffer } from '../../base/node/buffers.js';
 import type { WriteResult } from '../../base/store/blob-store.js';
 import type { Chunk } from '../../format/chunk/chunk.js';
 import type { Chunking } from '../../format/chunk/chunking.js';
+import { freeChunkBytes } from '../../names/file/chunk-buffer.js';
 import type { ChunkBatch, ChunkSink } from '../../names/file/chunk-sink.js';
 import type { Tail } from '../../names/file/chunk-writer.js';
 import { placeChunks } from '../../names/file/list-chunks.js';
@@ -25,7 +26,7 @@ import { type UploadFileDeps, uploadFile } from '../../names/file/upload-file.js
 import type { UploadInfo, UploadRow } from '../../names/file/upload-rows.js';
 import type { CopiedRange } from '../../savings/savings-backend.js';
 import type { BlobEdit, BlobEdits, BlobSink } from '../../savings/write-edited.js';
-import type { Channel } from './channel.js';
+import { type Channel, giveBack } from './channel.js';
 import { receivedInfo, type SentInfo, sentInfo } from './file-proxy.js';
 import { receivedCondition, type SentCondition, sentCondition } from './sent-condition.js';
 
@@ -204,11 +205,12 @@ function withBatch<T>(
   return withBytes(memory, (bytes) => use({ bytes: bytes.subarray(0, length), chunks: chunks.map(receivedChunk) }));
 }
 
-/** Frees the transferred memory afterwards. */
+/** Disposes of the transferred memory afterwards. */
 async function withBytes<T>(memory: ArrayBuffer, use: (bytes: Uint8Array) => Promise<T>): Promise<T> {
   const bytes = new Uint8Array(memory);
   const result = await use(bytes);
-  freeBuffer(bytes);
+  if (bytes.length > freeChunkBytes) giveBack(memory);
+  else freeBuffer(bytes);
   return result;
 }
 
