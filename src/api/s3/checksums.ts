@@ -27,6 +27,9 @@ const algorithms: Record<string, () => Checksum | Promise<Checksum>> = {
   sha512: () => createHash('sha512'),
 };
 
+export const headerOfAlgorithm = new Map(Object.keys(algorithms).map((name) => [name, checksumPrefix + name]));
+const algorithmByHeader = new Map(headerOfAlgorithm.entries().map(([name, header]) => [header, name]));
+
 /** Returns the algorithm's name in lowercase. Throws `unimplemented`, since an unknown checksum must not pass unchecked. */
 export function knownAlgorithm(name: string): string {
   if (Object.hasOwn(algorithms, name.toLowerCase())) return name.toLowerCase();
@@ -53,10 +56,12 @@ export async function checksumOf(
 /** The checksums among a request's `x-amz-` headers. */
 export function checksumsIn(headers: ReadonlyMap<string, string>): Checksums {
   const checksums: Checksums = {};
-  for (const [name, value] of headers) {
-    if (name.startsWith(checksumPrefix) && !/-(algorithm|mode|type)$/.test(name))
+  headers.forEach((value, name) => {
+    const algorithm = algorithmByHeader.get(name);
+    if (algorithm !== undefined) checksums[algorithm] = value;
+    else if (name.startsWith(checksumPrefix) && !/-(algorithm|mode|type)$/.test(name))
       checksums[knownAlgorithm(name.slice(checksumPrefix.length))] = value;
-  }
+  });
   return checksums;
 }
 

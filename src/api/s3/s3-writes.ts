@@ -56,9 +56,9 @@ export function writeCalls(
     return {
       name,
       matches: (request) =>
-        /^\/files([/?]|$)/.test(request.url ?? '') &&
+        (!isCopy || request.headers['x-amz-copy-source'] !== undefined) &&
         tests.every((test) => test(request)) &&
-        (!isCopy || request.headers['x-amz-copy-source'] !== undefined),
+        /^\/files([/?]|$)/.test(request.url ?? ''),
       // S3 has its own error for an unknown parameter.
       parameters: 'unchecked',
       handle(exchange: Exchange, _bucket, key = '') {

@@ -65,10 +65,8 @@ export class SignatureCheck {
     const statement = statementOf(request);
     if (statement === undefined) return undefined;
     const { credential, signature, time } = statement;
-    const [, keyId, scope, day] = credentialPattern.exec(credential) ?? [];
-    if (keyId === undefined || scope === undefined)
-      throw malformed('its credential must have the form KEY_ID/DATE/REGION/s3/aws4_request');
-    if (!time.startsWith(`${day}T`)) throw malformed('its credential is for another day than X-Amz-Date');
+    const { keyId, scope, timeStart } = parseCredential(credential);
+    if (!time.startsWith(timeStart)) throw malformed('its credential is for another day than X-Amz-Date');
     checkTime(statement, this.deps.clock.now());
     const texts = canonicalRequests(request, statement).map(
       (canonical) => `${algorithm}\n${time}\n${scope}\n${hash('sha256', Buffer.from(canonical, 'latin1'))}`,
@@ -112,14 +110,44 @@ export class SignatureCheck {
   }
 }
 
+/** Remembers the last result, because a client repeats these texts in many requests. */
+function repeated<T>(parse: (text: string) => T): (text: string) => T {
+  let last: { readonly text: string; readonly result: T } | undefined;
+  return (text) => {
+    if (last?.text !== text) last = { text, result: parse(text) };
+    return last.result;
+  };
+}
+
+const parseCredential = repeated((credential) => {
+  const [, keyId, scope, day] = credentialPattern.exec(credential) ?? [];
+  if (keyId !== undefined && scope !== undefined) return { keyId, scope, timeStart: `${day}T` };
+  throw malformed('its credential must have the form KEY_ID/DATE/REGION/s3/aws4_request');
+});
+
+const compactTime = repeated((time) => time.replace(/[-:]/g, ''));
+
+const parseSignedAt = repeated((time) =>
+  parseTime(time.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z')),
+);
+
+const parseSignedHeaders = repeated((signedHeaders): ReadonlySet<string> => {
+  const listed = signedHeaders.split(';');
+  const names = new Set(listed);
+  if (!names.has('host')) throw malformed('it must cover the Host header');
+  // Repeating a long header would let a caller without credentials multiply the work.
+  if (names.size < listed.length) throw malformed('it names a header twice');
+  return names;
+});
+
 /** Otherwise the holder of a presigned URL could turn its upload into the copy of any object. */
 function refuseUnsignedHeaders({ request }: SignedRequest, { signedHeaders }: Statement): void {
-  // The signature has the first of these in another place, and Amazon's CDN adds the second.
-  const covered = ['x-amz-content-sha256', 'x-amz-cf-id', ...signedHeaders.split(';')];
-  const unsigned = Object.keys(request?.headers ?? {}).find(
-    (name) => name.startsWith('x-amz-') && !covered.includes(name),
-  );
-  if (unsigned !== undefined) throw new S3Error('AccessDenied', `the signature must cover the header ${unsigned}`);
+  const covered = parseSignedHeaders(signedHeaders);
+  for (const name in request?.headers) {
+    // The signature has the first of these in another place, and Amazon's CDN adds the second.
+    if (name.startsWith('x-amz-') && !covered.has(name) && name !== 'x-amz-content-sha256' && name !== 'x-amz-cf-id')
+      throw new S3Error('AccessDenied', `the signature must cover the header ${name}`);
+  }
 }
 
 function chunkVerifier(signingKey: Buffer, scope: string, { time, signature }: Statement): VerifyChunk {
@@ -143,9 +171,9 @@ function statementOf(request: SignedRequest): Statement | undefined {
   if (header !== undefined) {
     const [, credential, signedHeaders = '', signature = ''] = headerPattern.exec(header) ?? [];
     if (credential === undefined) throw otherAlgorithm();
-    const time = request.header('x-amz-date') ?? formatTime(parseTime(request.header('date') ?? '') || 0);
+    const time = compactTime(request.header('x-amz-date') ?? formatTime(parseTime(request.header('date') ?? '') || 0));
     const payloadHash = request.header('x-amz-content-sha256') ?? emptyPayloadHash;
-    return { credential, signedHeaders, signature, time: time.replace(/[-:]/g, ''), payloadHash };
+    return { credential, signedHeaders, signature, time, payloadHash };
   }
   if (!query.has('X-Amz-Algorithm') && !query.has('X-Amz-Signature') && !query.has('Signature')) return undefined;
   if (query.get('X-Amz-Algorithm') !== algorithm) throw otherAlgorithm();
@@ -161,7 +189,7 @@ function statementOf(request: SignedRequest): Statement | undefined {
 }
 
 function checkTime({ time, expires }: Statement, now: number): void {
-  const signedAt = parseTime(time.replace(/^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z'));
+  const signedAt = parseSignedAt(time);
   if (Number.isNaN(signedAt)) throw malformed('X-Amz-Date is invalid');
   if (signedAt - now > skewMillisecondsMax || (expires === undefined && now - signedAt > skewMillisecondsMax)) {
     const message = `the request was signed at ${formatTime(signedAt)}, but the server's time is ${formatTime(now)}`;
@@ -180,26 +208,33 @@ function checkTime({ time, expires }: Statement, now: number): void {
  */
 function canonicalRequests(request: SignedRequest, { signedHeaders, payloadHash }: Statement): string[] {
   const { method, path, query } = request;
-  const names = signedHeaders.split(';');
-  if (!names.includes('host')) throw malformed('it must cover the Host header');
-  // Repeating a long header would let a caller without credentials multiply the work.
-  if (new Set(names).size < names.length) throw malformed('it names a header twice');
-  const headerLine = (name: string) => {
+  let lines = '';
+  for (const name of parseSignedHeaders(signedHeaders)) {
     const value = (name === 'host' && request.header(':authority')) || request.header(name);
-    return `${name}:${(typeof value === 'string' ? value : '').trim().replace(/[ \t]+/g, ' ')}\n`;
-  };
-  const parameters = [...query]
-    .filter(([name]) => name !== 'X-Amz-Signature')
-    // NUL sorts before every character of a name.
-    .map(([name, value]) => `${uriEncode(name)}\0${uriEncode(value)}`)
-    .sort()
-    .join('&')
-    .replaceAll('\0', '=');
-  const lines = names.map(headerLine).join('');
+    lines += `${name}:${typeof value === 'string' ? value.trim() : ''}\n`;
+  }
+  if (/\t| {2}/.test(lines)) lines = lines.replace(/[ \t]+/g, ' ');
+  const parameters = query.size === 0 ? '' : canonicalQuery(query);
+  const canonicalPath = encodeKey(decodePart(path));
+  const withLines = (headers: string) =>
+    (canonicalPath === path ? [path] : [canonicalPath, path]).map(
+      (form) => `${method}\n${form}\n${parameters}\n${headers}\n${signedHeaders}\n${payloadHash}`,
+    );
   // The comma of an HTTP date follows the name of a day.
-  const lineForms = lines.includes(', ') ? [lines, lines.replace(/(?<!:[A-Z][a-z]{2}), /g, ',')] : [lines];
-  return [...new Set([encodeKey(decodePart(path)), path])].flatMap((form) =>
-    lineForms.map((headers) => `${method}\n${form}\n${parameters}\n${headers}\n${signedHeaders}\n${payloadHash}`),
+  return lines.includes(', ')
+    ? [lines, lines.replace(/(?<!:[A-Z][a-z]{2}), /g, ',')].flatMap(withLines)
+    : withLines(lines);
+}
+
+function canonicalQuery(query: URLSearchParams): string {
+  return (
+    [...query]
+      .filter(([name]) => name !== 'X-Amz-Signature')
+      // NUL sorts before every character of a name.
+      .map(([name, value]) => `${uriEncode(name)}\0${uriEncode(value)}`)
+      .sort()
+      .join('&')
+      .replaceAll('\0', '=')
   );
 }
 

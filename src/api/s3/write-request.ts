@@ -42,6 +42,7 @@ const unsupported: readonly (readonly [name: RegExp, feature: string, harmless?:
   [/^x-amz-write-offset-bytes$/, 'appends'],
   [/^x-amz-if-match-/, 'such condition; use If-Match'],
 ];
+const anyUnsupported = new RegExp(unsupported.map(([name]) => name.source).join('|'));
 
 export function readWriteRequest(exchange: Exchange, key: string, signed: SignedPayload | undefined): WriteRequest {
   const amz = new Map<string, string>();
@@ -52,7 +53,7 @@ export function readWriteRequest(exchange: Exchange, key: string, signed: Signed
       amz.set(name.toLowerCase(), Buffer.from(value).toString('latin1'));
   }
   for (const [name, value] of amz) {
-    if (value === '' || name.startsWith(userMetadataPrefix)) continue;
+    if (!anyUnsupported.test(name) || value === '' || name.startsWith(userMetadataPrefix)) continue;
     const [, feature, harmless] = unsupported.find(([pattern]) => pattern.test(name)) ?? [];
     if (feature !== undefined && !harmless?.test(value))
       throw new CairnError('unimplemented', `${name} is not supported: Cairn has no ${feature}`);
