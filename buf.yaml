@@ -17,6 +17,10 @@ breaking:
   use:
     # The strictest category: programs that were generated from a release also depend on its names, files and RPCs.
     - FILE
-  # 0.1.0 declared no Go packages, so no Go code can have been generated from it unmodified.
+    - FIELD_NO_DELETE_UNLESS_NUMBER_RESERVED
   except:
-    - FILE_SAME_GO_PACKAGE
+    - FIELD_NO_DELETE
+  # Only nodes call this service, and none calls its ListBlobs.
+  ignore_only:
+    RPC_NO_DELETE: [proto/cairn/v1/agent_service.proto]
+    MESSAGE_NO_DELETE: [proto/cairn/v1/agent_service.proto]

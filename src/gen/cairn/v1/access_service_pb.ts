@@ -68,7 +68,7 @@ export type NamespaceSettings = Message<"cairn.v1.NamespaceSettings"> & {
   maxAgeSeconds: number;
 
   /**
-   * The server prunes the versions of files and named trees by this rule. Absent for none. Since 0.7.0.
+   * The server prunes the versions of files and named trees by this rule. Absent for none.
    *
    * @generated from field: cairn.v1.KeepRule keep = 8;
    */
@@ -115,7 +115,7 @@ export type KeepRule = Message<"cairn.v1.KeepRule"> & {
   monthly: number;
 
   /**
-   * Each version for this long after a newer one has replaced it. Servers before 0.8.0 ignore it.
+   * Each version for this long after a newer one has replaced it.
    *
    * @generated from field: uint32 within_seconds = 5;
    */
@@ -238,7 +238,7 @@ export type PreviewNamespaceResponse = Message<"cairn.v1.PreviewNamespaceRespons
   sizeBytes: bigint;
 
   /**
-   * Further versions, which stay only until `within_seconds` or a grace period ends. Absent before 0.8.0.
+   * Further versions, which stay only until `within_seconds` or a grace period ends.
    *
    * @generated from field: optional uint64 later_version_count = 4;
    */
@@ -467,7 +467,7 @@ export const CreateLinkRequest_FileSchema: GenMessage<CreateLinkRequest_File> = 
   messageDesc(file_cairn_v1_access_service, 8, 0);
 
 /**
- * One file of a named tree, with the type of its extension. The link reads nothing else of the tree. Since 0.10.0.
+ * One file of a named tree, with the type of its extension. The link reads nothing else of the tree.
  *
  * @generated from message cairn.v1.CreateLinkRequest.TreeFile
  */
@@ -584,7 +584,7 @@ export type CreateLinkResponse = Message<"cairn.v1.CreateLinkResponse"> & {
   expiresAtMs: bigint;
 
   /**
-   * False from servers before 0.6.0, which ignore `inline`, `download_as` and `stable_seconds`.
+   * Always true: the server has applied `inline`, `download_as` and `stable_seconds`.
    *
    * @generated from field: bool has_applied_options = 3;
    */
@@ -617,7 +617,7 @@ export const AccessService: GenService<{
   },
   /**
    * Counts the versions that keep rules would remove from a namespace after a change of its settings. Changes nothing.
-   * Admins only. Since 0.7.0.
+   * Admins only.
    *
    * @generated from rpc cairn.v1.AccessService.PreviewNamespace
    */

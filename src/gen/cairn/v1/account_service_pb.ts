@@ -1016,7 +1016,7 @@ export enum Operation {
   NODE = 5,
 
   /**
-   * Only in a grant: writes cache keys and blobs, but no other names. OPERATION_WRITE includes it. Since 0.4.0.
+   * Only in a grant: writes cache keys and blobs, but no other names. OPERATION_WRITE includes it.
    *
    * @generated from enum value: OPERATION_CACHE = 6;
    */
@@ -1098,7 +1098,7 @@ export const AccountService: GenService<{
   },
   /**
    * Creates the accounts of a backup that the server lacks, with their roles, grants and passwords. Changes no account that
-   * exists. Admins only. Since 0.9.0.
+   * exists. Admins only.
    *
    * @generated from rpc cairn.v1.AccountService.RestoreUsers
    */
@@ -1171,8 +1171,7 @@ export const AccountService: GenService<{
     output: typeof CreateTokenResponseSchema;
   },
   /**
-   * Like CreateToken, but the token has only grants, and no permission on the whole store. This is a method of its own so
-   * that a server of 0.2.0 refuses it, and does not ignore the grants.
+   * Like CreateToken, but the token has only grants, and no permission on the whole store.
    *
    * @generated from rpc cairn.v1.AccountService.CreateScopedToken
    */

@@ -446,7 +446,7 @@ export type StatRequest = Message<"cairn.v1.StatRequest"> & {
 
   /**
    * A server on a disk reads its copies, and quarantines the damaged ones. A blob counts as absent unless it proves
-   * intact; so may a large one whose check takes over two seconds. Ignored for read-only callers, and before 0.8.0.
+   * intact; so may a large one whose check takes over two seconds. Ignored for read-only callers.
    *
    * @generated from field: bool verifies = 10;
    */
@@ -588,7 +588,7 @@ export type ListResponse = Message<"cairn.v1.ListResponse"> & {
   totalCount: bigint;
 
   /**
-   * Their approximate total size. Absent in release 0.1.0.
+   * Their approximate total size.
    *
    * @generated from field: optional int64 total_bytes = 4;
    */
@@ -602,21 +602,21 @@ export type ListResponse = Message<"cairn.v1.ListResponse"> & {
   storedBytes?: bigint | undefined;
 
   /**
-   * What deleted blobs still take until compaction frees it, likewise. Absent below 1 MiB, and before 0.7.0.
+   * What deleted blobs still take until compaction frees it, likewise. Absent below 1 MiB.
    *
    * @generated from field: optional int64 dead_bytes = 6;
    */
   deadBytes?: bigint | undefined;
 
   /**
-   * The part of `dead_bytes` that stays until damaged blobs are stored again or deleted. Absent below 1 MiB, and before 0.8.0.
+   * The part of `dead_bytes` that stays until damaged blobs are stored again or deleted. Absent below 1 MiB.
    *
    * @generated from field: optional int64 stuck_bytes = 7;
    */
   stuckBytes?: bigint | undefined;
 
   /**
-   * The deleted and repacked objects that a bucket keeps for `--keep-deleted`. Absent if there are none, and before 0.9.0.
+   * The deleted and repacked objects that a bucket keeps for `--keep-deleted`. Absent if there are none.
    *
    * @generated from field: optional int64 kept_bytes = 8;
    */

@@ -187,7 +187,7 @@ export type PruneVersionsRequest = Message<"cairn.v1.PruneVersionsRequest"> & {
   keepMonthly: bigint;
 
   /**
-   * Keeps each version for this long after a newer one has replaced it. Servers before 0.8.0 ignore it.
+   * Keeps each version for this long after a newer one has replaced it.
    *
    * @generated from field: uint64 keep_within_seconds = 8;
    */

@@ -103,7 +103,7 @@ export type CheckEntryRequest = Message<"cairn.v1.CheckEntryRequest"> & {
 
   /**
    * What the entry's blobs take at least. Above `bytes_max` the call fails like SaveEntry, and the key's misses get that
-   * cause. Since 0.10.0.
+   * cause.
    *
    * @generated from field: uint64 stored_bytes = 2;
    */
@@ -208,7 +208,7 @@ export const SaveEntryResponseSchema: GenMessage<SaveEntryResponse> = /*@__PURE_
 
 /**
  * Cache entries: files and directories under a key, as `cairn cache save` stores them. An entry is a cache key whose
- * value is a tree (docs/reference/formats.md). A key is `NAMESPACE/NAME`, split at its last slash. Since 0.6.
+ * value is a tree (docs/reference/formats.md). A key is `NAMESPACE/NAME`, split at its last slash.
  *
  * @generated from service cairn.v1.CacheService
  */

@@ -690,14 +690,14 @@ export const HealthReportSchema: GenMessage<HealthReport> = /*@__PURE__*/
  */
 export type GetNodeHealthRequest = Message<"cairn.v1.GetNodeHealthRequest"> & {
   /**
-   * Returns only the node's id and clock, and runs no check. Servers before 0.9.0 ignore it.
+   * Returns only the node's id and clock, and runs no check.
    *
    * @generated from field: bool without_conditions = 1;
    */
   withoutConditions: boolean;
 
   /**
-   * The node also tries its links to the other online nodes, for up to 3 seconds. Servers before 0.10.0 ignore it.
+   * The node also tries its links to the other online nodes, for up to 3 seconds.
    *
    * @generated from field: bool with_links = 2;
    */
@@ -822,7 +822,7 @@ export type GetTimeResponse = Message<"cairn.v1.GetTimeResponse"> & {
   timeMs: bigint;
 
   /**
-   * The server's release, such as `0.12.0`. Earlier ones leave it empty, and ignore the guards of EditNamedTree.
+   * The server's release, as MAJOR.MINOR.PATCH. Empty before 0.12.0.
    *
    * @generated from field: string release = 2;
    */
@@ -1216,7 +1216,7 @@ export const ClusterService: GenService<{
     output: typeof GetNodeHealthResponseSchema;
   },
   /**
-   * Returns the responding node's clock. It needs no credentials, because a wrong clock makes them expire. Since 0.10.0.
+   * Returns the responding node's clock. It needs no credentials, because a wrong clock makes them expire.
    *
    * @generated from rpc cairn.v1.ClusterService.GetTime
    */

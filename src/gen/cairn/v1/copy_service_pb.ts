@@ -86,7 +86,7 @@ export type ListFormsResponse_Form = Message<"cairn.v1.ListFormsResponse.Form"> 
   chunkCount: bigint;
 
   /**
-   * The chunked blob is marked as damaged, so its manifest may be that of another blob. Since 0.9.0.
+   * The chunked blob is marked as damaged, so its manifest may be that of another blob.
    *
    * @generated from field: bool is_suspect = 6;
    */
@@ -218,7 +218,7 @@ export type GetAcceptedFormsResponse = Message<"cairn.v1.GetAcceptedFormsRespons
   chunks: boolean;
 
   /**
-   * The server does not verify a stored copy when a presence check asks for that, as on a bucket. Since 0.9.0.
+   * The server does not verify a stored copy when a presence check asks for that, as on a bucket.
    *
    * @generated from field: bool trusts_copies = 3;
    */
@@ -370,7 +370,7 @@ export type WriteChunkedRequest = Message<"cairn.v1.WriteChunkedRequest"> & {
 
   /**
    * The caller has the manifest from a store, and vouches that it belongs to the digest. The server then checks the manifest
-   * and the presence of its chunks, but does not hash the whole blob. Since 0.9.0.
+   * and the presence of its chunks, but does not hash the whole blob.
    *
    * @generated from field: bool is_trusted = 4;
    */

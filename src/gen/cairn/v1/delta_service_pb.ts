@@ -55,7 +55,7 @@ export const StoredContentSchema: GenMessage<StoredContent> = /*@__PURE__*/
 export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
   /**
    * If this and all other fields are unset, the response has only `appends_to_sessions`, and `chunking` if that allows a
-   * list. Servers before 0.10.0 fail with INVALID_ARGUMENT.
+   * list.
    *
    * @generated from field: cairn.v1.StoredContent content = 1;
    */
@@ -67,7 +67,7 @@ export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
    *
    * 0 lists the stored chunks from the manifest, and none for a blob that is stored whole. A chunk that is missing or
    * known to be damaged has a hash of zeros. FAILED_PRECONDITION if the server's or the file's chunks are too small or
-   * too large for a list. Servers before 0.7.0 fail with INVALID_ARGUMENT.
+   * too large for a list.
    *
    * @generated from field: uint32 average_bytes = 2;
    */
@@ -83,7 +83,7 @@ export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
   /**
    * If not 0, the page is a sample: the chunks of up to 64 windows, of which the first is at `start` and each other this
    * far after the one before. A window has 8 times `average_bytes`, and is chunked by itself. The stride must not be
-   * shorter than a window. Servers before 0.5.0 ignore it.
+   * shorter than a window.
    *
    * @generated from field: uint64 stride_bytes = 4;
    */
@@ -91,8 +91,7 @@ export type ListChunksRequest = Message<"cairn.v1.ListChunksRequest"> & {
 
   /**
    * Lists these ranges, with the limits of ReadRanges. Each is chunked by itself, unless it touches the one before. The
-   * page may end after any chunk. Not allowed with `start`, for a sample, or for stored chunks. Servers before
-   * 0.7.0 ignore it.
+   * page may end after any chunk. Not allowed with `start`, for a sample, or for stored chunks.
    *
    * @generated from field: repeated cairn.v1.ReadRangesRequest.Range ranges = 5;
    */
@@ -156,15 +155,14 @@ export type ListChunksResponse = Message<"cairn.v1.ListChunksResponse"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * With stored chunks: the average size of FastCDC by which the server cuts a blob. Servers before 0.8.0 send 0, list
-   * no stored chunks of a blob, and allow `reuses_chunks` only for a file.
+   * With stored chunks: the average size of FastCDC by which the server cuts a blob.
    *
    * @generated from field: uint32 blob_average_bytes = 6;
    */
   blobAverageBytes: number;
 
   /**
-   * For an empty request: Assemble takes a `session`. Since 0.11.0.
+   * For an empty request: Assemble takes a `session`.
    *
    * @generated from field: bool appends_to_sessions = 7;
    */
@@ -288,7 +286,7 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
   digest?: Digest | undefined;
 
   /**
-   * Optional with `chunks_digest`, since 0.10.0.
+   * Optional with `chunks_digest`.
    *
    * @generated from field: cairn.v1.StoredContent base = 2;
    */
@@ -345,7 +343,7 @@ export type AssembleRequest_Header = Message<"cairn.v1.AssembleRequest.Header"> 
   /**
    * In place of `file` and `digest`: appends the content to an upload session, as one of its parts. The session keeps
    * what has arrived if the call breaks, and the result is empty. `chunks_digest` is optional, and covers the whole
-   * file: if the last byte arrives and it does not match, the server deletes the session. Since 0.11.0.
+   * file: if the last byte arrives and it does not match, the server deletes the session.
    *
    * @generated from field: cairn.v1.AssembleRequest.Session session = 9;
    */
@@ -424,7 +422,7 @@ export type AssembleRequest_File = Message<"cairn.v1.AssembleRequest.File"> & {
 
   /**
    * Like the Idempotency-Key of an HTTP upload: a retry with the same key adds no version, even after other writers have
-   * added theirs. Servers before 0.6.0 ignore it.
+   * added theirs.
    *
    * @generated from field: string idempotency_key = 5;
    */
@@ -479,7 +477,7 @@ export type AssembleRequest_Step = Message<"cairn.v1.AssembleRequest.Step"> & {
 
   /**
    * The concatenated SHA-256 hashes of `chunks`, for the file's manifest. The server checks only a sample, and a wrong
-   * one harms only this file. Without them, and before 0.11.0, the server reads every chunk, also from a bucket.
+   * one harms only this file. Without them, the server reads every chunk, also from a bucket.
    *
    * @generated from field: bytes chunk_sha256s = 5;
    */
@@ -543,7 +541,7 @@ export type AssembleResponse_Result = Message<"cairn.v1.AssembleResponse.Result"
   version: bigint;
 
   /**
-   * When the file and that version were stored, in Unix milliseconds, and the number of its chunks. Since 0.9.0.
+   * When the file and that version were stored, in Unix milliseconds, and the number of its chunks.
    *
    * @generated from field: int64 created_ms = 5;
    */

@@ -150,7 +150,7 @@ export type GetFileRequest = Message<"cairn.v1.GetFileRequest"> & {
   version: bigint;
 
   /**
-   * Asks for `blake3`. The first such request for a version may read all of it. Since 0.8.0.
+   * Asks for `blake3`. The first such request for a version may read all of it.
    *
    * @generated from field: bool with_blake3 = 3;
    */
@@ -250,7 +250,7 @@ export type ListFolderResponse = Message<"cairn.v1.ListFolderResponse"> & {
   nextPageToken: string;
 
   /**
-   * The caller's rights cover no name in this folder, so the empty list says nothing about its files. Since 0.8.0.
+   * The caller's rights cover no name in this folder, so the empty list says nothing about its files.
    *
    * @generated from field: bool unreadable = 4;
    */
@@ -547,7 +547,6 @@ export type CopyFileResponse = Message<"cairn.v1.CopyFileResponse"> & {
 
   /**
    * A copy to the file's own name is a restore, which can displace versions under a keep rule. Absent if there are none.
-   * Since 0.9.0.
    *
    * @generated from field: cairn.v1.ExpiringVersions expiring = 2;
    */
@@ -602,7 +601,7 @@ export type RenameFileResponse = Message<"cairn.v1.RenameFileResponse"> & {
   file?: FileVersion | undefined;
 
   /**
-   * Absent if there are none. Since 0.8.0.
+   * Absent if there are none.
    *
    * @generated from field: cairn.v1.ExpiringVersions expiring = 2;
    */
@@ -725,7 +724,7 @@ export type CreateFileUploadResponse = Message<"cairn.v1.CreateFileUploadRespons
   upload?: FileUpload | undefined;
 
   /**
-   * The version that an earlier upload with this key has added, if there is one. Since 0.8.0.
+   * The version that an earlier upload with this key has added, if there is one.
    * The request must equal the earlier one. Any other begins a new upload, whose completion refuses other content.
    * If both requests have `sha256`, the content is equal: the offset is the size, and the client may stop. Otherwise it is 0.
    * The server then compares the parts with this version, stores nothing, and needs no quota. Other content gets
@@ -843,7 +842,7 @@ export type CompleteFileUploadRequest = Message<"cairn.v1.CompleteFileUploadRequ
 
   /**
    * The 32 bytes of the content's SHA-256, or empty. INVALID_ARGUMENT if the content has another, and the upload then stays
-   * open. It proves that the caller has the content, so the response has the etag. Since 0.9.0.
+   * open. It proves that the caller has the content, so the response has the etag.
    *
    * @generated from field: bytes sha256 = 3;
    */

@@ -178,8 +178,7 @@ export type CollectPartsRequest = Message<"cairn.v1.CollectPartsRequest"> & {
   saveSpace: boolean;
 
   /**
-   * With `save_space`: also converts blobs whose paths were handed out, or that a release before 0.3.0 wrote. Their
-   * paths become invalid.
+   * With `save_space`: also converts blobs whose paths may have been handed out. Those paths become invalid.
    *
    * @generated from field: bool forget_paths = 4;
    */
@@ -194,7 +193,7 @@ export type CollectPartsRequest = Message<"cairn.v1.CollectPartsRequest"> & {
 
   /**
    * After collecting, rewrites the log of every node, so that no deleted blob stays in a data directory.
-   * FAILED_PRECONDITION if one may be left. Older servers ignore it: check `erased`.
+   * FAILED_PRECONDITION if one may be left. The response has `erased`.
    *
    * @generated from field: bool erase = 6;
    */
@@ -203,7 +202,7 @@ export type CollectPartsRequest = Message<"cairn.v1.CollectPartsRequest"> & {
   /**
    * With `erase`: which of the standalone blobs that no key or name references to delete first. `removed` selects those
    * of removed cache keys and git-lfs objects; the other values are `all` and `none`. If it is empty, the call deletes
-   * none, and fails if one may be that of a removed key. Since 0.11.0: check `standalone_checked`.
+   * none, and fails if one may be that of a removed key. The response has `standalone_checked`.
    *
    * @generated from field: string delete_standalone = 7;
    */
@@ -255,14 +254,14 @@ export type CollectPartsResponse = Message<"cairn.v1.CollectPartsResponse"> & {
   erased: boolean;
 
   /**
-   * With `erased`: describes what the call has left on purpose, such as standalone blobs. Since 0.11.0.
+   * With `erased`: describes what the call has left on purpose, such as standalone blobs.
    *
    * @generated from field: repeated string remains = 6;
    */
   remains: string[];
 
   /**
-   * With `erased`: the server has obeyed `delete_standalone`. Since 0.11.0.
+   * With `erased`: the server has obeyed `delete_standalone`.
    *
    * @generated from field: bool standalone_checked = 7;
    */
@@ -350,7 +349,7 @@ export type ExplainBlobRequest = Message<"cairn.v1.ExplainBlobRequest"> & {
   hash: Uint8Array;
 
   /**
-   * Also returns `references`, for which the server walks all names and keys. Since 0.11.0.
+   * Also returns `references`, for which the server walks all names and keys.
    *
    * @generated from field: bool all = 2;
    */
@@ -395,7 +394,7 @@ export type ExplainBlobResponse = Message<"cairn.v1.ExplainBlobResponse"> & {
   keptUntilMs: bigint;
 
   /**
-   * The parts of `needed_by`. Since 0.6.0.
+   * The parts of `needed_by`.
    *
    * @generated from field: cairn.v1.RootLabel root = 5;
    */
@@ -885,15 +884,15 @@ export const MeasureNamesResponse_Name_KindSchema: GenEnum<MeasureNamesResponse_
  */
 export type MeasureNamespacesRequest = Message<"cairn.v1.MeasureNamespacesRequest"> & {
   /**
-   * Splits each namespace of the `http` gateway into the innermost ones that have settings. Since 0.9.0.
-   * Since 0.10.0, the server always splits a namespace of which the caller may read only a part.
+   * Splits each namespace of the `http` gateway into the innermost ones that have settings.
+   * The server always splits a namespace of which the caller may read only a part.
    *
    * @generated from field: bool split_inner = 1;
    */
   splitInner: boolean;
 
   /**
-   * Also measures `keyless_bytes`, for which the server lists all blobs. Since 0.9.0.
+   * Also measures `keyless_bytes`, for which the server lists all blobs.
    *
    * @generated from field: bool measure_keyless = 2;
    */
@@ -908,7 +907,7 @@ export const MeasureNamespacesRequestSchema: GenMessage<MeasureNamespacesRequest
   messageDesc(file_cairn_v1_retention_service, 25);
 
 /**
- * Namespaces are sorted by `blob_bytes`, largest first. Since 0.9.0, one that has only lookups is listed too.
+ * Namespaces are sorted by `blob_bytes`, largest first. One that has only lookups is listed too.
  *
  * @generated from message cairn.v1.MeasureNamespacesResponse
  */
@@ -993,21 +992,21 @@ export type MeasureNamespacesResponse_Namespace = Message<"cairn.v1.MeasureNames
   missCount: bigint;
 
   /**
-   * The misses by cause: see ExplainCacheKeyResponse. Since 0.9.0.
+   * The misses by cause: see ExplainCacheKeyResponse.
    *
    * @generated from field: map<string, uint64> miss_causes = 7;
    */
   missCauses: { [key: string]: bigint };
 
   /**
-   * The hits of other namespaces that this one has served as their fallback. Since 0.9.0.
+   * The hits of other namespaces that this one has served as their fallback.
    *
    * @generated from field: uint64 fallback_hit_count = 8;
    */
   fallbackHitCount: bigint;
 
   /**
-   * The lookups are left out, because they include those of keys that the caller may not read. Since 0.10.0.
+   * The lookups are left out, because they include those of keys that the caller may not read.
    *
    * @generated from field: bool hides_lookups = 9;
    */
@@ -1048,7 +1047,7 @@ export type ListCacheKeysResponse = Message<"cairn.v1.ListCacheKeysResponse"> & 
   keys: ListCacheKeysResponse_Key[];
 
   /**
-   * The server's time when the listing began, in Unix milliseconds. Only in the first message. Since 0.10.0.
+   * The server's time when the listing began, in Unix milliseconds. Only in the first message.
    *
    * @generated from field: int64 began_at_ms = 2;
    */
@@ -1108,8 +1107,7 @@ export type ClearNamespaceRequest = Message<"cairn.v1.ClearNamespaceRequest"> & 
   namespace: string;
 
   /**
-   * Deletes only the keys that were written before this time, in Unix milliseconds. Since 0.10.0: a server that sends no
-   * `began_at_ms` in ListCacheKeys ignores it in a binary request.
+   * Deletes only the keys that were written before this time, in Unix milliseconds.
    *
    * @generated from field: optional uint64 before = 2;
    */
@@ -1212,7 +1210,7 @@ export type ExplainCacheKeyResponse_Key = Message<"cairn.v1.ExplainCacheKeyRespo
 
   /**
    * Empty for a hit. Otherwise `never_stored`, `evicted`, `output_missing`, `quota`, `deleted` or `unknown`, and
-   * since 0.10.0 `refused`.
+   * `refused`.
    *
    * @generated from field: string miss_cause = 3;
    */
@@ -1248,14 +1246,14 @@ export type ExplainCacheKeyResponse_Key = Message<"cairn.v1.ExplainCacheKeyRespo
   removedAtMs: bigint;
 
   /**
-   * When the server refused the key's last upload. The cause is then `quota` or `refused`. Since 0.10.0.
+   * When the server refused the key's last upload. The cause is then `quota` or `refused`.
    *
    * @generated from field: int64 refused_at_ms = 9;
    */
   refusedAtMs: bigint;
 
   /**
-   * The setting to raise. Absent if it is unknown, or if the caller may not see it. Since 0.10.0.
+   * The setting to raise. Absent if it is unknown, or if the caller may not see it.
    *
    * @generated from field: cairn.v1.ExplainCacheKeyResponse.Limit limit = 10;
    */
@@ -1317,7 +1315,7 @@ export type DeleteCacheKeyRequest = Message<"cairn.v1.DeleteCacheKeyRequest"> & 
   key: string;
 
   /**
-   * Also takes the spellings that ExplainCacheKey does, and deletes the first key that exists. Since 0.9.0.
+   * Also takes the spellings that ExplainCacheKey does, and deletes the first key that exists.
    *
    * @generated from field: bool any_spelling = 3;
    */
@@ -1474,7 +1472,7 @@ export const RetentionService: GenService<{
   /**
    * Takes, renews or ends a read hold. For five minutes, it protects a tree, a file version or a blob from GC and
    * eviction, even if its name is deleted. NOT_FOUND if the root is missing, and RESOURCE_EXHAUSTED if readers hold too
-   * much. Since 0.6.0.
+   * much.
    *
    * @generated from rpc cairn.v1.RetentionService.HoldContent
    */
@@ -1588,7 +1586,7 @@ export const RetentionService: GenService<{
     output: typeof ClearNamespaceResponseSchema;
   },
   /**
-   * Tells what a lookup of one cache key would find, or why it would miss. Counts as no use of the key. Since 0.9.0.
+   * Tells what a lookup of one cache key would find, or why it would miss. Counts as no use of the key.
    *
    * @generated from rpc cairn.v1.RetentionService.ExplainCacheKey
    */

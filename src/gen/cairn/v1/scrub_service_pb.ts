@@ -77,7 +77,7 @@ export const GetScrubStateResponseSchema: GenMessage<GetScrubStateResponse> = /*
  */
 export type CheckBlobsRequest = Message<"cairn.v1.CheckBlobsRequest"> & {
   /**
-   * Also hashes each blob that is stored as chunks, which reads a chunk again for every blob that has it. Since 0.9.0.
+   * Also hashes each blob that is stored as chunks, which reads a chunk again for every blob that has it.
    *
    * @generated from field: bool whole = 1;
    */
@@ -132,7 +132,7 @@ export const CheckBlobsResponseSchema: GenMessage<CheckBlobsResponse> = /*@__PUR
  */
 export type ListDamagedBlobsRequest = Message<"cairn.v1.ListDamagedBlobsRequest"> & {
   /**
-   * After the damaged blobs, also lists up to 1,000 that a bucket has refused to read in the last scrub. Since 0.9.0.
+   * After the damaged blobs, also lists up to 1,000 that a bucket has refused to read in the last scrub.
    *
    * @generated from field: bool with_unreadable = 1;
    */
@@ -170,7 +170,7 @@ export type ListDamagedBlobsResponse = Message<"cairn.v1.ListDamagedBlobsRespons
   neededBy: string;
 
   /**
-   * The parts of `needed_by`. Since 0.6.0.
+   * The parts of `needed_by`.
    *
    * @generated from field: cairn.v1.RootLabel root = 4;
    */

@@ -359,7 +359,7 @@ export type GetStreamStatusResponse = Message<"cairn.v1.GetStreamStatusResponse"
   streamKey: string;
 
   /**
-   * When it was last opened for writing, written or stopped, in Unix milliseconds. 0 from releases before 0.10.0.
+   * When it was last opened for writing, written or stopped, in Unix milliseconds.
    *
    * @generated from field: int64 changed_ms = 10;
    */
@@ -423,7 +423,7 @@ export type ListStreamsRequest = Message<"cairn.v1.ListStreamsRequest"> & {
   pageToken: string;
 
   /**
-   * Lists and counts only the keys that start with this text. Releases before 0.10.0 ignore it.
+   * Lists and counts only the keys that start with this text.
    *
    * @generated from field: string prefix = 3;
    */

@@ -129,7 +129,7 @@ export type GetUpstreamInfoResponse = Message<"cairn.v1.GetUpstreamInfoResponse"
   hasPublicNamespaces: boolean;
 
   /**
-   * Whether the server has ReadValue, WriteValues and UploadValue.
+   * Always true: the server has ReadValue, WriteValues and UploadValue.
    *
    * @generated from field: bool has_value_calls = 10;
    */
@@ -170,7 +170,7 @@ export type GetCallerRequest = Message<"cairn.v1.GetCallerRequest"> & {
   authorization: string;
 
   /**
-   * For the audit log: the tier checks a caller that it remembers, which has made no request. Since 0.11.0.
+   * For the audit log: the tier checks a caller that it remembers, which has made no request.
    *
    * @generated from field: bool is_recheck = 2;
    */
@@ -354,7 +354,7 @@ export type ReadKeysResponse = Message<"cairn.v1.ReadKeysResponse"> & {
   lfsReaders: LfsReaders[];
 
   /**
-   * Whether the server has applied `lease`, which 0.3 ignores.
+   * Always true: the server has applied `lease`.
    *
    * @generated from field: bool has_applied_lease = 4;
    */
@@ -483,7 +483,7 @@ export type WriteKeysResponse = Message<"cairn.v1.WriteKeysResponse"> & {
   lfsReaders: LfsReaders[];
 
   /**
-   * The positions of the deletions that found no key. 0.3 reports none.
+   * The positions of the deletions that found no key.
    *
    * @generated from field: repeated uint32 absent = 3;
    */
@@ -583,7 +583,7 @@ export type ReadValueRequest = Message<"cairn.v1.ReadValueRequest"> & {
   asUse: boolean;
 
   /**
-   * The lookup of `keys` is that of a build, and counts in the upstream's hit rate. Since 0.9.0.
+   * The lookup of `keys` is that of a build, and counts in the upstream's hit rate.
    *
    * @generated from field: bool is_counted = 10;
    */
@@ -642,7 +642,7 @@ export type ReadValueResponse = Message<"cairn.v1.ReadValueResponse"> & {
   data: Uint8Array;
 
   /**
-   * Why `keys` missed: see ExplainCacheKeyResponse. Since 0.9.0.
+   * Why `keys` missed: see ExplainCacheKeyResponse.
    *
    * @generated from field: string miss_cause = 7;
    */
@@ -929,7 +929,7 @@ export const TierService: GenService<{
     output: typeof WriteKeysResponseSchema;
   },
   /**
-   * Looks up a cache key as its gateway would, or a blob, and sends its content. Since 0.4.
+   * Looks up a cache key as its gateway would, or a blob, and sends its content.
    *
    * @generated from rpc cairn.v1.TierService.ReadValue
    */
@@ -939,7 +939,7 @@ export const TierService: GenService<{
     output: typeof ReadValueResponseSchema;
   },
   /**
-   * Stores blobs together with their cache keys or aliases. Since 0.4.
+   * Stores blobs together with their cache keys or aliases.
    *
    * @generated from rpc cairn.v1.TierService.WriteValues
    */
@@ -949,7 +949,7 @@ export const TierService: GenService<{
     output: typeof WriteValuesResponseSchema;
   },
   /**
-   * Like WriteValues, for one blob of any size. Responds early if a hash names a blob that exists. Since 0.4.
+   * Like WriteValues, for one blob of any size. Responds early if a hash names a blob that exists.
    *
    * @generated from rpc cairn.v1.TierService.UploadValue
    */

@@ -352,7 +352,7 @@ export type NamedTree = Message<"cairn.v1.NamedTree"> & {
   writer?: Writer | undefined;
 
   /**
-   * Why the version exists, or empty. It is its writer's text, and may have several lines. Since 0.11.0.
+   * Why the version exists, or empty. It is its writer's text, and may have several lines.
    *
    * @generated from field: string message = 10;
    */
@@ -404,7 +404,7 @@ export type TreeOmissions = Message<"cairn.v1.TreeOmissions"> & {
 
   /**
    * Files of the tree that a program rewrote while the sync read them, so that each may mix two states. They imply
-   * `incomplete`, and have 16 KiB of their own. Since 0.11.0.
+   * `incomplete`, and have 16 KiB of their own.
    *
    * @generated from field: repeated string changed_paths = 4;
    */
@@ -467,14 +467,14 @@ export type SetNamedTreeRequest = Message<"cairn.v1.SetNamedTreeRequest"> & {
   omissions?: TreeOmissions | undefined;
 
   /**
-   * The tree is restored, as from a backup. For a day, a keep rule spares the versions that it displaces. Since 0.8.0.
+   * The tree is restored, as from a backup. For a day, a keep rule spares the versions that it displaces.
    *
    * @generated from field: bool is_restored = 6;
    */
   isRestored: boolean;
 
   /**
-   * Why the version exists, in at most 4 KiB. It is dropped if no version is added. Servers before 0.11.0 ignore it.
+   * Why the version exists, in at most 4 KiB. It is dropped if no version is added.
    *
    * @generated from field: string message = 7;
    */
@@ -886,7 +886,7 @@ export type PruneNamedTreeRequest = Message<"cairn.v1.PruneNamedTreeRequest"> & 
   keepMonthly: bigint;
 
   /**
-   * Keeps each version for this long after a newer one has replaced it. Servers before 0.8.0 ignore it.
+   * Keeps each version for this long after a newer one has replaced it.
    *
    * @generated from field: uint64 keep_within_seconds = 8;
    */
@@ -1041,7 +1041,7 @@ export const TreeService: GenService<{
   },
   /**
    * Stores the next version of a name as the latest one, with one path replaced or removed. The work follows the size of
-   * that path, and concurrent edits all succeed. FAILED_PRECONDITION if a blob is missing. Since 0.11.0.
+   * that path, and concurrent edits all succeed. FAILED_PRECONDITION if a blob is missing.
    *
    * @generated from rpc cairn.v1.TreeService.EditNamedTree
    */
@@ -1051,7 +1051,7 @@ export const TreeService: GenService<{
     output: typeof EditNamedTreeResponseSchema;
   },
   /**
-   * RESOURCE_EXHAUSTED if a new version of this size would exceed a quota. Reserves nothing. Since 0.4.0.
+   * RESOURCE_EXHAUSTED if a new version of this size would exceed a quota. Reserves nothing.
    *
    * @generated from rpc cairn.v1.TreeService.CheckTreeQuota
    */

@@ -129,7 +129,7 @@ export type ExchangeRequest = Message<"cairn.raft.v1.ExchangeRequest"> & {
   messages: Message$1[];
 
   /**
-   * Commands for the leader, as in Propose. Sent only to a node whose Hail has takes_proposals.
+   * Commands for the leader, as in Propose.
    *
    * @generated from field: repeated cairn.raft.v1.Proposal proposals = 3;
    */
@@ -221,21 +221,21 @@ export type Hail = Message<"cairn.raft.v1.Hail"> & {
   incarnation: string;
 
   /**
-   * The sender's current address. Empty before 0.3.0.
+   * The sender's current address.
    *
    * @generated from field: string address = 5;
    */
   address: string;
 
   /**
-   * The name of the member that the sender expects at this address. Empty before 0.5.0.
+   * The name of the member that the sender expects at this address.
    *
    * @generated from field: string to_name = 6;
    */
   toName: string;
 
   /**
-   * Whether the sender serves the proposals of an ExchangeRequest. False before 0.6.0.
+   * Always true: the sender serves the proposals of an ExchangeRequest.
    *
    * @generated from field: bool takes_proposals = 7;
    */
