@@ -11,10 +11,10 @@ import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import type { IdleLeaseStorage } from './idle-leases.js';
 import { Leases, type SharedLeases } from './leases.js';
-import { cellsAbove, copyLeases, type SavedLeases, savedBlobWords } from './saved-leases.js';
+import { copyLeases, type SavedLeases, savedBlobWords } from './saved-leases.js';
 
-/** Releases up to 0.3.0 wrote the first two. */
-const versions = { cells: 1, idleCells: 2, complete: 3, checkpoint: 4 };
+/** A file of another version counts as missing. */
+const versions = { complete: 3, checkpoint: 4 };
 
 /** A blob takes 16 bytes in the checkpoint, and at most as many in a removal. */
 const fileBytesMax = 32 * gcLimits.useEntriesPerChain * gcLimits.useChainsCountMax + 8 * gcLimits.leaseCellsCount;
@@ -71,18 +71,11 @@ export function encodeLeases({ now, assumed, blobs, cells, session }: SavedLease
 /** Returns undefined if the bytes are damaged. */
 export function decodeLeases(encoded: Uint8Array): SavedLeases | undefined {
   const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
-  if (bytes.length === 12 + 4 * gcLimits.leaseCellsCount && bytes.readUInt32LE(0) === versions.cells) {
-    if (crc32(bytes.subarray(0, -4)) !== bytes.readUInt32LE(bytes.length - 4)) return undefined;
-    return fromCells(bytes.readUInt32LE(4), decodeWords(bytes.subarray(8, -4)));
-  }
   const [head, ...frames] = decodeFrames(bytes) ?? [];
-  const [listed, ...rest] = frames.map(decodeWords);
-  if (head === undefined || listed === undefined) return undefined;
+  const [listed, cells, ...removals] = frames.map(decodeWords);
+  if (head === undefined || listed === undefined || cells === undefined) return undefined;
   const [version, now = 0, time = 0] = decodeWords(head);
   const session = head.subarray(12).toString();
-  if (version === versions.idleCells) return { ...fromCells(now, idleCells(now + time + 1, listed, rest)), session };
-  const [cells, ...removals] = rest;
-  if (cells === undefined) return undefined;
   const saved = { now, assumed: time, blobs: listed, cells };
   if (version === versions.complete) return saved;
   if (version !== versions.checkpoint) return undefined;
@@ -100,18 +93,6 @@ function applyRemovals({ blobs, assumed }: SavedLeases, removals: readonly Int32
   for (let at = 0; at < blobs.length; at += savedBlobWords) {
     if (removed.get(blobs[at]!)?.includes(blobs[at + 1]!)) blobs[at + 3] = Math.max(assumed, blobs[at + 3]!);
   }
-}
-
-function idleCells(assumed: number, pairs: Int32Array, removals: readonly Int32Array[]): Int32Array {
-  const cells = new Int32Array(gcLimits.leaseCellsCount).fill(assumed);
-  for (let at = 0; at < pairs.length; at += 2) cells[pairs[at]!] = pairs[at + 1]!;
-  for (const removal of removals) for (const cell of removal) cells[cell] = assumed;
-  return cells;
-}
-
-function fromCells(now: number, cells: Int32Array): SavedLeases {
-  const assumed = cells.reduce((least, expiry) => Math.min(least, expiry));
-  return { now, assumed, blobs: new Int32Array(0), cells: cellsAbove(cells, assumed) };
 }
 
 export function encodeWords(words: Int32Array): Buffer {

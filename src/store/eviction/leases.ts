@@ -29,7 +29,7 @@ export interface SharedLeases extends LeasePolicy {
   readonly table: SharedUseTable;
   /** The expiry of blobs without an entry, until a census has given each stored blob one. */
   readonly assumed: Int32Array<SharedArrayBuffer>;
-  /** The leases of older releases, and the times that got no entry. Usually untouched, and so without physical memory. */
+  /** The times that got no entry. Usually untouched, and so without physical memory. */
   readonly cells: Int32Array<SharedArrayBuffer>;
   readonly useCells: Int32Array<SharedArrayBuffer>;
   /** 1 once any of those cells is used. */

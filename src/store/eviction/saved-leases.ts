@@ -57,7 +57,7 @@ export function boundedCopy(saved: SavedLeases): SavedLeases {
 }
 
 /** Returns pairs of a cell and its expiry. */
-export function cellsAbove(cells: Int32Array, expiry: number): Int32Array {
+function cellsAbove(cells: Int32Array, expiry: number): Int32Array {
   const pairs = new Int32Array(2 * cells.length);
   let at = 0;
   for (let cell = 0; cell < cells.length; cell++) {

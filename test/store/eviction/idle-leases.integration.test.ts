@@ -154,27 +154,10 @@ it('reuses the entries of deleted blobs, unless they are leased', () =>
 const words = (...numbers: number[]) => Buffer.from(Uint32Array.from(numbers).buffer);
 const checked = (...pieces: Buffer[]) => Buffer.concat([...pieces, words(crc32(Buffer.concat(pieces)))]);
 const frame = (...numbers: number[]) => checked(words(4 * numbers.length, ...numbers));
-const cell = (index: number) => Buffer.from(hashes[index]!).readUInt32LE(9) % 2 ** 22;
 
-it.each([
-  {
-    name: 'a shutdown',
-    file() {
-      const cells = Object.assign(new Uint32Array(2 ** 22).fill(20), { [cell(0)]: 90, [cell(1)]: 115 });
-      return checked(words(1, 100), Buffer.from(cells.buffer));
-    },
-    want: [-10, 15, -80],
-  },
-  {
-    name: 'a crash',
-    file: () => Buffer.concat([frame(2, 100, 20), frame(cell(0), 90, cell(1), 95), frame(cell(1))]),
-    want: [-10, 21, 21],
-  },
-])('reads what 0.3.0 has left after $name', ({ file, want }) =>
+it('takes a file of another version for a missing one', () =>
   withDirectory(async (directory) => {
-    await writeFile(join(directory, 'promises'), file());
-    const upgraded = await start(directory);
-    await upgraded.checkpoint();
-    expect(hashes.slice(0, 3).map(upgraded.secondsLeft)).toEqual(want);
-  }),
-);
+    const withoutFile = hashes.slice(0, 3).map((await start(directory)).secondsLeft);
+    await writeFile(join(directory, 'promises'), Buffer.concat([frame(2, 100, 20), frame(1, 90), frame(1)]));
+    expect(hashes.slice(0, 3).map((await start(directory)).secondsLeft)).toEqual(withoutFile);
+  }));
