@@ -18,7 +18,7 @@ import {
   type KeyWrite,
   type LiveCacheKey,
   recordKeyOf,
-  storedNamesOf,
+  storedNameOf,
 } from '../names/cache-key/cache-key.js';
 import type {
   CacheEntries,
@@ -32,7 +32,7 @@ import { checkedSha256, sha256Digest } from '../names/cache-key/sha256-store.js'
 import { decodeTarget, encodeAlias } from '../names/cache-key/target.js';
 import type { CopyDeps } from './downloads.js';
 import { tierEntries } from './tier-entries.js';
-import { recordsOfKey } from './tier-key-records.js';
+import { recordOfKey } from './tier-key-records.js';
 import { TierSha256, type TierSha256Deps } from './tier-sha256.js';
 
 export interface TierCallsDeps extends TierSha256Deps, CopyDeps {
@@ -55,7 +55,7 @@ export class TierCalls implements ForwardedCalls {
     const { reads, keyRecords, store } = this.deps;
     const { range, asSlice, protection, readsAllObjects, copies = [], isCounted = false } = lookup;
     const { removedAt } = keyRecords;
-    const recordKeys = keys.flatMap(storedNamesOf).map(recordKeyOf);
+    const recordKeys = keys.map(storedNameOf).map(recordKeyOf);
     const copyOf = async (key: BlobHash) => {
       const blob = await keyRecords.lastTarget(key);
       return blob && (await reads.hasCopy(blob.hash)) ? [blob.hash] : [];
@@ -97,7 +97,7 @@ export class TierCalls implements ForwardedCalls {
       : keys.length;
     const records = keys
       .slice(0, hitIndex + 1)
-      .flatMap((key, index) => recordsOfKey(key, index === hitIndex ? value : undefined));
+      .map((key, index) => recordOfKey(key, index === hitIndex ? value : undefined));
     const outputs = outputsOf(result);
     for (const { blob, sha256 } of outputs) {
       if (sha256 === undefined) reads.confirm(blob);
@@ -143,7 +143,7 @@ export class TierCalls implements ForwardedCalls {
       const mayExist = hasValueCalls || (await tier.readKeys([key])).records[0]!.value !== undefined;
       return (await tier.deleteKey({ key, bytes }, callers)) && mayExist;
     });
-    await keyRecords.learn(recordsOfKey(name, undefined));
+    await keyRecords.learn([recordOfKey(name, undefined)]);
     return existed;
   }
 

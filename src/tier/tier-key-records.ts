@@ -14,13 +14,7 @@ import type { BlobStore } from '../base/store/blob-store.js';
 import type { KeyReadOptions, KeyRecord, KeyRecordStore, LocalKeyRecordStore } from '../base/store/key-record-store.js';
 import type { UpstreamRecord } from '../client/services/tier-client.js';
 import { inRunsOf } from '../client/transport/wire.js';
-import {
-  type CacheKeyName,
-  decodeCacheKey,
-  encodeCacheKey,
-  recordKeyOf,
-  storedNamesOf,
-} from '../names/cache-key/cache-key.js';
+import { type CacheKeyName, recordKeyOf, renamedRecord, storedNameOf } from '../names/cache-key/cache-key.js';
 import { emptySha256 } from '../names/cache-key/sha256-store.js';
 import { decodeTarget, encodeAlias, isAlias } from '../names/cache-key/target.js';
 import { confirmedRecord, stampCopy } from './key-copies.js';
@@ -254,15 +248,11 @@ export class TierKeyRecords implements KeyRecordStore, LfsAccess {
 
 /**
  * What to `learn` from the upstream's value of a key, or from its miss. An action result has a name in each protocol. Its
- * copy is under the name that they share, as on the upstream, so that no other record can bring an older value back.
+ * copy is under the name that they share, as on the upstream.
  */
-export function recordsOfKey(name: CacheKeyName, value: Value): UpstreamRecord[] {
-  const [current, ...former] = storedNamesOf(name);
-  const renamed = value && former.length > 0 ? encodeCacheKey({ ...decodeCacheKey(value)!, ...current }) : value;
-  return [
-    { key: recordKeyOf(current), value: renamed },
-    ...former.map((each) => ({ key: recordKeyOf(each), value: undefined })),
-  ];
+export function recordOfKey(name: CacheKeyName, value: Value): UpstreamRecord {
+  const stored = storedNameOf(name);
+  return { key: recordKeyOf(stored), value: value && stored !== name ? renamedRecord(value, stored) : value };
 }
 
 function isSame(a: Value, b: Value): boolean {

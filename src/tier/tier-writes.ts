@@ -21,7 +21,7 @@ import type { CopyDeps } from './downloads.js';
 import { followUpload, type LeadingUpload } from './follow-upload.js';
 import { Leaders } from './leaders.js';
 import type { SpaceRefusals } from './space-refusals.js';
-import { recordsOfKey, type TierKeyRecords } from './tier-key-records.js';
+import { recordOfKey, type TierKeyRecords } from './tier-key-records.js';
 import type { TierReads } from './tier-reads.js';
 import { BodyNotKept, UploadBody } from './upload-body.js';
 import type { Upstream } from './upstream.js';
@@ -263,9 +263,9 @@ export class TierWrites {
       blobs.flatMap(({ name }) => ('key' in name ? [[hashKey(keyOf(name)), name.key] as const] : [])),
     );
     await keyRecords.learn(
-      records.flatMap((record) => {
+      records.map((record) => {
         const key = keys.get(hashKey(record.key));
-        return key ? recordsOfKey(key, record.value) : [record];
+        return key ? recordOfKey(key, record.value) : record;
       }),
       removedAt,
     );

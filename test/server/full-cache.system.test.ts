@@ -278,9 +278,10 @@ it('says so if unclassified blobs fill the cache, until they may be evicted', ()
     await store.close();
     await inCache(directory, { cache: { bytesMax, keepSeconds: 1 } }, async (cache) => {
       await cache.expireLeases();
-      await expect(cache.store(1, 4_000_000)).rejects.toThrow(/4\.8 MiB are unclassified/);
+      await expect(cache.store(1, 4_000_000)).rejects.toThrow(/4\.8 MiB cannot be evicted.*--evict-unclassified/);
       expect(await cache.conditions()).toMatchObject([
-        { code: 'cache_full', advice: expect.stringContaining('--evict-unclassified') },
+        { code: 'cache_full' },
+        { code: 'unclassified_blobs', advice: expect.stringContaining('--evict-unclassified') },
       ]);
       expect(await cache.cairn('gc', '--evict-unclassified')).toContain('may now evict');
       expect(await cache.conditions()).toEqual([]);

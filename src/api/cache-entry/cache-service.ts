@@ -88,7 +88,7 @@ async function findEntry(deps: CacheServiceDeps, entries: CacheEntries, request:
 async function lookUp(deps: GatewayReading, keys: readonly CacheKeyName[], call: Call, isCounted: boolean) {
   return (
     (await deps.forwarded?.findHit(keys, { ...lookupOf(call), isCounted })) ??
-    firstHit(deps, call.principal, keys, async ({ blob }) => (await isWholeEntry(deps.blobs, blob, call)) || undefined)
+    firstHit(deps, keys, async ({ blob }) => (await isWholeEntry(deps.blobs, blob, call)) || undefined)
   );
 }
 

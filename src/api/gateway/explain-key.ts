@@ -13,7 +13,7 @@ import {
   type LiveCacheKey,
   nameOfKey,
   recordKeyOf,
-  storedNamesOf,
+  storedNameOf,
 } from '../../names/cache-key/cache-key.js';
 import { keySpellings } from '../../names/cache-key/key-spellings.js';
 import type { Namespaces } from '../../names/cache-key/namespaces.js';
@@ -86,16 +86,16 @@ async function stateOf(
     // Go reads the output with a lookup of its own.
     const outputs = searched.map((each) => keyBeside(each, output.key.slice(output.key.lastIndexOf('/') + 1)));
     const readable = outputs.filter((each) => mayUseKey(principal, 'read', each));
-    const hit = await firstHit(reading, principal, readable, isStored);
+    const hit = await firstHit(reading, readable, isStored);
     return typeof hit === 'string' ? undefined : hit.opened.size;
   };
-  const outcome = await firstHit(reading, principal, [name], open);
-  const [stored] = storedNamesOf(name);
+  const outcome = await firstHit(reading, [name], open);
+  const stored = storedNameOf(name);
   const { namespace, key } = stored;
   if (typeof outcome === 'string') {
     const record = await findCacheKey(reading.keyRecords, stored);
     const miss = await missOf(reading, stored, recordKeyOf(stored), record);
-    // The cause may be that of a record under the key's former name.
+    // The record may have changed since the lookup.
     const details = miss.cause === outcome && {
       ...miss,
       limit: miss.limit && visibleLimit(deps, principal, name, miss.limit),

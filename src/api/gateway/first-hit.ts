@@ -1,18 +1,15 @@
-// Looks cache keys up in the records that may hold their values.
+// Looks cache keys up, and explains a miss.
 
 import { isSpecific, type MissCause } from '../../base/names/miss-cause.js';
-import { isWriteOnceIn } from '../../base/names/namespace.js';
 import {
   asLookup,
   type CacheKeyName,
   decodeCacheKey,
   type LiveCacheKey,
-  nameOfKey,
   recordKeyOf,
-  storedNamesOf,
+  storedNameOf,
 } from '../../names/cache-key/cache-key.js';
 import type { KeyHit } from '../../names/cache-key/forwarded-calls.js';
-import type { Principal } from '../auth/principal.js';
 import { type MissDeps, missOf } from './miss-of.js';
 
 /** The key that has hit, and what the lookup has made of it. */
@@ -27,30 +24,23 @@ export interface Hit<T> {
  */
 export async function firstHit<T>(
   deps: MissDeps,
-  { settings }: Principal,
   keys: readonly CacheKeyName[],
   open: (cacheKey: LiveCacheKey) => Promise<T | undefined>,
 ): Promise<Hit<T> | MissCause> {
-  const { keyRecords, forwarded } = deps;
   let cause: MissCause = 'never_stored';
   for (const name of keys) {
-    const stored = storedNamesOf(name);
-    // A tier of 0.10.0 has left its latest copy under the request's name. And a write over another protocol cannot see a
-    // record under that name, so it must not hide a write-once value there.
-    if (stored.length > 1 && (forwarded || isWriteOnceIn(settings, nameOfKey(name)))) stored.reverse();
-    for (const each of stored) {
-      const recordKey = recordKeyOf(each);
-      const [record] = await keyRecords.read([recordKey], asLookup);
-      const found = record && decodeCacheKey(record);
-      if (found?.blob !== undefined) {
-        const cacheKey = { ...(found as LiveCacheKey), namespace: name.namespace, key: name.key };
-        const opened = await open(cacheKey);
-        if (opened !== undefined) return { cacheKey, opened };
-      }
-      if (isSpecific(cause)) continue;
-      const { cause: own } = await missOf(deps, each, recordKey, found);
-      if (own !== 'never_stored') cause = own;
+    const stored = storedNameOf(name);
+    const recordKey = recordKeyOf(stored);
+    const [record] = await deps.keyRecords.read([recordKey], asLookup);
+    const found = record && decodeCacheKey(record);
+    if (found?.blob !== undefined) {
+      const cacheKey = { ...(found as LiveCacheKey), namespace: name.namespace, key: name.key };
+      const opened = await open(cacheKey);
+      if (opened !== undefined) return { cacheKey, opened };
     }
+    if (isSpecific(cause)) continue;
+    const { cause: own } = await missOf(deps, stored, recordKey, found);
+    if (own !== 'never_stored') cause = own;
   }
   return cause;
 }

@@ -115,7 +115,7 @@ async function findValue(
     deps.forwarded &&
     (await deps.forwarded.findHit(keys, { ...lookupOf(exchange), range: expectedRange(exchange), isCounted }));
   const outcome = await (hit === undefined
-    ? firstHit(deps, exchange.principal, keys, open)
+    ? firstHit(deps, keys, open)
     : openForwarded(hit, ({ cacheKey, blobs }) => serve(cacheKey, blobs)));
   recordLookup(deps, exchange, keys[0]!, outcome, isCounted);
   if (typeof outcome === 'string') throw miss;

@@ -1,7 +1,7 @@
 // Reports the outcome of a build tool's lookup, in any protocol: to the metrics, and after a miss to the call's log line.
 
 import type { MissCause } from '../../base/names/miss-cause.js';
-import { type CacheKeyName, innerNamespaceOf, storedNamesOf } from '../../names/cache-key/cache-key.js';
+import { type CacheKeyName, innerNamespaceOf, storedNameOf } from '../../names/cache-key/cache-key.js';
 import type { Principal } from '../auth/principal.js';
 import type { LoggedMiss } from '../common/call-log.js';
 import type { GatewayReading } from './gateway-deps.js';
@@ -20,12 +20,12 @@ export function recordLookup(
   isCounted: boolean,
 ): void {
   const { settings = [] } = call.principal;
-  const [stored] = storedNamesOf(requested);
+  const stored = storedNameOf(requested);
   const isMiss = typeof outcome === 'string';
   if (isMiss) call.markMiss({ namespace: stored.namespace, key: stored.key, cause: outcome });
   if (!isCounted) return;
   countLookup(stored.namespace, isMiss ? outcome : 'hit', innerNamespaceOf(settings, stored));
   if (isMiss || (outcome.cacheKey.namespace === requested.namespace && outcome.cacheKey.key === requested.key)) return;
-  const [fallback] = storedNamesOf(outcome.cacheKey);
+  const fallback = storedNameOf(outcome.cacheKey);
   countLookup(fallback.namespace, 'fallback_hit', innerNamespaceOf(settings, fallback));
 }

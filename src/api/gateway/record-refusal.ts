@@ -2,7 +2,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { covers } from '../../base/names/namespace.js';
-import { type CacheKeyName, nameOfKey, recordKeyOf, storedNamesOf } from '../../names/cache-key/cache-key.js';
+import { type CacheKeyName, nameOfKey, recordKeyOf, storedNameOf } from '../../names/cache-key/cache-key.js';
 import { allows } from '../auth/grants.js';
 import type { Principal } from '../auth/principal.js';
 import { quotaOfName } from '../auth/write-quota.js';
@@ -21,7 +21,7 @@ export function recordRefusal(
   const name = nameOfKey(key);
   if (!allows(principal, 'cache', name)) return;
   const { subject, limit } = error;
-  const recordKey = recordKeyOf(storedNamesOf(key)[0]);
+  const recordKey = recordKeyOf(storedNameOf(key));
   if (subject?.kind !== 'namespace') {
     evictedKeys.refused.add(recordKey, { kind: limit, quotaLength: 0 });
     return;

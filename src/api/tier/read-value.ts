@@ -171,7 +171,7 @@ async function findKey(
     return hit && openHit(hit, call);
   };
   const outcome = await (forwarded === undefined
-    ? firstHit(deps, call.principal, keys, open)
+    ? firstHit(deps, keys, open)
     : openForwarded(forwarded, (hit) => openHit(hit, call)));
   recordLookup(deps, caller, keys[0]!, outcome, isCounted);
   return typeof outcome === 'string' ? { result: { missCause: outcome } } : outcome.opened;

@@ -13,7 +13,15 @@ import type { Durability, StatOptions } from '../../base/store/blob-store.js';
 import type { KeyRecord } from '../../base/store/key-record-store.js';
 import { holdBlob, isReadLookup, withReadable } from '../../base/store/readable-blobs.js';
 import { type ReadKeysRequest, TierService, type WriteKeysRequest } from '../../gen/cairn/v1/tier_service_pb.js';
-import { decodeCacheKey, deletedAt, type LiveCacheKey, nameOfKey } from '../../names/cache-key/cache-key.js';
+import {
+  decodeCacheKey,
+  deletedAt,
+  type LiveCacheKey,
+  nameOfKey,
+  recordKeyOf,
+  renamedRecord,
+  storedNameOf,
+} from '../../names/cache-key/cache-key.js';
 import { refuseMalformed } from '../../names/cache-key/merge-key-records.js';
 import { decodeTarget, encodeAlias } from '../../names/cache-key/target.js';
 import { refusalMark } from '../audit/audit-entry.js';
@@ -174,7 +182,7 @@ async function writeKeys(deps: TierServiceDeps, request: WriteKeysRequest, { val
     const cacheKey = cacheKeys[index];
     if (cacheKey === undefined) return writeAlias(deps, record, signal);
     refuseUnserved(deps, cacheKey);
-    if (cacheKey.blob !== undefined) return writeKey(deps, record, cacheKey as LiveCacheKey, principal);
+    if (cacheKey.blob !== undefined) return writeKey(deps, cacheKey as LiveCacheKey, principal);
     if (!(await deleteValue(deps, principal, cacheKey, callers))) absent.push(index);
     return undefined;
   });
@@ -202,7 +210,6 @@ function isServed(record: Uint8Array, principal: Principal): boolean {
 
 async function writeKey(
   { keyWriter, keyRecords, blobs }: TierServiceDeps,
-  { key }: KeyRecord,
   cacheKey: LiveCacheKey,
   principal: Principal,
 ): Promise<Uint8Array | undefined> {
@@ -211,10 +218,12 @@ async function writeKey(
   const stat = await holdBlob(blobs, blob.hash);
   if (stat?.size !== blob.size) throw new CairnError('not_found', `blob ${hashHex(blob.hash)} not found`);
   await keyWriter.set(writtenBy(principal, cacheKey, cacheKey.writer), blob, { details });
-  const [stored] = await keyRecords.read([key]);
+  const [stored] = await keyRecords.read([recordKeyOf(storedNameOf(cacheKey))]);
   if (stored === undefined || deletedAt(stored) !== undefined) return undefined;
   // A write-once key may have kept the value of another writer.
-  return seesDigests(principal, nameOfKey(cacheKey), decodeCacheKey(stored)?.writer) ? stored : undefined;
+  return seesDigests(principal, nameOfKey(cacheKey), decodeCacheKey(stored)?.writer)
+    ? renamedRecord(stored, cacheKey)
+    : undefined;
 }
 
 async function writeAlias(

@@ -104,7 +104,7 @@ async function store(
         throw error;
       });
     const readable = allows(principal, 'read', nameOfKey(key)) ? [key] : [];
-    const hit = await firstHit(deps, principal, readable, async (stored) => encodeCacheKey(stored));
+    const hit = await firstHit(deps, readable, async (stored) => encodeCacheKey(stored));
     return typeof hit === 'string' ? {} : { record: hit.opened };
   }
   const [hash, visible] = [toHash(new Uint8Array(name.hash)), forCaller(deps, principal)];

@@ -22,10 +22,9 @@ import {
   type LiveCacheKey,
   lookUpCacheKey,
   nameOfKey,
-  type Removal,
   readCacheKey,
   recordKeyOf,
-  storedNamesOf,
+  storedNameOf,
   tombstoneOf,
 } from './cache-key.js';
 import { keyExists, type ValueOptions } from './forwarded-calls.js';
@@ -69,6 +68,11 @@ export interface KeyRules extends Pick<WriteRules, 'isWriteOnce'> {
 
 const textOf = ({ namespace, key }: CacheKeyName) => `${namespace}\0${key}`;
 
+function storedWrite(requested: KeyWrite): KeyWrite {
+  const stored = storedNameOf(requested);
+  return stored === requested ? requested : { ...requested, ...stored };
+}
+
 export class CacheKeyWriter implements KeyCommitter {
   /** Whether the store refused the last value, and so will probably refuse the next. */
   #isRefusing = false;
@@ -85,17 +89,12 @@ export class CacheKeyWriter implements KeyCommitter {
     return putValue({ keys: this, store, wholeBlobs }, name, value, options);
   }
 
-  /** The commit also deletes a record under the key's former name, whose value must not come back. */
   async begin(requested: KeyWrite, options: KeyOptions): Promise<PendingKey> {
-    const { keyRecords, retention, rules, valuesAreCollectable, skipsValueLeases } = this.deps;
-    if (options.mustBeNew) await this.#refuseExisting(requested);
+    const { retention, valuesAreCollectable, skipsValueLeases } = this.deps;
+    const name = storedWrite(requested);
+    if (options.mustBeNew) await this.#refuseExisting(name);
     this.deps.refuseWrites();
     const isValue = skipsValueLeases?.() ? options.isValue : undefined;
-    const [current, formerName] = storedNamesOf(requested);
-    const former = formerName && (await readCacheKey(keyRecords, formerName));
-    // A write-once value stays where it is, so that `set` compares the new one with it.
-    const stays = former && rules.isWriteOnce(nameOfKey(current)) && (await rules.isHit(former));
-    const name = stays || current === requested ? requested : { ...requested, ...current };
     const uncount = this.#count(name);
     let record: KeyRecord | undefined;
     let release: (() => void) | undefined;
@@ -110,13 +109,14 @@ export class CacheKeyWriter implements KeyCommitter {
       earlyRecord: async (value) => {
         record = await this.#earlyRecord(name, value, options.details);
         // This write has won. A later one waits until the value is there, because it would take the key for a miss.
-        if (record && closed) void this.#locks.hold(textOf(current), () => closed.promise);
+        if (record && closed) void this.#locks.hold(textOf(name), () => closed.promise);
         return record;
       },
       commit: async (value) => {
         hold(value);
-        await (record ? this.#confirm(name, value, record, isValue) : this.set(name, value, { ...options, isValue }));
-        if (former && !stays) await this.#delete(requested, undefined);
+        await (record
+          ? this.#confirm(name, value, record, isValue)
+          : this.set(requested, value, { ...options, isValue }));
       },
       close() {
         release?.();
@@ -191,7 +191,8 @@ export class CacheKeyWriter implements KeyCommitter {
    * Resolves when the cache key is durable. Throws `not_found` if the blob is missing, and `already_exists` for `mustBeNew`, or for
    * a write-once key with another value.
    */
-  set(name: KeyWrite, blob: Digest, { details = {}, mustBeNew, isValue }: KeyOptions = {}): Promise<void> {
+  set(requested: KeyWrite, blob: Digest, { details = {}, mustBeNew, isValue }: KeyOptions = {}): Promise<void> {
+    const name = storedWrite(requested);
     const set = async () => {
       const uncount = this.#count(name);
       const replaced = await this.#set(name, blob, details, isValue).finally(uncount);
@@ -200,10 +201,10 @@ export class CacheKeyWriter implements KeyCommitter {
     };
     const isWriteOnce = this.deps.rules.isWriteOnce(nameOfKey(name));
     if (!isWriteOnce && !mustBeNew) return set();
-    const names = storedNamesOf(name);
-    return this.#locks.hold(textOf(names[0]), async () => {
+    return this.#locks.hold(textOf(name), async () => {
       if (mustBeNew) await this.#refuseExisting(name, blob);
-      for (const each of isWriteOnce ? names.toReversed() : []) {
+      // A value that `KeyMigration` has not reached is still under the requested name.
+      for (const each of isWriteOnce ? new Set([requested, name]) : []) {
         const known = await readCacheKey(this.deps.keyRecords, each);
         if (known === undefined || !(await this.deps.rules.isHit(known))) continue;
         if (!hashesEqual(known.blob.hash, blob.hash)) {
@@ -260,21 +261,22 @@ export class CacheKeyWriter implements KeyCommitter {
 
   /** Returns whether the key existed. Its blob remains at least until the next full GC scan. */
   async delete(name: CacheKeyName): Promise<boolean> {
-    const names = storedNamesOf(name);
+    const stored = storedNameOf(name);
     let existed = false;
-    for (const each of [httpResultName(names[0]), ...names.toReversed()]) {
-      if (each !== undefined && (await this.#delete(each, { cause: 'deleted' }))) existed = true;
+    // `KeyMigration` must not bring a value back from another of the key's names.
+    for (const each of new Set([httpResultName(stored) ?? name, name, stored])) {
+      if (await this.#delete(each)) existed = true;
     }
     await advanceRemovalTime(this.deps.keyRecords, this.deps.clock);
     return existed;
   }
 
-  async #delete(name: CacheKeyName, removal: Removal | undefined): Promise<boolean> {
+  async #delete(name: CacheKeyName): Promise<boolean> {
     const { keyRecords, clock, removedBlobs, unneededFinder } = this.deps;
     const known = await readCacheKey(keyRecords, name);
     if (known === undefined) return false;
     const areBlobsRecorded = await removedBlobs?.recordKeys([known]);
-    await keyRecords.write([tombstoneOf(known, clock.now(), removal, areBlobsRecorded)]);
+    await keyRecords.write([tombstoneOf(known, clock.now(), { cause: 'deleted' }, areBlobsRecorded)]);
     await unneededFinder?.onRemoved(known);
     return true;
   }

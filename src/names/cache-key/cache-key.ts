@@ -165,8 +165,7 @@ const grpcResultKey = /^\d+\/([0-9a-f]{64})\/\d+$/;
 
 /**
  * The name under which a Bazel action result is stored for all protocols: `ac/HASH` in `bazel/INSTANCE`. gRPC calls it
- * `FUNCTION/HASH/SIZE`, and the `http` gateway `INSTANCE/ac/HASH`. Releases up to 0.3.0 store it under those names.
- * Undefined for any other key.
+ * `FUNCTION/HASH/SIZE`, and the `http` gateway `INSTANCE/ac/HASH`. Undefined for any other key.
  */
 function sharedResultName({ namespace, key }: CacheKeyName): CacheKeyName | undefined {
   if (namespace.startsWith('bazel/')) {
@@ -187,12 +186,15 @@ export function httpResultName({ namespace, key }: CacheKeyName): CacheKeyName |
   return isShared && key.startsWith('ac/') ? httpKeyAt(`${withoutGateway(namespace)}/${key}`) : undefined;
 }
 
-/** The names of the records that may hold a key's value. New values go to the first. */
-export function storedNamesOf(name: CacheKeyName): [current: CacheKeyName, ...former: CacheKeyName[]] {
+/** The name of the record that holds a key's value. It is the same object unless the key is an action result of another name. */
+export function storedNameOf(name: CacheKeyName): CacheKeyName {
   const shared = sharedResultName(name);
-  return shared === undefined || (shared.key === name.key && shared.namespace === name.namespace)
-    ? [name]
-    : [shared, name];
+  return shared === undefined || (shared.key === name.key && shared.namespace === name.namespace) ? name : shared;
+}
+
+/** The key's record under another of its names. */
+export function renamedRecord(record: Uint8Array, { namespace, key }: CacheKeyName): Uint8Array {
+  return encodeCacheKey({ ...decodeCacheKey(record)!, namespace, key });
 }
 
 function httpKeyAt(path: string): CacheKeyName {

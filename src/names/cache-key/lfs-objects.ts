@@ -1,5 +1,4 @@
-// Records which blobs are git-lfs objects. The blob itself is a standalone blob with a SHA-256 alias, as 0.2.0 stored
-// it, so that a node of that release serves it and does not garbage-collect it.
+// Records which blobs are git-lfs objects. The blob itself is a standalone blob with a SHA-256 alias.
 
 import { type BlobHash, hashHex } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';

@@ -1,8 +1,8 @@
 // Remembers the blobs that have lost a cache key or a git-lfs object, so that an erasure can find them. Such a blob is often
 // standalone, and then looks like one that a user has stored by its digest.
 //
-// Each blob gets a removal record: a tombstone in a namespace of no gateway, with the blob's hash as its key. Replicas, backups
-// and older releases treat it as any other tombstone. The cleaner drops it once the blob is gone.
+// Each blob gets a removal record: a tombstone in a namespace of no gateway, with the blob's hash as its key. Replicas and
+// backups treat it as any other tombstone. The cleaner drops it once the blob is gone.
 
 import { concurrently } from '../../base/async/concurrently.js';
 import type { Clock } from '../../base/clock.js';

@@ -23,7 +23,7 @@ export function decodeTarget(bytes: Uint8Array): Digest {
   return toDigest(toHash(hash), size);
 }
 
-/** The last byte marks a writer that records git-lfs objects in the metadata. 0.2.0 ignores it. */
+/** The last byte marks a writer that records git-lfs objects in the metadata. */
 export function encodeAlias(blob: Digest): Uint8Array {
   const bytes = encodeTarget(blob, targetBytes + 1);
   bytes[targetBytes] = 1;

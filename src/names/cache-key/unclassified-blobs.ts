@@ -1,8 +1,8 @@
 // Finds the blobs that 0.2.0 stored under their SHA-256. That release did not record whether such a blob is a git-lfs
 // object or a build cache entry, so a cache does not evict them until the operator allows it.
 //
-// A restore or a node that is not yet upgraded can add more such aliases. Their blobs come with a lease, so one rescan
-// per lease period is enough.
+// A restore, or a node that joins with its data, can add more such aliases at any time, so `KeyMigration` cannot replace this
+// reader. Their blobs come with a lease, so one rescan per lease period is enough.
 
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';

@@ -25,6 +25,7 @@ const livenessPrefixes = [
   'cluster/tasks/',
   'retain/entries/',
   'retain/epoch',
+  'retain/key-migration',
   'retain/marks/',
   'retain/seen',
   'retain/sketch/',

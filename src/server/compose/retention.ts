@@ -11,12 +11,14 @@ import type { Closers } from '../../base/async/closers.js';
 import { Listeners } from '../../base/async/listeners.js';
 import type { BlobHash } from '../../base/digest.js';
 import type { BlobStore } from '../../base/store/blob-store.js';
+import type { Task } from '../../base/tasks/task.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { type CollectAndSaveDeps, collectAndSave } from '../../collect/collect-and-save.js';
 import { type OwnStepsDeps, ownSteps } from '../../collect/own-steps.js';
 import { type StandaloneDeps, sweepStandalone } from '../../collect/standalone-blobs.js';
 import type { NodeSteps, OtherNodeSteps } from '../../collect/steps.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { KeyMigration, requestMigration } from '../../names/cache-key/key-migration.js';
 import { mergeKeyRecords } from '../../names/cache-key/merge-key-records.js';
 import { withCacheKeys } from '../../names/cache-key/referenced-blobs.js';
 import { isUnclassifiedAlias } from '../../names/cache-key/target.js';
@@ -192,6 +194,8 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
   const readHolds = new ReadHolds({ store: blobs, retention: retaining, clock, cacheBytes: config.cache?.bytesMax });
   closers.add(() => readHolds.close());
 
+  /** Set once the collector runs, except on a tier. */
+  let migration: Task | undefined;
   const calls: Omit<RetentionCalls, 'collect' | 'cacheKeys'> = {
     listNotes,
     readHolds,
@@ -208,6 +212,7 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       // A restore can bring git-lfs objects of 0.2.0, which have no rows.
       if (records.some(({ bytes }) => isUnclassifiedAlias(bytes))) await deps.namesMark?.recordNames();
       await mergeKeyRecords(keyRecords, records);
+      if (await requestMigration(kv, records)) migration?.wake();
     },
     fingerprints: (signal) => fingerprintsOf({ store: blobs, kv, kinds: dataKinds, listKeyRecords: listNotes }, signal),
     changeToken: () => changeToken.current(),
@@ -262,6 +267,15 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     const { keys, removedBlobs } = deps.keyScanner;
     if (chunked === undefined || steps === undefined || removedBlobs === undefined)
       return { ...calls, collect: (options: CollectOptions) => collector.collectAll(options) };
+    migration = new KeyMigration({
+      kv,
+      clock,
+      keyRecords,
+      store: deps.keyScanner.reading.blobs,
+      rules: deps.namespaces.rules,
+      onMigrated: (keys) => logger.info({ keys }, 'migrated cache keys to their present form'),
+    }).start(deps.tasks, scansAll);
+    closers.add(() => migration?.close());
     const standalone: StandaloneDeps = {
       store: blobs,
       retaining,

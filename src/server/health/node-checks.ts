@@ -14,7 +14,6 @@ import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import { describeObstacle, type Obstacle } from '../../store/eviction/eviction-obstacle.js';
 import type { Evictor } from '../../store/eviction/evictor.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
-import { unclassifiedRemedy } from './retention-checks.js';
 
 const freeSpace = 'free space on its file system, or delete unneeded data (`cairn du` shows what uses the space)';
 /** How long a worker thread's crash stays in the health report. */
@@ -131,7 +130,6 @@ const cacheAdvice: Readonly<Record<Obstacle['cause'], string>> = {
   names:
     'delete names or abort unfinished uploads (`cairn du` shows both), lower the quotas that reserve space, or raise --cache or --max-size',
   compaction: 'see the task store-upkeep in `cairn status --tasks`, and check the free space of the disk',
-  unclassified: unclassifiedRemedy,
   leases:
     'restart with a larger size, with --cache in place of --max-size, or with --when-full evict; a shorter --keep helps only after the existing leases have expired',
   use: 'if this lasts, raise --cache or --max-size; in a cluster, pass --cache or --when-full evict to every server',
@@ -167,8 +165,7 @@ export function cacheCheck(
       if (state === 'failing') {
         return [{ code: 'cache_full', state, message: `new blobs are refused: ${describeObstacle(obstacle)}`, advice }];
       }
-      const causes: Partial<typeof cacheAdvice> = { names: 'referenced by names', unclassified: 'unclassified' };
-      const cause = causes[obstacle.cause] ?? 'leased';
+      const cause = obstacle.cause === 'names' ? 'referenced by names' : 'leased';
       const message = `the cache is above its size limit, because its blobs are ${cause}`;
       return [{ code: 'cache_overfull', state, message, advice }];
     },

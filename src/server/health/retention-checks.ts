@@ -1,7 +1,7 @@
 // Health checks of conditions that suspend GC and eviction until an operator acts, or that a cache has ended by itself.
 
 import type { Clock } from '../../base/clock.js';
-import type { UnclassifiedBlobs } from '../../names/cache-key/unclassified-blobs.js';
+import { formatBytes } from '../../base/text/quantities.js';
 import type { Evictor } from '../../store/eviction/evictor.js';
 import type { Collector } from '../../store/gc/collector.js';
 import type { Reachability } from '../../store/gc/reachability.js';
@@ -85,19 +85,18 @@ export function brokenNamesCheck(reachability: Pick<Reachability, 'findBrokenNam
   };
 }
 
-export const unclassifiedRemedy =
-  'push the objects of every git-lfs repository again (git lfs push --all), and only then run `cairn gc --evict-unclassified`';
-
 export function unclassifiedCheck(
-  unclassified: Pick<UnclassifiedBlobs, 'bytes'>,
-  evictor: Pick<Evictor, 'isCrowded'>,
+  blobs: { readonly bytes: number },
+  evictor: Pick<Evictor, 'isCrowded' | 'trouble'>,
 ): HealthCheck {
   return {
     part: 'cache',
     read() {
-      if (unclassified.bytes === 0 || !evictor.isCrowded) return [];
-      const message = 'the cache is nearly full, and keeps blobs of Cairn 0.2.0 that may be git-lfs objects';
-      return [{ code: 'unclassified_blobs', state: 'degraded', message, advice: unclassifiedRemedy }];
+      if (blobs.bytes === 0 || !(evictor.isCrowded || evictor.trouble)) return [];
+      const message = `the cache is short of space, and keeps ${formatBytes(blobs.bytes)} of Cairn 0.2.0 that may be git-lfs objects`;
+      const advice =
+        'push the objects of every git-lfs repository again (git lfs push --all), and only then run `cairn gc --evict-unclassified`';
+      return [{ code: 'unclassified_blobs', state: 'degraded', message, advice }];
     },
   };
 }

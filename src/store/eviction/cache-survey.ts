@@ -21,7 +21,7 @@ export interface CacheSurveyDeps {
   /** Their writes have leased them, but will withdraw those leases. */
   passingValues?(): readonly BlobHash[];
   /** Blobs that stay although `findEvictable` returns them. */
-  readonly unclassified?: Pick<HashSet, 'has'> | undefined;
+  readonly spared?: Pick<HashSet, 'has'> | undefined;
 }
 
 export interface SurveyedBlob {
@@ -42,7 +42,7 @@ export class CacheSurvey {
   /** Whether some of the evictable blobs are still on their way to their keys. */
   hasPassingValues = false;
   /** Sums of the sizes that clients read. */
-  readonly #sizes = { all: 0, referenced: 0, unclassified: 0 };
+  readonly #sizes = { all: 0, referenced: 0 };
   #largestSize = 0;
   /** The sizes of the evictable blobs by the expiry of their leases, which is 0 if that has passed. */
   readonly #sizeByExpiry = new Map<number, number>();
@@ -95,7 +95,7 @@ export class CacheSurvey {
   }
 
   async #add(page: readonly Digest[], found: SurveyedBlob[] | undefined): Promise<void> {
-    const { leases, findEvictable, unclassified, passingValues } = this.deps;
+    const { leases, findEvictable, spared, passingValues } = this.deps;
     const evictable = new Set((await findEvictable(page.map(({ hash }) => hash))).map(hashKey));
     const passing = new Set(passingValues?.().map(hashKey));
     for (const { hash, size } of page) {
@@ -103,8 +103,7 @@ export class CacheSurvey {
       if (passing.has(key)) this.hasPassingValues = true;
       this.#sizes.all += size;
       this.#largestSize = Math.max(this.#largestSize, size);
-      if (!evictable.has(key)) this.#sizes.referenced += size;
-      else if (unclassified?.has(hash)) this.#sizes.unclassified += size;
+      if (!evictable.has(key) || spared?.has(hash)) this.#sizes.referenced += size;
       else {
         const expiry = passing.has(key) ? 0 : leases.expiryOf(hash);
         const until = expiry > leases.now ? expiry : 0;
@@ -122,11 +121,6 @@ export class CacheSurvey {
   /** The stored size of the blobs that are never evicted, because a name references them. */
   get referencedBytes(): number {
     return this.#scaled(this.#sizes.referenced);
-  }
-
-  /** The stored size of the other blobs that stay, because they may be git-lfs objects of 0.2.0. */
-  get unclassifiedBytes(): number {
-    return this.#scaled(this.#sizes.unclassified);
   }
 
   /** The stored size of the evictable blobs that are still leased at this time. */

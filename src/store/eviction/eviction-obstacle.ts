@@ -7,8 +7,6 @@ export type Obstacle =
   | { readonly cause: 'failure'; readonly error: Error }
   /** Names reference this many bytes. */
   | { readonly cause: 'names'; readonly bytes: number }
-  /** This many bytes may be git-lfs objects of 0.2.0. */
-  | { readonly cause: 'unclassified'; readonly bytes: number }
   /** Enough leases expire in this many seconds, unless they are renewed. */
   | { readonly cause: 'leases'; readonly seconds: number }
   /** Enough is evicted, but the log still has those bytes. */
@@ -28,8 +26,6 @@ export function describeObstacle(obstacle: Obstacle): string {
       return `the cache is full, and eviction is failing: ${obstacle.error.message}`;
     case 'names':
       return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} cannot be evicted, because files, trees or other names reference them, or quotas reserve them; "cairn cache save" stores directories that can be evicted`;
-    case 'unclassified':
-      return `the cache is full: ${formatBytes(Math.round(obstacle.bytes))} are unclassified blobs of Cairn 0.2.0`;
     case 'leases':
       return `the cache is full of leased blobs: try again in ${obstacle.seconds} s`;
     case 'compaction':

@@ -110,7 +110,7 @@ export class EvictionScan {
         'soon',
       );
     const passingValues = () => this.deps.retaining.passingValues();
-    const deps = { ...this.deps, findEvictable, passingValues, unclassified: this.#protected };
+    const deps = { ...this.deps, findEvictable, passingValues, spared: this.#protected };
     return CacheSurvey.take(deps, this.#cursor, countMax);
   }
 

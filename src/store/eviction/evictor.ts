@@ -300,9 +300,6 @@ export class Evictor implements Quota {
     if (survey === undefined) return { cause: 'use' };
     if (survey.referencedBytes + bytes > this.#space.capacityBytes)
       return { cause: 'names', bytes: survey.referencedBytes };
-    if (survey.referencedBytes + survey.unclassifiedBytes + bytes > this.#space.capacityBytes) {
-      return { cause: 'unclassified', bytes: survey.unclassifiedBytes };
-    }
     const { reclaimableBytes } = this.#space;
     if (reclaimableBytes > 0 && this.#fits(bytes - reclaimableBytes)) return { cause: 'compaction' };
     if (this.deps.leases.breaksLeases) return { cause: 'use' };
@@ -402,7 +399,7 @@ export class Evictor implements Quota {
   #attainableBytes(survey: CacheSurvey): number {
     const { leases } = this.deps;
     const leasedBytes = leases.breaksLeases ? 0 : survey.leasedBytes(leases.now);
-    return this.#space.capacityBytes - survey.referencedBytes - survey.unclassifiedBytes - leasedBytes;
+    return this.#space.capacityBytes - survey.referencedBytes - leasedBytes;
   }
 
   /** Waits for what else can free space: compaction, and the blobs in flight, which may be evictable once stored. */

@@ -10,7 +10,7 @@ import { StreamService } from '../../../src/gen/cairn/v1/stream_service_pb.js';
 import { TierService } from '../../../src/gen/cairn/v1/tier_service_pb.js';
 import { TreeService } from '../../../src/gen/cairn/v1/tree_service_pb.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { encodeCacheKey, recordKeyOf, storedNamesOf } from '../../../src/names/cache-key/cache-key.js';
+import { encodeCacheKey, recordKeyOf, storedNameOf } from '../../../src/names/cache-key/cache-key.js';
 import { actionDigest, content, created, treeNode } from '../../support/access/named-operations.js';
 import { startTeams, type TeamCaller, type Teams } from '../../support/access/teams.js';
 import { runCairn } from '../../support/processes/cairn-process.js';
@@ -130,7 +130,7 @@ it('does not return the equivalent result that a write-once key has kept', async
     .updateActionResult({ instanceName: 'inbox/once', actionDigest, actionResult: { stdoutRaw: Uint8Array.of(1) } });
   // The same `stdout_raw`, and an empty `execution_metadata`.
   const { digest: blob } = await bob.client.put(Uint8Array.of(0x2a, 1, 1, 0x4a, 0));
-  const [name] = storedNamesOf({ namespace: 'bazel/inbox/once', key: `1/${actionDigest.hash}/1` });
+  const name = storedNameOf({ namespace: 'bazel/inbox/once', key: `1/${actionDigest.hash}/1` });
   const records = [{ key: recordKeyOf(name), value: encodeCacheKey({ ...name, blob, details: {}, writtenAt: 1 }) }];
   expect((await bob.rpc(TierService).writeKeys({ records })).values[0]).toHaveLength(0);
 });

@@ -4,10 +4,8 @@
 import { createHash } from 'node:crypto';
 import { type BlobHash, hashesEqual, hashHex, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { storeLimits } from '../../../base/limits/store.js';
 import type { NamedBlobs, WriteOptions } from '../../../base/store/blob-store.js';
 import { createHasher, hashBytes } from '../../../lib/blake3/hasher.js';
-import { type CacheKeyName, type LiveCacheKey, lookUpCacheKey } from '../../../names/cache-key/cache-key.js';
 import { sha256Digest } from '../../../names/cache-key/sha256-store.js';
 import { encodeAlias } from '../../../names/cache-key/target.js';
 import { recordUploads } from '../../auth/object-access.js';
@@ -17,7 +15,7 @@ import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
 import { consume } from '../../http/request-body.js';
 import type { HttpResponse } from '../../http/response.js';
-import { rethrowDamageAsMiss, serveUnlessDamaged } from '../damage-as-miss.js';
+import { serveUnlessDamaged } from '../damage-as-miss.js';
 import type { GatewayRouteDeps } from '../gateway-deps.js';
 import { uploadedValue } from '../uploaded-value.js';
 
@@ -39,26 +37,19 @@ export async function serveIfPresent(
   }
 }
 
-/** Serves GET and HEAD of the blob that has this SHA-256 or BLAKE3 hash. `name` is a path below `/cache` as a key. */
-export async function readHashed(
-  deps: GatewayRouteDeps,
-  exchange: Exchange,
-  hash: BlobHash,
-  name?: CacheKeyName,
-): Promise<HttpResponse> {
+/** Serves GET and HEAD of the blob that has this SHA-256 or BLAKE3 hash. */
+export async function readHashed(deps: GatewayRouteDeps, exchange: Exchange, hash: BlobHash): Promise<HttpResponse> {
   const attempts = [
     () => serveIfPresent(deps, deps.sha256, exchange, hash, serveUnlessDamaged),
     () => serveIfPresent(deps, deps.blobs, exchange, hash, serveUnlessDamaged),
   ];
-  const findKey = async () =>
-    name === undefined || name.key.startsWith('cas/') ? undefined : lookUpCacheKey(deps.keyRecords, name);
-  // On a tier each lookup costs a round trip, so they all start together. At most one hash function finds a blob.
-  const begun = deps.forwarded && { attempts: attempts.map((attempt) => attempt()), key: findKey() };
-  if (begun) void Promise.allSettled([...begun.attempts, begun.key]);
+  // On a tier each lookup costs a round trip, so both start together. At most one hash function finds a blob.
+  const begun = deps.forwarded && attempts.map((attempt) => attempt());
+  if (begun) void Promise.allSettled(begun);
   let inconclusive: unknown;
   for (const [index, attempt] of attempts.entries()) {
     try {
-      const response = await (begun?.attempts[index] ?? attempt());
+      const response = await (begun?.[index] ?? attempt());
       if (response !== undefined) return response;
     } catch (error) {
       // A lookup that cannot decide must not hide a blob that the next one finds.
@@ -66,38 +57,7 @@ export async function readHashed(
       inconclusive ??= error;
     }
   }
-  const response = await serveUnverifiedValue(deps, exchange, hash, await (begun?.key ?? findKey())).catch(
-    rethrowDamageAsMiss,
-  );
-  if (response !== undefined) return response;
   throw inconclusive ?? new CairnError('not_found', `no blob has the SHA-256 or BLAKE3 ${hashHex(hash)}`);
-}
-
-/**
- * Earlier releases stored some such blobs as the values of keys, without checking them: 0.2.0 below a prefix of several
- * segments, and up to 0.4.0 at `/cache/cas/HASH`.
- */
-async function serveUnverifiedValue(
-  deps: GatewayRouteDeps,
-  exchange: Exchange,
-  hash: BlobHash,
-  cacheKey: LiveCacheKey | undefined,
-): Promise<HttpResponse | undefined> {
-  const handle = cacheKey && (await deps.blobs.open(cacheKey.blob.hash));
-  if (handle === undefined) return undefined;
-  const sha256 = createHash('sha256');
-  try {
-    const { size } = handle.digest;
-    handle.willRead?.({ start: 0, end: size });
-    for (let start = 0; start < size; start += storeLimits.readBytesMax) {
-      exchange.signal.throwIfAborted();
-      sha256.update(await handle.read({ start, end: Math.min(start + storeLimits.readBytesMax, size) }));
-    }
-  } finally {
-    await handle.close();
-  }
-  if (!hashesEqual(sha256.digest(), hash)) return undefined;
-  return serveIfPresent(deps, deps.blobs, exchange, handle.digest.hash, serveUnlessDamaged);
 }
 
 /** Stores the request body. Throws `digest_mismatch`, and stores nothing, unless one of its two hashes matches. */

@@ -52,7 +52,7 @@ export function httpCacheRoutes(deps: GatewayRouteDeps): Route[] {
             }
             authorizeKey(exchange.principal, 'read', name);
             authorize(exchange.principal, 'read:blob');
-            return readHashed(visible, exchange, hash, name);
+            return readHashed(visible, exchange, hash);
           },
         },
         PUT: {

@@ -54,8 +54,7 @@ async function hasOutputsOfValue(
     return (
       (await hasOutputs(deps.sha256, outputs, call).catch(missInOutage)) ||
       (await hasOutputs(deps.blobs, outputs, call).catch(missInOutage)) ||
-      (await hasKeyedOutputs(deps, siblingFolder(name, 'cas.v2'), outputs, call)) ||
-      (!name.key.startsWith('ac/') && (await hasKeyedOutputs(deps, siblingFolder(name, 'cas'), outputs, call)))
+      (await hasKeyedOutputs(deps, outputsFolderOf(name), outputs, call))
     );
   } catch (error) {
     if (errorCode(error) === 'invalid_argument') return true;
@@ -63,10 +62,10 @@ async function hasOutputsOfValue(
   }
 }
 
-/** The folder beside the `ac` of a result's path. Directly below `/cache`, both are namespaces. */
-function siblingFolder({ namespace, key }: CacheKeyName, folder: string): CacheKeyName {
+/** The folder `cas.v2` beside the `ac` of a result's path. Directly below `/cache`, both are namespaces. */
+function outputsFolderOf({ namespace, key }: CacheKeyName): CacheKeyName {
   const at = key.lastIndexOf('ac/');
-  return at < 0 ? { namespace: `http/${folder}`, key: '' } : { namespace, key: `${key.slice(0, at)}${folder}/` };
+  return at < 0 ? { namespace: 'http/cas.v2', key: '' } : { namespace, key: `${key.slice(0, at)}cas.v2/` };
 }
 
 function missInOutage(error: unknown): false {
@@ -76,8 +75,7 @@ function missInOutage(error: unknown): false {
 
 /**
  * Outputs that are the values of keys. bazel-remote, as a proxy in front of this server, stores them in its own format
- * below `cas.v2/`, and checks the files of output directories itself. Earlier releases stored some below `cas/`;
- * see `hashed-blobs.ts`.
+ * below `cas.v2/`, and checks the files of output directories itself.
  */
 async function hasKeyedOutputs(
   deps: GatewayReading,

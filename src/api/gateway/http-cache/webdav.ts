@@ -3,7 +3,7 @@
 
 import { dateAt } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
-import { type CacheKeyName, storedNamesOf } from '../../../names/cache-key/cache-key.js';
+import { type CacheKeyName, storedNameOf } from '../../../names/cache-key/cache-key.js';
 import { keysToRead } from '../../auth/key-access.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { HttpResponse } from '../../http/response.js';
@@ -22,7 +22,7 @@ export async function findProperties(
     }
     return multiStatus(exchange.path, 0, '<D:resourcetype><D:collection/></D:resourcetype>');
   }
-  const keys = keysToRead(exchange.principal, name).flatMap(storedNamesOf);
+  const keys = keysToRead(exchange.principal, name).map(storedNameOf);
   const cacheKey = (await readStoredKeys(deps, keys)).find((found) => found !== undefined);
   if (cacheKey === undefined) throw new CairnError('not_found', 'key not found');
   const properties = `<D:resourcetype/><D:getcontentlength>${cacheKey.blob.size}</D:getcontentlength>`;

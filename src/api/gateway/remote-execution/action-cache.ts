@@ -10,7 +10,7 @@ import {
   type GetActionResultRequest,
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type CacheKeyName, type LiveCacheKey, storedNamesOf } from '../../../names/cache-key/cache-key.js';
+import { type CacheKeyName, type LiveCacheKey, storedNameOf } from '../../../names/cache-key/cache-key.js';
 import { authorizeKey, keysToRead } from '../../auth/key-access.js';
 import { forCaller } from '../../auth/object-access.js';
 import type { Principal } from '../../auth/principal.js';
@@ -54,7 +54,7 @@ export async function findActionResult(
   const keys = keysToRead(call.principal, name);
   const hit = deps.forwarded && (await deps.forwarded.findHit(keys, { ...lookupOf(call), isCounted: true }));
   const outcome = await (hit === undefined
-    ? firstHit(deps, call.principal, keys, ({ blob }) => readComplete(deps.blobs, store, blob, call))
+    ? firstHit(deps, keys, ({ blob }) => readComplete(deps.blobs, store, blob, call))
     : openForwarded(hit, ({ blobs, cacheKey }) => readWhole(blobs, cacheKey.blob).catch(missUnlessFault)));
   recordLookup(deps, call, name, outcome, true);
   return typeof outcome === 'string' ? undefined : outcome.opened;
@@ -74,7 +74,7 @@ const executionMetadataField = 9;
 
 /** Whether the key has an action result that differs from `value` only in when and where the action ran. */
 export async function isSameResult(blobs: NamedBlobs, cacheKey: LiveCacheKey, value: Digest): Promise<boolean> {
-  if (!storedNamesOf(cacheKey)[0].namespace.startsWith('bazel/')) return false;
+  if (!storedNameOf(cacheKey).namespace.startsWith('bazel/')) return false;
   const outcomeOf = async (digest: Digest) => {
     const result = await readMessage(blobs, ActionResultSchema, digest).catch(missUnlessFault);
     const $unknown = result?.$unknown?.filter(({ no }) => no !== executionMetadataField) ?? [];

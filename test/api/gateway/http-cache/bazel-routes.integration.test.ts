@@ -1,4 +1,4 @@
-// One action cache for gRPC, bazel-remote's paths and `/cache`, with the records that 0.3.0 wrote for two of them.
+// One action cache for gRPC, bazel-remote's paths and `/cache`.
 
 import { hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -68,8 +68,8 @@ function actionIn(instanceName: string, hex = anyHash()) {
             .updateActionResult({ ...request, actionResult: resultOf(mark) })
             .then(() => 200, statusOf)
         : caller.status(`PUT ${paths[protocol]}`, encoded(mark)),
-    /** Writes as a tier of 0.3.0 does. The instance must have one segment. */
-    async putFormer(protocol: 'grpc' | 'cache', mark: number) {
+    /** Writes as a tier does after a shared upload. The instance must have one segment. */
+    async putByName(protocol: 'grpc' | 'cache', mark: number) {
       const name =
         protocol === 'grpc'
           ? { namespace: `bazel/${instanceName}`, key: `1/${hex}/7` }
@@ -116,41 +116,41 @@ it('verifies blobs, and serves and protects a result once its outputs exist', as
   expect([await root.status(`HEAD /cas/${hash('sha256', '')}`), await root.get('/ac/short')]).toEqual([200, 400]);
 });
 
-it('hits former records until they are replaced or cleared', async () => {
+it("stores a tier's result under the name that all protocols share", async () => {
   const retention = await teams.root.client.retention();
-  const [replaced, cleared, fresh] = [actionIn('former'), actionIn('former'), actionIn('former')];
-  for (const action of [replaced, cleared]) {
-    await action.putFormer('grpc', 1);
-    await action.putFormer('cache', 2);
-    expect(await action.getAll()).toEqual([1, 404, 2]);
+  const [deleted, cleared] = [actionIn('named'), actionIn('named')];
+  for (const action of [deleted, cleared]) {
+    await action.putByName('grpc', 1);
+    expect(await action.getAll()).toEqual([1, 1, 1]);
+    await action.putByName('cache', 2);
+    expect(await action.getAll()).toEqual([2, 2, 2]);
   }
-  await replaced.put('grpc', 3);
-  expect(await replaced.getAll()).toEqual([3, 3, 3]);
-  await retention.deleteCacheKey('bazel/former', `ac/${replaced.hex}`);
-  expect(await replaced.getAll()).toEqual([404, 404, 404]);
-  await teams.root.status('PUT /cache/former/plain', 'value');
-  await fresh.put('root', 4);
-  expect(await retention.clearNamespace('bazel/former')).toBe(3);
+  await retention.deleteCacheKey('bazel/named', `ac/${deleted.hex}`);
+  expect(await deleted.getAll()).toEqual([404, 404, 404]);
+  await teams.root.status('PUT /cache/named/plain', 'value');
+  expect(await retention.clearNamespace('bazel/named')).toBe(1);
   expect(await cleared.getAll()).toEqual([404, 404, 404]);
-  await fresh.put('cache', 5);
-  expect(await retention.clearNamespace('http/former')).toBe(2);
-  expect(await fresh.getAll()).toEqual([404, 404, 404]);
+  await cleared.put('cache', 5);
+  expect(await retention.clearNamespace('http/named')).toBe(2);
+  expect(await cleared.getAll()).toEqual([404, 404, 404]);
 });
 
-it('keeps the first value of a write-once result, in whichever record', async () => {
+it('migrates a restored result of 0.3.0', async () => {
+  const action = actionIn('restored');
+  const name = { namespace: 'bazel/restored', key: `1/${action.hex}/7` };
+  const { digest: blob } = await teams.root.client.put(encoded(1));
+  const value = encodeCacheKey({ ...name, blob, details: {}, writtenAt: 1 });
+  await (await teams.root.client.retention()).writeNotes([{ key: recordKeyOf(name), value }]);
+  await expect.poll(() => action.getAll()).toEqual([1, 1, 1]);
+});
+
+it('keeps the first value of a write-once result, in whichever protocol', async () => {
   await configure({ namespace: 'once', isWriteOnce: true });
-  const fresh = actionIn('once');
-  await fresh.put('root', 1);
+  const action = actionIn('once');
+  await action.put('root', 1);
   for (const protocol of protocols)
-    expect([await fresh.put(protocol, 1), await fresh.put(protocol, 2)]).toEqual([200, 409]);
-  for (const protocol of ['grpc', 'cache'] as const) {
-    expect(await fresh.putFormer(protocol, 2)).toBe(409);
-    const former = actionIn('once');
-    await former.putFormer(protocol, 1);
-    expect([await former.put(protocol, 1), await former.put(protocol, 2)]).toEqual([200, 409]);
-    await former.put('root', 3);
-    expect((await former.getAll())[protocols.indexOf(protocol)]).toBe(1);
-  }
+    expect([await action.put(protocol, 1), await action.put(protocol, 2)]).toEqual([200, 409]);
+  for (const protocol of ['grpc', 'cache'] as const) expect(await action.putByName(protocol, 2)).toBe(409);
 });
 
 it('accepts a second run of an action in a write-once namespace, if only its metadata differs', async () => {
@@ -174,15 +174,13 @@ it('shares results and fallbacks through a tier, which keeps them for an outage'
   const link = await startCuttingProxy(teams.url);
   onTestFinished(() => link.close());
   const near = teams.as(teams.root.token, (await startTier({ urls: [link.url], token: teams.root.token })).url);
-  const [action, former, written] = [actionIn('trunk'), actionIn('trunk'), actionIn('trunk')];
-  await former.putFormer('grpc', 9);
+  const [action, written] = [actionIn('trunk'), actionIn('trunk')];
   for (const [index, protocol] of protocols.entries()) {
     await action.put(protocol, index + 1, near);
     for (const caller of [near, teams.root]) {
       expect(await actionIn('pr/7', action.hex).getAll(caller)).toEqual(protocols.map(() => index + 1));
     }
   }
-  expect(await actionIn('pr/7', former.hex).getAll(near)).toEqual([9, 404, 404]);
   await action.put('grpc', 4, near);
   await written.put('grpc', 5, near);
   link.refuses = true;

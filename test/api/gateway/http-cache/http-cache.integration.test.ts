@@ -3,7 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
 import { create, toBinary } from '@bufbuild/protobuf';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { storeLimits } from '../../../../src/base/limits/store.js';
 import { ActionResultSchema } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
@@ -36,6 +36,8 @@ beforeAll(async () => {
   await point('http/ac', earlier.action, (await store.write(resultWith(sha256(earlier.content), 100))).digest);
   await store.close();
   served = await serve(undefined, { data, gateways: ['http'] });
+  // The migration runs in the background.
+  await vi.waitUntil(async () => (await statusOf('HEAD', `/cache/cas/${sha256(earlier.content)}`)) === 200, 10_000);
 });
 afterAll(() => served.server.close());
 
@@ -90,7 +92,7 @@ it('serves a blob that 0.2.0 stored unchecked only if it has its hash', async ()
 });
 
 it('serves what 0.4.0 stored directly below /cache, unless a blob does not have its hash', async () => {
-  expect(await statusOf('GET', `/cache/ac/${earlier.action}`)).toBe(200);
+  await expect.poll(() => statusOf('GET', `/cache/ac/${earlier.action}`)).toBe(200);
   expect((await send('GET', `/cache/cas/${sha256(earlier.content)}`)).bytes.equals(earlier.content)).toBe(true);
   expect(await statusOf('GET', `/cache/cas/${earlier.wrongHash}`)).toBe(404);
 });
@@ -120,17 +122,6 @@ it.each(['{', '{"files": 1}', '{"files": [null, {"digest": {"hash": "x", "size":
     expect((await send('GET', action)).text).toBe(value);
   },
 );
-
-it('serves a result whose outputs 0.2.0 stored unchecked, in the same folder', async () => {
-  for (const [folder, status] of [
-    ['old', 200],
-    ['other', 404],
-  ] as const) {
-    const action = `/cache/team/${folder}/ac/${anyHash()}`;
-    await send('PUT', action, resultWith(sha256(earlier.content), 100));
-    expect(await statusOf('GET', action)).toBe(status);
-  }
-});
 
 it('serves a result whose outputs bazel-remote stored in its own format, while they exist', async () => {
   const [output, action] = [anyHash(), `/cache/front/a/ac/${anyHash()}`];

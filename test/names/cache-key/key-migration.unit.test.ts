@@ -1,0 +1,130 @@
+import { hash } from 'node:crypto';
+import { expect, it } from 'vitest';
+import { parseHash } from '../../../src/base/digest.js';
+import { storeLimits } from '../../../src/base/limits/store.js';
+import {
+  type CacheKeyName,
+  encodeCacheKey,
+  findCacheKey,
+  readCacheKey,
+  recordKeyOf,
+  resultName,
+} from '../../../src/names/cache-key/cache-key.js';
+import { KeyMigration, requestMigration } from '../../../src/names/cache-key/key-migration.js';
+import { decodeTarget } from '../../../src/names/cache-key/target.js';
+import { memoryKv } from '../../support/access/accounts.js';
+import { lowerLimits } from '../../support/runner/lower-limits.js';
+import { MemoryKeyRecords } from '../../support/stores/memory-key-records.js';
+import { MemoryStore } from '../../support/stores/memory-store.js';
+
+const hex = hash('sha256', 'action');
+const overGrpc = (instance: string, action = hex) => ({ namespace: `bazel/${instance}`, key: `1/${action}/7` });
+const overHttp = (instance: string) => ({ namespace: `http/${instance}`, key: `ac/${hex}` });
+
+/** The namespace `once` is write-once. */
+async function setUp() {
+  const [kv, keyRecords, store] = [await memoryKv(), new MemoryKeyRecords(), new MemoryStore()];
+  let writesLeft = Number.POSITIVE_INFINITY;
+  const write: MemoryKeyRecords['write'] = (records) =>
+    writesLeft-- > 0 ? MemoryKeyRecords.prototype.write.call(keyRecords, records) : Promise.reject(new Error('killed'));
+  keyRecords.write = write;
+  const rules = { isWriteOnce: (name: string) => name === 'once' };
+  const deps = { kv, keyRecords, store, rules, clock: { now: () => 1000 }, onMigrated() {} };
+  return {
+    kv,
+    keyRecords,
+    store,
+    /** Fails once it has made this many writes. */
+    async migrate(writesCount = Number.POSITIVE_INFINITY, pace = async () => {}) {
+      writesLeft = writesCount;
+      await new KeyMigration(deps).run(pace);
+    },
+    /** Without a value, it writes a tombstone. */
+    async put(name: CacheKeyName, value: string | undefined, writtenAt = 1) {
+      const blob = value === undefined ? undefined : (await store.write(Buffer.from(value))).digest;
+      const record = { key: recordKeyOf(name), bytes: encodeCacheKey({ ...name, blob, details: {}, writtenAt }) };
+      await keyRecords.write([record]);
+      return record;
+    },
+    async read(name: CacheKeyName) {
+      const blob = (await readCacheKey(keyRecords, name))?.blob;
+      const handle = blob && (await store.open(blob.hash));
+      return handle && Buffer.from(await handle.read({ start: 0, end: handle.digest.size })).toString();
+    },
+  };
+}
+
+it.each([overGrpc('web'), overHttp('web')])('moves a result of $namespace, with its time', async (old) => {
+  const { put, migrate, read, keyRecords } = await setUp();
+  await put(old, 'result', 5);
+  await migrate();
+  expect([await read(resultName('web', hex)), await read(old)]).toEqual(['result', undefined]);
+  expect(await findCacheKey(keyRecords, resultName('web', hex))).toMatchObject({ writtenAt: 5 });
+});
+
+it.each([
+  { name: 'a later value', instance: 'web', value: 'new', at: 9, want: ['new', 'old'] },
+  { name: 'an earlier value', instance: 'web', value: 'new', at: 2, want: ['old', undefined] },
+  { name: 'a later delete', instance: 'web', value: undefined, at: 9, want: [undefined, 'old'] },
+  { name: 'a later write-once value', instance: 'once', value: 'new', at: 9, want: ['old', undefined] },
+  { name: 'a later write-once delete', instance: 'once', value: undefined, at: 9, want: [undefined, 'old'] },
+])('decides between an old result and $name', async ({ instance, value, at, want }) => {
+  const { put, migrate, read } = await setUp();
+  await put(overGrpc(instance), 'old', 5);
+  await put(resultName(instance, hex), value, at);
+  await migrate();
+  expect([await read(resultName(instance, hex)), await read(overGrpc(instance))]).toEqual(want);
+});
+
+it('lets no result whose value is gone replace a write-once one', async () => {
+  const { put, migrate, read, store } = await setUp();
+  await store.delete([decodeTarget((await put(overGrpc('once'), 'old')).bytes).hash]);
+  await put(resultName('once', hex), 'new', 9);
+  await migrate();
+  expect(await read(resultName('once', hex))).toBe('new');
+});
+
+it('gives an unchecked value an alias only if it has the hash of its key', async () => {
+  const { put, migrate, read, keyRecords } = await setUp();
+  const [right, wrong] = [hash('sha256', 'content'), hash('sha256', 'other')];
+  const name = { namespace: 'http/team', key: `main/cas/${right}` };
+  const { bytes } = await put(name, 'content');
+  await put({ namespace: 'http/cas', key: wrong }, 'content');
+  await migrate();
+  const aliases = await keyRecords.read([right, wrong].map(parseHash));
+  expect(aliases.map((alias) => alias && decodeTarget(alias))).toEqual([decodeTarget(bytes), undefined]);
+  expect(await read(name)).toBe('content');
+});
+
+it('loses no result if it is killed after any write, and then continues', async () => {
+  lowerLimits(storeLimits, { keyRecordsListedCountMax: 3 });
+  const actions = Array.from({ length: 8 }, (_, index) => hash('sha256', `${index}`));
+  for (let writesCount = 0; writesCount < 2 * actions.length; writesCount++) {
+    const { put, migrate, read } = await setUp();
+    for (const action of actions) await put(overGrpc('web', action), action);
+    await expect(migrate(writesCount)).rejects.toThrow('killed');
+    for (const action of actions)
+      expect((await read(resultName('web', action))) ?? (await read(overGrpc('web', action)))).toBe(action);
+    await migrate();
+    for (const action of actions)
+      expect([await read(resultName('web', action)), await read(overGrpc('web', action))]).toEqual([action, undefined]);
+  }
+});
+
+it('runs once, and again for an import, even one that overtakes it', async () => {
+  const { put, migrate, read, kv } = await setUp();
+  await put(overGrpc('first'), 'first');
+  let importing: Promise<boolean> | undefined;
+  await migrate(undefined, async () => {
+    importing ??= put(overGrpc('during'), 'during').then((record) => requestMigration(kv, [record]));
+    await importing;
+  });
+  expect(await read(resultName('during', hex))).toBe('during');
+  const later = await put(overGrpc('later'), 'later');
+  expect(await requestMigration(kv, [await put(resultName('web', hex), 'present')])).toBe(false);
+  await migrate();
+  expect(await read(resultName('later', hex))).toBeUndefined();
+  await requestMigration(kv, [later]);
+  await migrate();
+  expect(await read(resultName('later', hex))).toBe('later');
+});
