@@ -13,7 +13,7 @@ export const manualRules: Rules = {
     const minor = `(${earlier.join('|').replaceAll('.', '\\.')})`;
     // Without its last number, a release differs from a figure only by the word before it.
     const release = new RegExp(`(?<![\\d.])${minor}\\.0\\b|(Cairn|[Rr]elease|[Vv]ersion|clients of)\\s${minor}\\b`);
-    const exempt = ['docs/operating/upgrade.md', 'docs/operating/upgrade-old-releases.md', 'docs/reference/formats.md'];
+    const exempt = ['docs/operating/upgrade.md', 'docs/reference/formats.md'];
     const pages = markdown.filter((path) => path.startsWith('docs/') && !exempt.includes(path));
     return matchesIn(pages, release);
   },
