@@ -1,7 +1,8 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { Channel } from '../../../src/server/threads/channel.js';
+import { returnBuffer, takeBuffer } from '../../../src/base/node/buffers.js';
+import { Channel, giveBack } from '../../../src/server/threads/channel.js';
 
 let ports: { port1: MessagePort; port2: MessagePort };
 const recorded: string[] = [];
@@ -20,6 +21,7 @@ const service = {
   inspect: ([{ bytes }]: [{ bytes: Uint8Array }]) =>
     [bytes.buffer.byteLength, new Uint8Array(1000).subarray(1)] as const,
   lengthOf: (buffer: ArrayBuffer) => buffer.byteLength,
+  fill: (buffer: ArrayBuffer, byte: number) => giveBack(new Uint8Array(buffer).fill(byte).buffer),
 };
 
 function connected() {
@@ -76,6 +78,13 @@ it('sends only the bytes of a view, in both directions, and transfers a bare buf
   expect([length, view.buffer.byteLength]).toEqual([32, 999]);
   const buffer = new ArrayBuffer(100);
   expect([await remote.lengthOf(buffer), buffer.byteLength]).toEqual([100, 0]);
+});
+
+it("puts the memory that a service gives back into the caller's pool", async () => {
+  await connected().remote.fill(new ArrayBuffer(3 << 19), 7);
+  const reused = takeBuffer(3 << 19);
+  expect(reused.every((byte) => byte === 7)).toBe(true);
+  returnBuffer(reused);
 });
 
 it('aborts the calls of a thread that has exited', async () => {
