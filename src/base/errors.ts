@@ -96,7 +96,7 @@ export const errorReasons = [
   'wrong_node',
   /** The server cannot check the caller's credentials at present, and has not started the call. Any call may be sent again. */
   'not_started',
-  /** The server's release lacks the route, method or encoding. The client sets this reason. */
+  /** The server's release may ignore a restriction of the call, which was not sent. The client sets this reason. */
   'old_server',
 ] as const;
 

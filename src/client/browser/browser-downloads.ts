@@ -51,9 +51,7 @@ export class BrowserDownloads {
       return this.#read(await this.#request(path + query({ version }), options), options);
     const info = await this.deps.caller.data<FileDetails>(getCall(`${path}/info${query({ version })}`, signal));
     if (options.length === 0) return emptyDownload();
-    // Servers of version 0.1.0 name the manifest only in the entity tag.
-    const check =
-      info.manifest === undefined ? undefined : await this.#openCheck({ root: parseHash(info.manifest) }, signal);
+    const check = await this.#openCheck({ root: parseHash(info.manifest) }, signal);
     return this.#read(await this.#request(pathOf(info), options), options, check);
   }
 

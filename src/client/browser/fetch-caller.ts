@@ -8,7 +8,7 @@ import { protocolLimits } from '../../base/limits/protocol.js';
 import type { Random } from '../../base/random.js';
 import { kib, mib } from '../../base/units.js';
 import { type FileCalls, type HttpCall, mayRetry } from '../files/http-call.js';
-import { parseData, textOf, wholeResponse } from '../files/read-body.js';
+import { parseData, textOf, type WholeResponse, wholeResponse } from '../files/read-body.js';
 import { responseError } from '../files/response-error.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf, urlOf } from '../transport/address.js';
@@ -81,7 +81,11 @@ export class FetchCaller implements FileCalls {
   }
 
   async data<T>(call: HttpCall<Body>): Promise<T> {
-    return parseData<T>(await this.#exchange(call, (response) => wholeResponse(response, call.signal)));
+    return parseData<T>(await this.whole(call));
+  }
+
+  whole(call: HttpCall<Body>): Promise<WholeResponse> {
+    return this.#exchange(call, (response) => wholeResponse(response, call.signal));
   }
 
   pause(...after: Parameters<FileCalls['pause']>): Promise<void> {

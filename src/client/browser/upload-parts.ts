@@ -15,8 +15,8 @@ export const firstPartBytes = mib - kib;
 const quickPartMillisecondsMax = 2000;
 /** A server loses an upload when it restarts. More losses mean that a load balancer spreads the parts over servers that do not relay them. */
 const restartsCountMax = 1;
-/** The server is too old for parts, has too many open uploads, or keeps losing this one. */
-const codesWithoutParts: readonly ErrorCode[] = ['unimplemented', 'not_found', 'overloaded', 'out_of_range'];
+/** The server has too many open uploads, or keeps losing this one. */
+const codesWithoutParts: readonly ErrorCode[] = ['overloaded', 'out_of_range'];
 
 /**
  * Resolves to whether the blob existed, or to undefined if the caller must send it whole. `onOffset` gets the number of

@@ -107,11 +107,7 @@ async function openSession(
     const found = await callerFor(url, options).data<SessionState>(getCall(`${path}?upload_id=latest`, signal));
     const earlier = new UploadSession({ calls, sender, path }, found);
     const isAlike = earlier.fileSize === size && (contentType === undefined || earlier.contentType === contentType);
-    if (isAlike && (await isBeginningOf(earlier, reader, signal))) {
-      copyOf = earlier.asCopy;
-      // An older server has one session for the link.
-      if (copyOf === undefined) return earlier;
-    }
+    if (isAlike && (await isBeginningOf(earlier, reader, signal))) copyOf = earlier.asCopy;
   } catch (error) {
     if (errorCode(error) !== 'not_found') throw error;
   }

@@ -92,7 +92,7 @@ export class AdaptiveBody implements DownloadBody {
   #restartOffset(at: number): number | undefined {
     const { link, size = 0 } = this.deps;
     const { askedForZstd, isZstd } = this.#response;
-    const isOutdated = link.compressesResponses ? !askedForZstd && link.hasZstd !== false : isZstd;
+    const isOutdated = link.compressesResponses ? !askedForZstd : isZstd;
     const start = isZstd ? at : 0;
     return isOutdated && isWorthRestarting(at - start, size - at) ? start : undefined;
   }

@@ -73,15 +73,12 @@ export async function uploadForm(
   );
 }
 
-/**
- * Yields the files in request order. Leaving the loop closes the connection. Servers before 0.3.0 omit the manifest of
- * each part, so it cannot be verified: the generator then stops and returns the remaining ids.
- */
+/** Yields the files in request order. Leaving the loop closes the connection. */
 export async function* downloadParts(
   caller: HttpCaller,
   fileIds: readonly string[],
   deps: CheckDeps,
-): AsyncGenerator<BatchDownloaded, readonly string[], undefined> {
+): AsyncGenerator<BatchDownloaded, void, undefined> {
   const { signal } = deps;
   const json = jsonBody({ file_ids: fileIds });
   const request = { body: json.body, headers: { ...json.headers, ...wantsManifest } };
@@ -95,16 +92,13 @@ export async function* downloadParts(
   }
   const reader = new MultipartReader(piecesOf(body, signal), boundary, interrupted);
   try {
-    for (const [index, fileId] of fileIds.entries()) {
+    for (const fileId of fileIds) {
       const part = await reader.next();
       if (part === undefined) throw itemCountMismatch();
-      const item = await itemOf(fileId, part, deps);
-      if (item === undefined) return fileIds.slice(index);
-      yield item;
+      yield await itemOf(fileId, part, deps);
     }
     // Read the closing boundary, which shows that the response is complete.
     if ((await reader.next()) !== undefined) throw itemCountMismatch();
-    return [];
   } finally {
     reader.stop();
     body.destroy();
@@ -115,12 +109,11 @@ function interrupted(how: string): CairnError {
   return new CairnError('unavailable', `the response was interrupted: ${how}`);
 }
 
-async function itemOf(fileId: string, { headers, body }: Part, deps: CheckDeps): Promise<BatchDownloaded | undefined> {
+async function itemOf(fileId: string, { headers, body }: Part, deps: CheckDeps): Promise<BatchDownloaded> {
   if (headers.get('x-code') !== '0') {
     return { fileId, error: errorOfItem(JSON.parse(await textOf(body)) as ErrorBody) };
   }
   const manifest = manifestNamedBy((name) => headers.get(name));
-  if (manifest === undefined) return undefined;
   async function* checked(): AsyncGenerator<Uint8Array> {
     yield* (await openFileCheck(manifest, deps)).check(body);
   }

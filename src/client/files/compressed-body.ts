@@ -1,10 +1,7 @@
 // Compression of the parts of an upload. Each part measures the link: its time on the link is the time of the request,
 // less the time that the server reports for its own work.
 
-import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
 import { concatBytes } from '../../base/bytes.js';
-import { CairnError } from '../../base/errors.js';
 import { callLimits } from '../../base/limits/call.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { transferLimits } from '../../base/limits/transfer.js';
@@ -14,16 +11,8 @@ import { mib } from '../../base/units.js';
 import { frameInto } from '../../lib/zstd/compress-in-steps.js';
 import { frameBytesMax } from '../../lib/zstd/frame-format.js';
 import type { Link } from '../transport/link.js';
-import type { HttpCall, SentBody, StreamedBody } from './http-call.js';
+import type { HttpCall, StreamedBody } from './http-call.js';
 import { PartBuffer } from './part-buffer.js';
-
-/** Compresses the body with gzip if that makes it smaller. */
-export async function gzipped(sent: SentBody): Promise<SentBody> {
-  if (sent.body.length < clientLimits.fileCompressBytesMin) return sent;
-  const shorter = await promisify(gzip)(sent.body, { level: 1 });
-  if (shorter.length >= sent.body.length) return sent;
-  return { body: shorter, headers: { ...sent.headers, 'content-encoding': 'gzip' } };
-}
 
 /** Each part costs the server syncs, and on a busy machine, probes may never reach a decision. */
 const probesInRowCountMax = 3;
@@ -46,14 +35,13 @@ export function partSizer(link: Link): (readyBytes: number, wantedBytes?: number
   };
 }
 
-/** The server keeps nothing of an interrupted probe, so a link that has interrupted one gets no more. */
-const probesParts = (link: Link) => link.probesRequests && !link.hasInterruptedProbe;
+const probesParts = (link: Link) => link.probesRequests && !link.hasFailedProbe;
 
 interface PartResponse {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-/** Sends a part of `partBytes` with `send`, compressed if the link calls for it and the server supports it. */
+/** Sends a part of `partBytes` with `send`, compressed if the link calls for it. */
 export async function sendPart<Call extends HttpCall<StreamedBody>, Response extends PartResponse>(
   link: Link,
   call: Call,
@@ -82,23 +70,17 @@ export async function sendPart<Call extends HttpCall<StreamedBody>, Response ext
   try {
     const response = await send(sent);
     const work = /\bwork;dur=([\d.]+)/.exec(String(response.headers['server-timing']))?.[1];
-    // Without the server's time there is nothing to probe for. The time of a short part is mostly latency.
-    if (work === undefined && !call.isWholeFile && link.mode === 'auto') link.hasZstd = false;
+    // A proxy may drop the server's time, without which there is nothing to probe for. The time of a short part is mostly latency.
+    if (work === undefined && !call.isWholeFile) link.hasFailedProbe = true;
     if (work !== undefined && partBytes >= transferLimits.linkPieceBytes) {
       link.up.transferred(sentBytes, Math.max(0, idleMilliseconds() - begun - Number(work)));
     }
     return response;
   } catch (error) {
-    if (isProbe) link.hasInterruptedProbe = true;
-    if (!compresses || !refusesEncoding(error)) throw error;
-    link.hasZstd = false;
-    return send(call);
+    // The server keeps nothing of an interrupted probe.
+    if (isProbe) link.hasFailedProbe = true;
+    throw error;
   }
-}
-
-/** Servers before 0.3.0 refuse zstd before they read the body. */
-function refusesEncoding(error: unknown): boolean {
-  return error instanceof CairnError && error.code === 'invalid_argument' && error.reason === 'old_server';
 }
 
 async function joined(frames: AsyncIterable<Uint8Array>): Promise<Uint8Array> {

@@ -3,7 +3,7 @@
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { refuseOtherOptions } from '../arguments.js';
 import type { DeletedFile, FileDetails } from './file-shapes.js';
-import { type FileCalls, getCall, jsonBody, query } from './http-call.js';
+import { type FileCalls, getCall, postCall, query } from './http-call.js';
 import { type MatchOptions, matchHeader } from './if-match.js';
 
 const route = '/api/v1/deleted-files';
@@ -30,15 +30,14 @@ export async function* listDeleted(
   } while (token !== undefined);
 }
 
-export function restoreDeleted(
+export async function restoreDeleted(
   calls: FileCalls,
   name: string,
   version: number | undefined,
   ifMatch: MatchOptions['ifMatch'],
 ): Promise<FileDetails> {
-  const { body, headers } = jsonBody({ file_name: name, version });
-  const call = { method: 'POST', path: `${route}/restore`, body, isIdempotent: false } as const;
-  return calls.data({ ...call, headers: { ...headers, ...matchHeader(ifMatch) } });
+  const call = postCall(`${route}/restore`, { file_name: name, version }, await matchHeader(calls, ifMatch));
+  return calls.data({ ...call, isIdempotent: false });
 }
 
 export async function purgeDeleted(calls: FileCalls, name: string): Promise<void> {

@@ -1,19 +1,19 @@
-// Decides when a file travels through `/files/{name}`, which needs neither a lookup nor a session. Older servers lack
-// the route, and a proxy may block it, so every use has a fallback under `/api/v1`.
+// Decides when a file travels through `/files/{name}`, which needs neither a lookup nor a session. A proxy may block
+// the route, so every use has a fallback under `/api/v1`.
 
 import { CairnError } from '../../base/errors.js';
 import { failedToConnect } from '../../base/network/failed-to-connect.js';
 import type { FileIdentity } from './file-identity.js';
 import type { OpenedDownload } from './resumed-download.js';
 
-/** Calls that go straight to the fallback once it was needed. The next one tries again, since servers get upgraded. */
+/** Calls that go straight to the fallback once it was needed. The next one tries again, since the refusal may have ended. */
 export const skippedCallsCount = 100;
 /** Longer names are invalid, which the fallback reports. */
 const nameLengthMax = 1024;
 /** Proxies and `fetch` remove empty and dot segments, and some proxies decode or refuse these characters. */
 const fragileName = /(^|\/)\.{0,2}(\/|$)|[\\%?#\p{Cc}\p{Cs}]/u;
 
-/** Uploads and downloads have one each, because a server or proxy may support only one of them. */
+/** Uploads and downloads have one each, because a proxy may pass only one of them. */
 export class DirectRoute {
   #skipsLeft = 0;
 

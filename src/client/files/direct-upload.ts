@@ -7,7 +7,6 @@ import { isBrokenConnection } from '../transport/error-codes.js';
 import type { UploadedFile } from './file-shapes.js';
 import { copiesHeader, type FileCalls, query } from './http-call.js';
 import { type MatchOptions, matchHeader } from './if-match.js';
-import type { UploadSessionDeps } from './upload-session.js';
 
 export interface NewVersionOptions extends MatchOptions {
   readonly contentType?: string | undefined;
@@ -18,7 +17,7 @@ export interface NewVersionOptions extends MatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface DirectUploadDeps extends Pick<UploadSessionDeps, 'prepare'> {
+export interface DirectUploadDeps {
   readonly calls: FileCalls;
   readonly key: string;
   /** Returns `sha256:<hex>`, which the server verifies. */
@@ -27,7 +26,7 @@ export interface DirectUploadDeps extends Pick<UploadSessionDeps, 'prepare'> {
   isStored(): Promise<boolean>;
 }
 
-/** How an older server or a proxy may refuse the route. If the request is at fault, the session fails in the same way. */
+/** How a proxy may refuse the route. If the request is at fault, the session fails in the same way. */
 const refusals: readonly ErrorCode[] = [
   'invalid_argument',
   'permission_denied',
@@ -38,7 +37,7 @@ const refusals: readonly ErrorCode[] = [
 
 /** Resolves to undefined if the caller must use a session. */
 export async function directUpload(
-  { calls, key, prepare, checksumOf, isStored }: DirectUploadDeps,
+  { calls, key, checksumOf, isStored }: DirectUploadDeps,
   path: string,
   body: Uint8Array,
   { contentType, ifExists, ifMatch, copiesMin, signal }: NewVersionOptions,
@@ -46,12 +45,11 @@ export async function directUpload(
   if (contentType && !fitsHeader(contentType)) return undefined;
   const headers: Record<string, string | number> = {
     'idempotency-key': key,
-    ...matchHeader(ifMatch),
+    ...(ifMatch !== undefined && (await matchHeader(calls, ifMatch, signal))),
     ...copiesHeader(copiesMin),
   };
   if (contentType) headers['content-type'] = contentType;
   if (checksumOf !== undefined) headers['cairn-checksum'] = checksumOf(body);
-  const sent = (await prepare?.({ body, headers })) ?? { body, headers };
   const put = async (isIdempotent: boolean) => {
     const stored = await calls.data<UploadedFile | undefined>({
       method: 'PUT',
@@ -60,7 +58,8 @@ export async function directUpload(
       isWholeFile: true,
       isIdempotent,
       signal,
-      ...sent,
+      body,
+      headers,
     });
     // Behind a proxy, another program may own this path.
     return typeof stored?.file_id === 'string' ? stored : undefined;

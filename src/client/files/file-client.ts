@@ -26,7 +26,7 @@ import { totalTraffic } from '../transport/link.js';
 import { withSharedToken } from '../transport/token-source.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, uploadForm } from './batch.js';
-import { gzipped, partSizer } from './compressed-body.js';
+import { partSizer } from './compressed-body.js';
 import type { DownloadConsumer, DownloadedContent } from './download.js';
 import { FileDeltas } from './file-deltas.js';
 import { type DownloadAllOptions, type DownloadOptions, FileDownloads, type KnownFile } from './file-downloads.js';
@@ -37,6 +37,7 @@ import { filePath, getCall, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
 import { dataOf } from './read-body.js';
 import { type ReadFrom, ResumableSession } from './rereadable-session.js';
+import { requireCurrentServer } from './server-release.js';
 
 /** Defaults: retries, initial backoff, and cached files. */
 const fileRetriesCount = 3;
@@ -56,7 +57,7 @@ export interface FileClientOptions extends Credentials, Timeouts {
   readonly cacheSize?: number | undefined;
   /**
    * When to use zstd for uploads and whole-file downloads. `auto`, the default, uses it while the link is measured to be
-   * slow. `false` means `never`. `true` always uses gzip, which servers before 0.3.0 support too.
+   * slow. `true` means `auto`, and `false` means `never`.
    */
   readonly compression?: CompressionMode | boolean | undefined;
   /** `false` turns delta transfers off: content is always sent and fetched whole. */
@@ -90,11 +91,9 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     random: Random = systemRandom,
   ) {
     const options = withSharedToken(given);
-    const usesGzip = options.compression === true;
     const caller = new HttpCaller(
       {
         ...options,
-        compression: options.compression === true ? 'never' : options.compression,
         connectTimeoutMilliseconds: options.connectTimeoutMilliseconds ?? clientLimits.clientConnectMilliseconds,
         timeoutMilliseconds: options.timeoutMilliseconds ?? clientLimits.clientSilenceMilliseconds,
         retryCount: options.retryCount ?? fileRetriesCount,
@@ -104,24 +103,13 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       clock,
       random,
     );
-    const prepare = usesGzip ? gzipped : undefined;
     const onChange = (fileId: string) => this.#cache?.delete(fileId);
     super({
       calls: caller,
-      prepare,
       checksumOf: (bytes) => `sha256:${createHash('sha256').update(bytes).digest('hex')}`,
       random,
       openSession: (state, sender) =>
-        new ResumableSession(
-          {
-            calls: caller,
-            clock,
-            sender,
-            prepare,
-            nextPartBytes: partSizer(caller.link),
-          },
-          state,
-        ),
+        new ResumableSession({ calls: caller, clock, sender, nextPartBytes: partSizer(caller.link) }, state),
       onChange,
     });
     this.#caller = caller;
@@ -134,14 +122,13 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const uploadSmall = this.uploadSmall.bind(this);
     this.#uploads = new FileUploads({
       pending: caller.pending,
-      usesGzip,
       deltas: this.#deltas,
       files: this,
       uploadSmall,
       onChange,
     });
     const idOf = this.idOf.bind(this);
-    this.#downloads = new FileDownloads({ caller, usesGzip, deltas: this.#deltas, files: this, idOf });
+    this.#downloads = new FileDownloads({ caller, deltas: this.#deltas, files: this, idOf });
   }
 
   /**
@@ -159,10 +146,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     return this.#uploads.uploadPath(stringArgument(name, 'name'), path, { keepOnCancel: true, ...options });
   }
 
-  /**
-   * `upload` for content that can be reread from any offset. Sends a delta or uses a session, whatever the size. It takes over
-   * an unfinished upload of the content, where `upload` would copy it.
-   */
+  /** `upload` for content that can be reread from any offset. Sends a delta or uses a session, whatever the size. */
   async uploadResumable(
     name: string,
     size: number,
@@ -173,7 +157,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     this.checkUpload(options);
     return this.#uploads.resumable(
       stringArgument(name, 'name'),
-      { size, read: (start) => read(start), isCostly: true, mayHaveChanged: async () => false, takesOver: true },
+      { size, read: (start) => read(start), isCostly: true, mayHaveChanged: async () => false },
       { keepOnCancel: true, ...options },
     );
   }
@@ -189,6 +173,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     for (const file of files) checkOptionNames(file, { name: true, content: true, contentType: true });
     if (files.length === 0) return [];
     const form = formOf(files, this.#random);
+    if (call.copiesMin !== undefined) await requireCurrentServer(this.#caller, call.signal);
     const names = files.map(({ name }) => name);
     const results = await uploadForm(this.#caller, names, form, call);
     for (const { stored } of results) if (stored !== undefined) this.#cache?.delete(stored.file_id);

@@ -2,7 +2,7 @@
 // address serves only HTTP, the transfer falls back like any other that fails.
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
-import { formatTime, systemClock } from '../../base/clock.js';
+import { formatTime } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { transferLimits } from '../../base/limits/transfer.js';
@@ -144,7 +144,7 @@ export class FileDeltas {
     const found = await files.find(name);
     if (found === undefined || signal.aborted) return undefined;
     const { version, manifest } = await files.info(found.file_id);
-    return manifest === undefined ? undefined : { version, base: baseArgument({ manifest }) };
+    return { version, base: baseArgument({ manifest }) };
   }
 
   /** Returns what a plain upload responds with. */
@@ -167,16 +167,15 @@ export class FileDeltas {
   }
 }
 
-/** It lists no chunks. A server before 0.9.0 reports no times either, so the client's own stands in. */
+/** It lists no chunks. */
 function describeResult(name: string, size: number, result: AssembleResponse_Result): UploadedFile {
-  const timeOf = (milliseconds: bigint) => formatTime(Number(milliseconds) || systemClock.now());
   return {
     file_id: result.fileId,
     file_name: name,
     file_size: size,
     version: Number(result.version),
-    created_at: timeOf(result.createdMs),
-    modified_at: timeOf(result.modifiedMs),
+    created_at: formatTime(Number(result.createdMs)),
+    modified_at: formatTime(Number(result.modifiedMs)),
     chunks: [],
     chunk_count: Number(result.chunkCount),
   };

@@ -1,11 +1,10 @@
 // The downloads of the file client for Node: verified, resumed, compressed on a slow link, and as deltas.
 
-import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { systemClock } from '../../base/clock.js';
-import { hashHex } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { type BlobHash, hashHex } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
 import { isLargeBase, type LocalFile, openLocalBase } from '../../base/node/local-base.js';
 import { ordinaryFile } from '../../base/node/ordinary-file.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
@@ -40,11 +39,10 @@ export interface DownloadAllOptions extends ReuseOptions, Pick<DownloadFileOptio
 export interface DownloadOptions extends DownloadFileOptions, DownloadAllOptions {}
 
 /** A version as `info` or `list` has returned it. */
-export type KnownFile = FileEntry & Pick<FileDetails, 'manifest'>;
+export type KnownFile = FileEntry & Partial<Pick<FileDetails, 'manifest'>>;
 
 export interface FileDownloadsDeps {
   readonly caller: HttpCaller;
-  readonly usesGzip: boolean;
   /** Undefined if delta transfers are off. */
   readonly deltas: FileDeltas | undefined;
   readonly files: {
@@ -59,7 +57,7 @@ interface FileResponse extends OpenedDownload, WholeResponse, FileIdentity {
 }
 
 /** The server compresses only if the client prefers the coding to identity. */
-const prefers = (coding: 'gzip' | 'zstd') => ({ 'accept-encoding': `${coding}, identity;q=0.5` });
+const prefersZstd = { 'accept-encoding': 'zstd, identity;q=0.5' };
 
 /** `FileClient` documents the public methods. */
 export class FileDownloads {
@@ -85,7 +83,7 @@ export class FileDownloads {
       isDelta = true;
       options.onReused?.(bytes);
     };
-    const download = await this.#begin(file, { ...options, like: usedBase, onReused }, to !== undefined);
+    const download = await this.#begin(file, { ...options, like: usedBase, onReused });
     if (consumer === undefined) return Buffer.concat(await consume(download, (pieces) => Array.fromAsync(pieces)));
     return consume(download, (pieces, content) =>
       consumer(
@@ -132,7 +130,7 @@ export class FileDownloads {
 
   async stream(file: string, options: DownloadFileOptions): Promise<Readable> {
     checkFileRange(options);
-    const download = await this.#begin(file, options, false);
+    const download = await this.#begin(file, options);
     return streamOf(download.pieces, download);
   }
 
@@ -140,7 +138,7 @@ export class FileDownloads {
     file: string | KnownFile,
     { version, like, onReused, signal }: DownloadAllOptions,
   ): AsyncGenerator<Uint8Array> {
-    const { pieces, destroy } = await this.#begin(file, { version, like, onReused, signal }, true);
+    const { pieces, destroy } = await this.#begin(file, { version, like, onReused, signal });
     try {
       yield* pieces;
     } finally {
@@ -148,19 +146,17 @@ export class FileDownloads {
     }
   }
 
-  /** With `isLong`, a lookup ensures that the download can resume on the same version, even with an older server. */
-  async #begin(file: string | KnownFile, options: DownloadOptions, isLong: boolean): Promise<Download> {
+  async #begin(file: string | KnownFile, options: DownloadOptions): Promise<Download> {
     const { version, length, like, signal } = options;
     if (typeof file !== 'string') {
       if (typeof file?.file_size !== 'number') throw wrongType('file', 'a name, an id or the result of info()', file);
       const isSame = (version ?? file.version) === file.version;
-      return isSame ? this.#beginKnown(file, options) : this.#begin(file.file_id, options, isLong);
+      return isSame ? this.#beginKnown(file, options) : this.#begin(file.file_id, options);
     }
     const byInfo = async (id: string) => this.#beginKnown(await this.deps.files.info(id, { version }), options);
     if (like !== undefined || length === 0) return byInfo(file);
     const byId = async () => {
       const id = await this.deps.idOf(file, signal);
-      if (isLong) return byInfo(id);
       const first = await this.#request(filePath(id) + query({ version }), options);
       if (first.manifest !== undefined || !isWhole(options)) return this.#read(first, options);
       // A proxy dropped the ETag, so the response does not identify its content.
@@ -205,7 +201,7 @@ export class FileDownloads {
     const open = (start: number) => this.#request(path, { start, signal }, tag);
     const canReopen = () =>
       this.#manifestOf(path, signal).then(
-        (manifest) => tag.includes(manifest ?? ''),
+        (manifest) => tag.includes(manifest),
         () => false,
       );
     return { tag, body: new AdaptiveBody(first, { link, size, open, canReopen, clock: systemClock }) };
@@ -222,7 +218,7 @@ export class FileDownloads {
     // Only whole files are compressed, because ranges refer to uncompressed offsets.
     const askedForZstd = isWhole(part) && this.deps.caller.link.compressesResponses;
     const headers = {
-      ...(askedForZstd ? prefers('zstd') : isWhole(part) && this.deps.usesGzip && prefers('gzip')),
+      ...(askedForZstd && prefersZstd),
       ...(isWhole(part) && wantsManifest),
       ...(tag !== undefined && { 'if-range': tag }),
       ...rangeHeader(part),
@@ -259,9 +255,7 @@ export class FileDownloads {
     if (base === undefined) return yield* this.all(file, { signal: callerSignal });
     const { signal, release } = this.deps.caller.pending.link(callerSignal);
     try {
-      const manifest = file.manifest ?? (await this.#manifestOf(pathOf(file), signal));
-      if (manifest === undefined) return yield* this.all(file, { signal });
-      const hash = hashArgument(manifest, 'file.manifest');
+      const hash = await this.#rootOf(file, signal);
       const { check } = await openFileCheck({ root: hash }, this.#checkDeps(signal));
       const rest = (from: number) => this.#rest(pathOf(file), size, from, signal);
       const client = await this.deps.deltas!.client();
@@ -275,9 +269,8 @@ export class FileDownloads {
 
   async equalsLocal(file: KnownFile, path: string, signal: AbortSignal | undefined): Promise<boolean | undefined> {
     const { deltas } = this.deps;
-    const manifest = deltas && (file.manifest ?? (await this.#manifestOf(pathOf(file), signal)));
-    if (deltas === undefined || manifest === undefined) return undefined;
-    const root = hashArgument(manifest, 'file.manifest');
+    if (deltas === undefined) return undefined;
+    const root = await this.#rootOf(file, signal);
     const isIntact = await orFallBack(
       (await deltas.client()).hasAllChunks({ kind: 'manifest', hash: root }, signal),
       signal,
@@ -294,29 +287,17 @@ export class FileDownloads {
     return sameStats(before, fileStats(await ordinaryFile(path)));
   }
 
-  async #manifestOf(contentPath: string, signal: AbortSignal | undefined): Promise<string | undefined> {
+  /** The entry of a listing has no manifest. */
+  async #rootOf(file: KnownFile, signal: AbortSignal | undefined): Promise<BlobHash> {
+    return hashArgument(file.manifest ?? (await this.#manifestOf(pathOf(file), signal)), 'file.manifest');
+  }
+
+  async #manifestOf(contentPath: string, signal: AbortSignal | undefined): Promise<string> {
     const path = contentPath.replace(/\?|$/, '/info$&');
     return (await this.deps.caller.data<FileDetails>({ ...getCall(path, signal), servesDownload: true })).manifest;
   }
 
-  async *batch(fileIds: readonly string[], signal: AbortSignal | undefined): AsyncGenerator<BatchDownloaded> {
-    const uncheckable = yield* downloadParts(this.deps.caller, fileIds, this.#checkDeps(signal));
-    for (const fileId of uncheckable) yield* this.#downloadAlone(fileId, signal);
-  }
-
-  /** Downloads one item of a batch with separate requests. */
-  async *#downloadAlone(fileId: string, signal: AbortSignal | undefined): AsyncGenerator<BatchDownloaded> {
-    throwIfCanceled(signal);
-    const info = await this.deps.files.info(fileId).catch((error: unknown) => {
-      if (error instanceof CairnError && ['not_found', 'invalid_argument'].includes(error.code)) return error;
-      throw error;
-    });
-    if (info instanceof CairnError) return yield { fileId, error: info };
-    const content = this.all(info, { signal });
-    try {
-      yield { fileId, fileName: posix.basename(info.file_name), fileSize: info.file_size, content };
-    } finally {
-      await content.return(undefined);
-    }
+  batch(fileIds: readonly string[], signal: AbortSignal | undefined): AsyncGenerator<BatchDownloaded> {
+    return downloadParts(this.deps.caller, fileIds, this.#checkDeps(signal));
   }
 }

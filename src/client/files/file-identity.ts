@@ -8,7 +8,7 @@ export interface FileIdentity {
   readonly tag: string | undefined;
   /** The path under which the rest can be requested. It names the version, if that is known. */
   readonly path: string;
-  /** Undefined if the server is older than these headers, or a proxy has dropped them. */
+  /** Undefined if a proxy has dropped the headers. */
   readonly version: FileVersion | undefined;
   readonly manifest: NamedManifest | undefined;
 }

@@ -9,7 +9,7 @@ export interface FileEntry {
   /** When the first version was created, in RFC 3339 format. `modified_at` is the time of this version. */
   readonly created_at: string;
   readonly modified_at: string;
-  /** Null if the upload gave none. Absent from the result of `upload`, and from the listings of servers before 0.6.0. */
+  /** Null if the upload gave none. Absent from the result of `upload`. */
   readonly content_type?: string | null;
 }
 
@@ -22,8 +22,8 @@ export interface FileDetails extends FileEntry, Expiring {
   readonly chunk_count: number;
   readonly replica_count: number;
   readonly content_type: string | null;
-  /** The digest of the chunk list, used to verify and to pin the version. 0.1.0 servers omit it. */
-  readonly manifest?: string;
+  /** The digest of the chunk list, used to verify and to pin the version. */
+  readonly manifest: string;
   /** Only in the list of a file's versions, and if one was recorded. */
   readonly writer?: Writer;
   /** Only from `info`, for a version that S3 has written: its user metadata, content headers and MD5. */
@@ -55,9 +55,9 @@ export interface FolderSnapshot {
   readonly count: number;
   readonly size: number;
   readonly message?: string;
-  /** The entries that the version before had, and this one lacks, and the first 1,000 of them. Undefined before 0.11.0. */
-  readonly removed?: number;
-  readonly removed_paths?: readonly string[];
+  /** The entries that the version before had, and this one lacks, and the first 1,000 of them. */
+  readonly removed: number;
+  readonly removed_paths: readonly string[];
 }
 
 export interface OpenedTree {
@@ -88,23 +88,23 @@ export interface SessionState {
   readonly file_size: number;
   /** The number of durable bytes, which is the offset of the next part. */
   readonly uploaded_size: number;
-  /** In the response to a part: the CRC-32 of its bytes. Undefined from older servers. */
-  readonly part_crc32?: number;
   readonly chunk_size: number | null;
   readonly created_at: string;
   readonly expires_at: string;
-  /** Undefined from servers that do not support `sender`. */
-  readonly if_exists?: 'version' | 'fail';
-  /** Undefined from servers before 0.6.0. */
-  readonly content_type?: string | null;
+  readonly if_exists: 'version' | 'fail';
+  readonly content_type: string | null;
   /** The id of the last sender, or null if it supplied none. */
-  readonly sender?: string | null;
+  readonly sender: string | null;
   /** The minimum number of replicas, or null if the client did not set one. */
-  readonly copies?: number | null;
-  /** The session with whose bytes this one began. Undefined from servers before 0.7.0, which cannot copy sessions. */
-  readonly copied_from?: string | null;
-  /** A delta has named stored chunks. Undefined from servers before 0.11.0. */
-  readonly names_chunks?: boolean;
+  readonly copies: number | null;
+  /** A delta has named stored chunks. */
+  readonly names_chunks: boolean;
+}
+
+/** The response to a part. */
+export interface AcceptedPart extends SessionState {
+  /** The CRC-32 of the part's bytes. */
+  readonly part_crc32: number;
 }
 
 export interface ReceivedChunk {
@@ -118,7 +118,10 @@ export interface NumberedPage {
   readonly page_size: number;
 }
 
-export type FilesPage = { readonly files: readonly FileEntry[] } & (NumberedPage | { readonly more: boolean });
+export interface FilesPage {
+  readonly files: readonly FileEntry[];
+  readonly more: boolean;
+}
 
 export interface CursorQuery {
   readonly prefix?: string | undefined;

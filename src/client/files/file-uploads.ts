@@ -19,7 +19,7 @@ import { discardOnCancel, type OwnSession } from './discard-on-cancel.js';
 import { type DeltaSource, type FileDeltas, hashedFileBytesMax } from './file-deltas.js';
 import type { UploadedFile } from './file-shapes.js';
 import { changedContent, firstBytes, type ReadFrom, type ResumableSession } from './rereadable-session.js';
-import { type ResumableUpload, resumeOrStart } from './resume-or-start.js';
+import { resumeOrStart } from './resume-or-start.js';
 
 /** Smallest file that is sent as a delta, if the caller asks for one. */
 const deltaFileBytesMin = 4 * kib;
@@ -29,7 +29,6 @@ const never = async () => false;
 
 export interface FileUploadsDeps {
   readonly pending: PendingCalls;
-  readonly usesGzip: boolean;
   /** Undefined if delta transfers are off. */
   readonly deltas: FileDeltas | undefined;
   readonly files: Pick<BasicFileClient<ResumableSession>, 'createUploadSession' | 'listUploadSessions' | 'resume'>;
@@ -42,7 +41,7 @@ export interface FileUploadsDeps {
   onChange(fileId: string): void;
 }
 
-interface Rereadable extends DeltaSource, Pick<ResumableUpload, 'takesOver'> {
+interface Rereadable extends DeltaSource {
   /** Set if `read` is the caller's, which may fetch the content. The upload then does not read it again to verify. */
   readonly isCostly?: boolean;
 }
@@ -126,16 +125,14 @@ export class FileUploads {
     given: RunningOptions,
     own: OwnSession,
   ): Promise<UploadedFile> {
-    const { files, usesGzip } = this.deps;
+    const { files } = this.deps;
     const options = { ...given, onProgress: given.onProgress && neverDecreasing(given.onProgress) };
     const { size, read, isInMemory = false } = source;
     // Started early, so that looking for an earlier version adds no round trip to a first upload.
     const listed = [this.#listSessions(name)];
     listed[0]!.catch(() => {});
     const mayResume = async () =>
-      (await listed[0]!).some(
-        (one) => one.fileName === name && one.fileSize === size && one.uploadedSize > 0 && !one.namesChunks,
-      );
+      (await listed[0]!).some((one) => one.fileSize === size && one.uploadedSize > 0 && !one.namesChunks);
     const tried = size >= deltaFileBytesMin ? await this.#uploadDelta(name, source, options, mayResume) : undefined;
     if (tried !== undefined && !('append' in tried)) return tried;
     // If the session ends during the delta, that may be the cause. The next attempt sends the bytes.
@@ -150,10 +147,8 @@ export class FileUploads {
       size,
       ifExists: options.ifExists ?? 'version',
       copiesMin: options.copiesMin,
-      // Older servers do not report a session's type. Only a file is worth the risk of keeping an earlier one.
-      acceptsType: (type) => (type === undefined ? !isInMemory : type === (options.contentType ?? null)),
+      contentType: options.contentType,
       read,
-      takesOver: source.takesOver,
       list: () => listed.pop() ?? this.#listSessions(name),
       create: (copyOf) => this.#createSession(name, size, { ...options, copyOf }, own),
       send: async (session) => {
@@ -161,8 +156,6 @@ export class FileUploads {
         if (!source.isCostly) session.verifyAgainst(source.readOriginal ?? read, source.mayHaveChanged);
         if (!isInMemory || session.uploadedSize > 0) options.onProgress?.(session.uploadedSize);
         for (const delta of deltas.splice(0)) await session.uploadDelta(delta, options);
-        // Gzip needs each part in memory.
-        if (usesGzip) return files.resume(session, readRest(session.uploadedSize), options);
         await session.uploadRest(readRest, options);
         return files.resume(session, [], options);
       },

@@ -1,11 +1,12 @@
 // Transport-independent descriptions of file API calls, and the rule for retrying them.
 
-import { CairnError, errorCode } from '../../base/errors.js';
+import type { CairnError } from '../../base/errors.js';
 import { stringArgument } from '../arguments.js';
 import type { PendingCalls } from '../pending-calls.js';
 import { isUnstarted } from '../transport/attempts.js';
 import { wasNeverSent } from '../transport/connection-failure.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
+import type { WholeResponse } from './read-body.js';
 
 /** A stream is read once connected, and should throw only `CairnError`s. A function creates one for each attempt. */
 export type StreamedBody = Uint8Array | AsyncIterable<Uint8Array> | (() => AsyncIterable<Uint8Array>);
@@ -32,6 +33,8 @@ export interface FileCalls {
   readonly pending: PendingCalls;
   /** Returns the `data` field of a JSON response. Rejects with the server's error. */
   data<T>(call: HttpCall): Promise<T>;
+  /** Like `data`, but returns the text of the response. */
+  whole(call: HttpCall): Promise<WholeResponse>;
   /** Backs off like `Attempts.pause`, for callers with their own retry loop. */
   pause(rounds: number, signal: AbortSignal | undefined): Promise<void>;
 }
@@ -43,30 +46,11 @@ export function mayRetry({ body, isIdempotent }: HttpCall<StreamedBody | Blob>, 
   return isUnstarted(failure) || (isIdempotent && (isBrokenConnection(failure) || failure.code === 'conflict'));
 }
 
-/**
- * Makes and retries a call that has an idempotency key. An older server ignores the key, so a retry's condition may fail on the
- * first attempt's own version. The outcome is then unknown, and this throws the first error.
- */
-export async function keyedCall<T>(calls: FileCalls, call: Omit<HttpCall, 'isIdempotent'>): Promise<T> {
-  try {
-    return await calls.data<T>({ ...call, isIdempotent: false });
-  } catch (first) {
-    if (!(first instanceof CairnError) || wasNeverSent(first) || first.reason === 'not_started') throw first;
-    const isLost = isBrokenConnection(first);
-    if (!isLost && first.code !== 'conflict') throw first;
-    return calls.data<T>({ ...call, isIdempotent: true }).catch((error: unknown) => {
-      throw isLost && ['failed_precondition', 'already_exists'].includes(errorCode(error)) ? first : error;
-    });
-  }
-}
-
 export function isRepeatable(body: StreamedBody | Blob | undefined): boolean {
   return body === undefined || body instanceof Uint8Array || body instanceof Blob || typeof body === 'function';
 }
 
-export type SentBody = { readonly body: Uint8Array } & Pick<HttpCall, 'headers'>;
-
-export function jsonBody(value: unknown): SentBody {
+export function jsonBody(value: unknown): { readonly body: Uint8Array } & Pick<HttpCall, 'headers'> {
   return { body: new TextEncoder().encode(JSON.stringify(value)), headers: { 'content-type': 'application/json' } };
 }
 
@@ -88,6 +72,11 @@ export function query(fields: Readonly<Record<string, string | number | undefine
   const given = new URLSearchParams();
   for (const [name, value] of Object.entries(fields)) if (value !== undefined) given.set(name, `${value}`);
   return given.size === 0 ? '' : `?${given}`;
+}
+
+export function postCall(path: string, request: object, more?: HttpCall['headers']) {
+  const { body, headers } = jsonBody(request);
+  return { method: 'POST', path, body, headers: { ...headers, ...more } } as const;
 }
 
 export function getCall(path: string, signal?: AbortSignal): HttpCall {

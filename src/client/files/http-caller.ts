@@ -31,7 +31,7 @@ import { decompressedBody } from './adaptive-body.js';
 import { sendPart } from './compressed-body.js';
 import { type FileCalls, type HttpCall, isRepeatable, mayRetry, type StreamedBody } from './http-call.js';
 import { allowDirectReads, bodyOf, withOwnBuffers } from './long-body.js';
-import { parseData, textOf, wholeResponse } from './read-body.js';
+import { parseData, textOf, type WholeResponse, wholeResponse } from './read-body.js';
 import { responseError } from './response-error.js';
 import { SocketTraffic } from './socket-traffic.js';
 
@@ -112,7 +112,11 @@ export class HttpCaller implements FileCalls {
 
   /** Returns the `data` field of a JSON response. */
   async data<T>(call: Call): Promise<T> {
-    return parseData<T>(await this.#exchange(call, (response) => wholeResponse(response, call.signal)));
+    return parseData<T>(await this.whole(call));
+  }
+
+  whole(call: Call): Promise<WholeResponse> {
+    return this.#exchange(call, (response) => wholeResponse(response, call.signal));
   }
 
   pause(...after: Parameters<FileCalls['pause']>): Promise<void> {
@@ -296,7 +300,7 @@ function createPool(addresses: readonly Address[], options: HttpCallerOptions): 
   };
 }
 
-/** Decompresses a response. Closing either stream closes the other. */
+/** A proxy may use gzip unasked. Closing either stream closes the other. */
 function gunzipped(response: Readable): Readable {
   const body = createGunzip();
   // `body` reports the errors.

@@ -1,8 +1,9 @@
 // The option `ifMatch`, which the server checks atomically with the change.
 
-import { CairnError } from '../../base/errors.js';
 import { wrongArgument } from '../arguments.js';
 import type { FileDetails } from './file-shapes.js';
+import type { FileCalls } from './http-call.js';
+import { requireCurrentServer } from './server-release.js';
 
 export interface MatchOptions {
   /**
@@ -12,16 +13,23 @@ export interface MatchOptions {
   readonly ifMatch?: string | FileDetails | undefined;
 }
 
-/** Empty without `ifMatch`. Accepts the weak ETag of a compressed download, which names the same manifest. */
-export function matchHeader(ifMatch: MatchOptions['ifMatch']): Record<string, string> {
+/** Empty without `ifMatch`. Otherwise it first checks that the server obeys the header. */
+export async function matchHeader(
+  calls: FileCalls,
+  ifMatch: MatchOptions['ifMatch'],
+  signal?: AbortSignal,
+): Promise<Record<string, string>> {
   if (ifMatch === undefined) return {};
-  const text = typeof ifMatch === 'string' ? ifMatch : ifMatch?.manifest;
-  const tag = /^(?:W\/)?"?([\w:-]+)"?$/.exec(text ?? '')?.[1];
-  if (text === '*' || tag !== undefined) return { 'if-match': tag === undefined ? '*' : `"${tag}"` };
-  throw wrongArgument('ifMatch', "must be a file's details with a manifest, that manifest, an ETag, or *");
+  const tag = entityTagOf(ifMatch);
+  await requireCurrentServer(calls, signal);
+  return { 'if-match': tag };
 }
 
-/** For a server of 0.1.0, which would ignore the header. */
-export function cannotMatch(): CairnError {
-  return new CairnError('unimplemented', 'this server is too old for ifMatch', { reason: 'old_server' });
+/** Accepts the weak ETag of a compressed download, which names the same manifest. */
+export function entityTagOf(ifMatch: string | FileDetails): string {
+  const text = typeof ifMatch === 'string' ? ifMatch : ifMatch?.manifest;
+  if (text === '*') return text;
+  const tag = /^(?:W\/)?"?([\w:-]+)"?$/.exec(text ?? '')?.[1];
+  if (tag !== undefined) return `"${tag}"`;
+  throw wrongArgument('ifMatch', "must be a file's details with a manifest, that manifest, an ETag, or *");
 }

@@ -18,18 +18,9 @@ interface LateFailure {
 export async function longCall<T>(calls: Pick<FileCalls, 'data'>, call: HttpCall): Promise<T> {
   const path = `${call.path}${call.path.includes('?') ? '&' : '?'}keep_alive_after=${keepAliveAfterSeconds}`;
   const data = await calls.data<T & LateFailure>({ ...call, path }).catch((error: unknown) => {
-    return explainUnknownRoute(error instanceof CairnError ? error : bodyFailure(error, call.signal));
+    throw error instanceof CairnError ? error : bodyFailure(error, call.signal);
   });
   const { failure } = data;
   if (failure !== undefined) throw remoteError(codeOfName(failure.code), failure.message, failure.reason);
   return data;
-}
-
-/** Rethrows the error, as `unimplemented` if the server lacks the route. Its `not_found` would suggest a missing file. */
-export function explainUnknownRoute(cause: unknown): never {
-  if (!(cause instanceof CairnError) || cause.code !== 'not_found' || cause.reason !== 'old_server') throw cause;
-  throw new CairnError('unimplemented', 'the server does not support this: upgrade it to 0.3.0 or later', {
-    cause,
-    reason: 'old_server',
-  });
 }

@@ -31,7 +31,7 @@ export async function dataOf<T>(response: JsonResponse, signal?: AbortSignal): P
   return parseData(await wholeResponse(response, signal));
 }
 
-type WholeResponse = Omit<JsonResponse, 'body'> & { readonly text: string };
+export type WholeResponse = Omit<JsonResponse, 'body'> & { readonly text: string };
 
 /** The part of `dataOf` that is worth a retry. */
 export async function wholeResponse(
@@ -41,9 +41,14 @@ export async function wholeResponse(
   return { status, address, text: await textOf(piecesOf(body, signal)) };
 }
 
-export function parseData<T>({ status, address, text }: WholeResponse): T {
+export function parseData<T>(response: WholeResponse): T {
+  return parseJson(response, (json) => (json as { data: T }).data);
+}
+
+/** Throws `unavailable` if the text is no JSON, or if `select` throws. */
+export function parseJson<T>({ status, address, text }: WholeResponse, select: (json: unknown) => T): T {
   try {
-    return (JSON.parse(text) as { data: T }).data;
+    return select(JSON.parse(text));
   } catch (cause) {
     throw new CairnError('unavailable', foreignResponse(status, address), { cause });
   }

@@ -13,7 +13,7 @@ import { type BytesInput, bytesArgument, type ContentInput, piecesArgument } fro
 import type { SessionDelta } from '../transport/delta-calls.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 import type { UploadFileOptions } from './basic-file-client.js';
-import type { SessionState, UploadedFile } from './file-shapes.js';
+import type { AcceptedPart, SessionState, UploadedFile } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
 import { matchedBytes } from './matched-bytes.js';
 import { type CompleteOptions, octets, type PutCall, UploadSession, type UploadSessionDeps } from './upload-session.js';
@@ -56,7 +56,7 @@ export class ResumableSession extends UploadSession {
 
   /** Whether a delta has named stored chunks. An upload that resumes such a session looks up its chunks again. */
   get namesChunks(): boolean {
-    return this.state.names_chunks ?? false;
+    return this.state.names_chunks;
   }
 
   /**
@@ -145,7 +145,7 @@ export class ResumableSession extends UploadSession {
         }
       }
       const headers = { ...octets, 'content-length': end - start };
-      const response = await this.#calls.data<SessionState>({ ...call, headers, body });
+      const response = await this.#calls.data<AcceptedPart>({ ...call, headers, body });
       this.#confirm(sent.checksum, response);
       return response;
     };
@@ -163,14 +163,14 @@ export class ResumableSession extends UploadSession {
     return super.uploadChunk(bytes, signal, onProgress);
   }
 
-  protected override onAccepted(part: Uint8Array, response: SessionState): void {
+  protected override onAccepted(part: Uint8Array, response: AcceptedPart): void {
     if (this.#expected !== undefined) this.#confirm(crc32(part), response);
   }
 
-  #confirm(checksum: number, { part_crc32, uploaded_size }: SessionState): void {
+  #confirm(checksum: number, { part_crc32, uploaded_size }: AcceptedPart): void {
     const isConfirmed = part_crc32 === checksum && this.#confirmedBytes === this.uploadedSize;
     this.#confirmedBytes = isConfirmed ? uploaded_size : 0;
-    if (part_crc32 !== undefined && part_crc32 !== checksum)
+    if (part_crc32 !== checksum)
       this.#sent.push({ start: this.uploadedSize, end: uploaded_size, checksum: part_crc32 });
   }
 
@@ -180,7 +180,7 @@ export class ResumableSession extends UploadSession {
    */
   async isBeginningOf(content: ContentInput): Promise<boolean> {
     const { sender, uploaded_size: size } = this.state;
-    if (typeof sender !== 'string') return false;
+    if (sender === null) return false;
     if ((await this.#compare(content)) !== size) return false;
     await this.refresh();
     return size === this.uploadedSize && sender === this.state.sender;
@@ -207,8 +207,8 @@ export class ResumableSession extends UploadSession {
     try {
       return (await this.#compare(read(0), signal)) === undefined;
     } catch (error) {
-      // The checksums need the right to read, and a server since 0.2.0.
-      if (['permission_denied', 'not_found'].includes(errorCode(error))) return this.#differsFromSent(read, signal);
+      // The checksums need the right to read.
+      if (errorCode(error) === 'permission_denied') return this.#differsFromSent(read, signal);
       throw error;
     }
   }

@@ -15,9 +15,7 @@ export interface ResumableUpload {
   readonly ifExists: 'version' | 'fail';
   readonly copiesMin: number | undefined;
   readonly read: ReadFrom;
-  /** Set if the caller has asked to resume. The upload then takes the session instead of copying it. */
-  readonly takesOver?: boolean | undefined;
-  acceptsType(contentType: ResumableSession['contentType']): boolean;
+  readonly contentType: string | undefined;
   list(): Promise<ResumableSession[]>;
   create(copyOf: SessionCopy | undefined): Promise<ResumableSession>;
   /** Sends all bytes that the session does not have yet. */
@@ -29,25 +27,23 @@ export async function resumeOrStart(upload: ResumableUpload): Promise<UploadedFi
     const isLast = attempt === fileUploadsCountMax;
     try {
       const found = isLast ? undefined : await findResumable(upload);
-      // With an older server, the only way to resume is to take the session.
-      const isTaken = found !== undefined && (upload.takesOver || found.asCopy === undefined);
-      return await upload.send(isTaken ? found : await upload.create(found?.asCopy));
+      return await upload.send(await upload.create(found?.asCopy));
     } catch (error) {
-      // Another process resumed or ended this session. The last attempt uses a new session, to avoid the race.
+      // Another process resumed or ended this session. The last attempt copies none, to avoid the race.
       if (isLast || !['conflict', 'not_found'].includes(errorCode(error))) throw error;
     }
   }
 }
 
 async function findResumable(upload: ResumableUpload): Promise<ResumableSession | undefined> {
-  const { name, size, ifExists, copiesMin, read, list } = upload;
+  const { name, size, ifExists, copiesMin, contentType, read, list } = upload;
   const alike = (await list()).filter(
     (session) =>
       session.fileName === name &&
       session.fileSize === size &&
       session.ifExists === ifExists &&
       session.copiesMin === copiesMin &&
-      upload.acceptsType(session.contentType) &&
+      session.contentType === (contentType ?? null) &&
       session.uploadedSize > 0,
   );
   for (const session of alike.sort((a, b) => b.uploadedSize - a.uploadedSize)) {

@@ -10,9 +10,9 @@ import { kib, mib } from '../../base/units.js';
 import { refuseOtherOptions } from '../arguments.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
-import type { NumberedPage, ReceivedChunk, SessionState, UploadedFile } from './file-shapes.js';
-import { type FileCalls, getCall, type HttpCall, query, type SentBody } from './http-call.js';
-import { cannotMatch, type MatchOptions, matchHeader } from './if-match.js';
+import type { AcceptedPart, NumberedPage, ReceivedChunk, SessionState, UploadedFile } from './file-shapes.js';
+import { type FileCalls, getCall, type HttpCall, query } from './http-call.js';
+import { type MatchOptions, matchHeader } from './if-match.js';
 
 /** The request for a part, without its headers and body. */
 export type PutCall = Omit<HttpCall, 'headers' | 'body'>;
@@ -43,8 +43,6 @@ export interface UploadSessionDeps {
   readonly clock?: Pick<Clock, 'monotonic'>;
   readonly calls: FileCalls;
   readonly sender: string;
-  /** Transforms each part before it is sent, for example to compress it. */
-  readonly prepare?: ((sent: SentBody) => Promise<SentBody>) | undefined;
   /** Returns how many of the bytes that are ready should go into the next part. By default, `wantedBytes`. */
   readonly nextPartBytes?: ((readyBytes: number, wantedBytes: number) => number) | undefined;
 }
@@ -92,13 +90,13 @@ export class UploadSession {
     return this.#state.uploaded_size;
   }
 
-  /** `fail` if the upload fails when its name exists. Undefined if the server does not report it. */
-  get ifExists(): 'version' | 'fail' | undefined {
+  /** `fail` if the upload fails when its name exists. */
+  get ifExists(): 'version' | 'fail' {
     return this.#state.if_exists;
   }
 
-  /** Null if the file gets none. Undefined if the server does not report it. */
-  get contentType(): string | null | undefined {
+  /** Null if the file gets none. */
+  get contentType(): string | null {
     return this.#state.content_type;
   }
 
@@ -107,10 +105,10 @@ export class UploadSession {
     return this.#state.copies ?? undefined;
   }
 
-  /** What a new session needs to begin with the bytes of this one. Undefined if the server cannot copy sessions. */
-  get asCopy(): SessionCopy | undefined {
-    const { upload_id, uploaded_size, sender = null, copied_from } = this.#state;
-    return copied_from === undefined ? undefined : { upload_id, uploaded_size, sender };
+  /** What a new session needs to begin with the bytes of this one. */
+  get asCopy(): SessionCopy {
+    const { upload_id, uploaded_size, sender } = this.#state;
+    return { upload_id, uploaded_size, sender };
   }
 
   /** If this object is the last sender, makes `complete` and `abort` throw `conflict` once another has written. */
@@ -122,17 +120,13 @@ export class UploadSession {
   /** Appends bytes of any length. Throws `conflict` if another sender has written since the last known state. */
   async uploadChunk(chunk: BytesInput, signal?: AbortSignal, onProgress?: (bytes: number) => void): Promise<void> {
     const bytes = bytesArgument(chunk, 'bytes');
-    const { calls, prepare } = this.#deps;
     for (let at = 0; at < bytes.length;) {
       const part = bytes.subarray(at, at + this.nextPartBytes(bytes.length - at, onProgress !== undefined));
       at += part.length;
       const put = async (start: number, end: number, call: PutCall) => {
-        const sent = { body: part.subarray(start, end), headers: octets };
-        const state = await calls.data<SessionState>({
-          ...call,
-          ...(prepare === undefined ? sent : await prepare(sent)),
-        });
-        this.onAccepted?.(sent.body, state);
+        const body = part.subarray(start, end);
+        const state = await this.#deps.calls.data<AcceptedPart>({ ...call, body, headers: octets });
+        this.onAccepted?.(body, state);
         return state;
       };
       await this.sendPart(part.length, put, signal);
@@ -141,7 +135,7 @@ export class UploadSession {
   }
 
   /** Called with each part of `uploadChunk` and its response, before `state` changes. */
-  protected onAccepted?(part: Uint8Array, response: SessionState): void;
+  protected onAccepted?(part: Uint8Array, response: AcceptedPart): void;
 
   protected nextPartBytes(readyBytes: number, isPaced: boolean): number {
     const allowedBytes = Math.min(readyBytes, this.#state.chunk_size ?? readyBytes, this.#partBytesMax);
@@ -216,8 +210,7 @@ export class UploadSession {
   /** True if no other sender has written since the upload was at offset `at` with last sender `before`. */
   #isOnlySender(before: SessionState['sender'], at: number): boolean {
     const { sender } = this.#state;
-    // Older servers do not track senders.
-    return sender === undefined || sender === this.#deps.sender || (sender === before && this.uploadedSize <= at);
+    return sender === this.#deps.sender || (sender === before && this.uploadedSize <= at);
   }
 
   #pathOf(step = '', fields: Parameters<typeof query>[0] = {}): string {
@@ -242,12 +235,11 @@ export class UploadSession {
     { ifMatch, isRestored, ...others }: CompleteOptions = {},
   ): Promise<UploadedFile> {
     refuseOtherOptions(others);
-    if (ifMatch !== undefined && this.ifExists === undefined) throw cannotMatch();
     const path = this.#pathOf('/complete', { sender: this.#owner, restored: isRestored ? 'true' : undefined });
     return this.#deps.calls.data<UploadedFile>({
       method: 'POST',
       path,
-      headers: matchHeader(ifMatch),
+      headers: ifMatch === undefined ? {} : await matchHeader(this.#deps.calls, ifMatch, signal),
       isIdempotent: true,
       signal,
     });

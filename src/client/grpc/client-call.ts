@@ -47,9 +47,6 @@ interface Outgoing {
   readonly wasTried: boolean;
 }
 
-/** gRPC's `UNIMPLEMENTED`. */
-const unimplemented = '12';
-
 export class ClientCall {
   readonly #session: Session;
   readonly #stream: CallStream;
@@ -104,7 +101,6 @@ export class ClientCall {
     stream.on('response', (received: IncomingHttpHeaders) => {
       this.#headers = received;
       this.#reader.encoding = received['grpc-encoding'] === 'zstd' ? 'zstd' : 'gzip';
-      if (this.#reader.encoding === 'zstd') this.#link.hasZstd ??= true;
       this.#awaken();
     });
     stream.on('trailers', (received: IncomingHttpHeaders) => {
@@ -148,14 +144,7 @@ export class ClientCall {
 
   /** True if the call failed only because of its choice of compression, and can safely be repeated. */
   get needsOtherCompression(): boolean {
-    return this.#restarts || this.#wasZstdRefused;
-  }
-
-  /** A server refuses an encoding before it runs the method, and lists the encodings that it supports. */
-  get #wasZstdRefused(): boolean {
-    const { 'grpc-status': status, 'grpc-accept-encoding': supported } = { ...this.#headers, ...this.#trailers };
-    const isRefusal = status === unimplemented && supported !== undefined && !supported.includes('zstd');
-    return isRefusal && this.#compression.headers['grpc-encoding'] === 'zstd';
+    return this.#restarts;
   }
 
   /** True if a new call would get its response with a more suitable compression. */
@@ -217,7 +206,6 @@ export class ClientCall {
   #checkEnd(): undefined {
     if (this.#signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: this.#signal.reason });
     if (this.#failedHere) throw this.#failure;
-    if (this.#wasZstdRefused) this.#link.hasZstd = false;
     // Trailers can arrive before the preceding data is read. If that data was lost, ignore an OK status.
     const trailers = this.#hasAllBytes || this.#trailers?.['grpc-status'] !== '0' ? this.#trailers : undefined;
     const headers = { ...this.#headers, ...trailers };
@@ -310,7 +298,7 @@ export class ClientCall {
     const link = this.#link;
     let rest = bytes;
     const step = async () => {
-      const missesCompression = !wasTried && link.hasZstd === true && link.compressesRequests;
+      const missesCompression = !wasTried && link.compressesRequests;
       if (missesCompression && isWorthRestarting(this.#sentBytes, rest.length) && canRepeat()) this.#restart();
       if (!this.#isOver) rest = rest.subarray(await this.#sendPiece(rest));
     };

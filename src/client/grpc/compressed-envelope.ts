@@ -40,11 +40,10 @@ async function gzipEnvelope(envelope: Uint8Array): Promise<Uint8Array> {
  */
 export function zstdCompression(link: Link, request: Uint8Array | undefined, isDelta = false): CallCompression {
   const wantsAll = link.compressesResponses || (isDelta && !link.down.isFast);
-  const compressesRequests = () => link.compressesRequests || (isDelta && !link.up.isFast && link.hasZstd === true);
+  const compressesRequests = () => link.compressesRequests || (isDelta && !link.up.isFast);
   const isWorthIt = ({ length }: Uint8Array) => length >= callLimits.responseCompressBytesMin && compressesRequests();
-  // A stream announces zstd even on a fast link, so that it can begin to compress at any message. It needs a server that
-  // is known to support it, because a stream cannot always be repeated after a refusal.
-  const announces = request === undefined ? link.hasZstd === true : isWorthIt(request);
+  // A stream announces zstd even on a fast link, so that it can begin to compress at any message.
+  const announces = request === undefined || isWorthIt(request);
   return {
     headers: {
       'grpc-accept-encoding': 'zstd',
@@ -52,7 +51,7 @@ export function zstdCompression(link: Link, request: Uint8Array | undefined, isD
       ...(announces && { 'grpc-encoding': 'zstd' }),
     },
     encode: (envelope) => (announces && isWorthIt(envelope) ? zstdEnvelope(envelope) : undefined),
-    isResponseOutdated: () => link.hasZstd === true && link.compressesResponses !== wantsAll,
+    isResponseOutdated: () => link.compressesResponses !== wantsAll,
   };
 }
 

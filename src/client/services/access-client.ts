@@ -2,7 +2,6 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { isHashText } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { checkKeepRule, effectiveRule, type KeepRule, withAllClauses } from '../../base/names/keep-rule.js';
 import type { NamespaceSettings, PrunePreview, QuotaEvictions } from '../../base/names/namespace.js';
@@ -18,9 +17,10 @@ import {
   wrongArgument,
   wrongType,
 } from '../arguments.js';
-import { cannotKeepWithin, checkClauseNames } from '../prune-rule.js';
+import { checkClauseNames } from '../prune-rule.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
+import { requireCurrentServer } from './server-release.js';
 
 export type { NamespaceSettings };
 
@@ -92,7 +92,10 @@ export class AccessClient {
   readonly #service: Client<typeof AccessService>;
   readonly #serverUrl: string;
 
-  constructor(transport: Transport, serverUrl: string) {
+  constructor(
+    private readonly transport: Transport,
+    serverUrl: string,
+  ) {
     this.#service = createClient(AccessService, transport);
     this.#serverUrl = serverUrl.replace(/\/?$/, '/');
   }
@@ -112,13 +115,8 @@ export class AccessClient {
       ...(quotaBytes !== undefined && { quotaBytes: BigInt(quotaBytes) }),
       ...keepField(keep),
     };
-    // An older server would apply the other clauses alone. With write-once, the preview reads no versions.
-    if (keep?.withinSeconds) await this.previewNamespace({ namespace, keep, isWriteOnce: true }, { signal });
+    if (keep !== undefined || logsWrites || maxAgeSeconds) await requireCurrentServer(this.transport, signal);
     const { settings } = await called(this.#service.setNamespace(request, signal && { signal }));
-    if (logsWrites && !settings!.logsWrites) throw tooOld('log writes');
-    if (maxAgeSeconds && !settings!.maxAgeSeconds) throw tooOld('set a max age');
-    if (effectiveRule(keep) && !settings!.keep) throw tooOld('apply a keep rule');
-    if (keep?.withinSeconds && !settings!.keep?.withinSeconds) throw cannotKeepWithin();
     return fromSettingsMessage(settings!);
   }
 
@@ -128,8 +126,8 @@ export class AccessClient {
     { signal }: CallOptions = {},
   ): Promise<PrunePreview> {
     const request = { namespace, ...keepField(keep), ...(isWriteOnce !== undefined && { writeOnce: isWriteOnce }) };
+    if (keep !== undefined) await requireCurrentServer(this.transport, signal);
     const found = await called(this.#service.previewNamespace(request, signal && { signal }));
-    if (keep?.withinSeconds && found.laterVersionCount === undefined) throw cannotKeepWithin();
     const laterVersions = Number(found.laterVersionCount ?? 0);
     return {
       names: Number(found.nameCount),
@@ -160,15 +158,9 @@ export class AccessClient {
     if (!Number.isFinite(Number(lifetime))) throw wrongType('seconds', 'a number', seconds);
     const request = { target: targetMessage(target), expiresIn: BigInt(Math.ceil(lifetime)), stableSeconds };
     refuseOtherOptions(others, 'the options of a link belong in its target, the first argument');
-    const { path, expiresAtMs, hasAppliedOptions } = await called(
-      this.#service.createLink(request, signal && { signal }),
-    ).catch((error: Error) => {
-      // An older server does not see the target.
-      if (!error.message.includes('a link needs a blob')) throw error;
-      throw tooOld('treeFile' in target ? "link a tree's file" : 'make links that upload files');
-    });
-    if ((inline || downloadAs || stableSeconds) && !hasAppliedOptions)
-      throw tooOld('make inline, named or stable links');
+    if (inline || downloadAs || stableSeconds || 'treeFile' in target || 'uploadFile' in target)
+      await requireCurrentServer(this.transport, signal);
+    const { path, expiresAtMs } = await called(this.#service.createLink(request, signal && { signal }));
     return { url: this.#serverUrl + path, expiresAt: Number(expiresAtMs) };
   }
 }
@@ -181,10 +173,6 @@ function keepField(keep: KeepRule | undefined) {
   if (Object.values(keep).some((count) => count >= 2 ** 32))
     throw wrongArgument('keep', 'has a number that is too large');
   return { keep: withAllClauses(keep) };
-}
-
-function tooOld(action: string): CairnError {
-  return new CairnError('unimplemented', `this server is too old to ${action}`, { reason: 'old_server' });
 }
 
 function targetMessage(target: LinkTarget) {

@@ -142,7 +142,7 @@ export class AccountClient implements AccountAdmin {
     return fromUser((await this.#call((service) => service.createUser(request))).user);
   }
 
-  /** Creates the accounts that the server lacks, from the rows of a backup by name. Returns their names. Needs a server of 0.9.0. */
+  /** Creates the accounts that the server lacks, from the rows of a backup by name. Returns their names. */
   async restoreAccounts(records: Readonly<Record<string, Uint8Array>>): Promise<string[]> {
     return (await this.#call((service) => service.restoreUsers({ records }))).usernames;
   }

@@ -13,9 +13,10 @@ import {
 import { StorageService } from '../../gen/hugo/v1/storage/storage_pb.js';
 import { refuseOtherOptions, sequenceArgument } from '../arguments.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
-import { checkClauseNames, requireClauses } from '../prune-rule.js';
+import { checkClauseNames } from '../prune-rule.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
+import { requireCurrentServer } from './server-release.js';
 
 /** A file's number, from 1 to 2⁶⁴ − 1. */
 type FileNumber = number | bigint;
@@ -64,7 +65,7 @@ export class BlockClient {
   readonly #versions: Client<typeof BlockService>;
 
   /** The caller closes the connection. */
-  constructor(transport: Transport) {
+  constructor(private readonly transport: Transport) {
     this.#blocks = createClient(StorageService, transport);
     this.#versions = createClient(BlockService, transport);
   }
@@ -167,11 +168,9 @@ export class BlockClient {
     checkClauseNames(rule);
     refuseOtherOptions(others);
     const request = { ino: BigInt(ino), dryRun, ...toKeepFields(rule) };
-    const call = (fields: object) =>
-      called(this.#versions.pruneVersions({ ...request, ...fields }, signal && { signal }), signal);
     return paged(async (pageToken) => {
-      if (pageToken === '') await requireClauses(rule, (probe) => call({ dryRun: true, ...toKeepFields(probe) }));
-      return call({ pageToken });
+      if (rule.withinSeconds) await requireCurrentServer(this.transport, signal);
+      return called(this.#versions.pruneVersions({ ...request, pageToken }, signal && { signal }), signal);
     });
   }
 }

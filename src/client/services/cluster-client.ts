@@ -1,7 +1,6 @@
 // The client for ClusterService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import { CairnError, errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { BrokenLink, Condition, HealthReport } from '../../base/monitoring/health.js';
 import {
@@ -14,9 +13,8 @@ import {
   type Replica,
   ReplicaRole,
 } from '../../gen/cairn/v1/cluster_service_pb.js';
-import { Health, HealthCheckResponse_ServingStatus as ServingStatus } from '../../gen/grpc/health/v1/health_pb.js';
 import { arrayArgument, type HashInput, hashArgument } from '../arguments.js';
-import { toCairnError } from '../transport/error-codes.js';
+import { called } from '../transport/called.js';
 import { inRunsOf } from '../transport/wire.js';
 
 /** The statistics in a node's heartbeat. */
@@ -58,8 +56,7 @@ export interface ServerClusterInfo {
   readonly steward: string;
   /** The number of stale partition replicas; 0 when all data is fully replicated. */
   readonly groupsBehind: number;
-  /** Absent from servers before 0.3.0. */
-  readonly health?: HealthReport;
+  readonly health: HealthReport;
 }
 
 /** A node that should have a blob. */
@@ -79,18 +76,17 @@ interface CoordinatorOptions {
 
 export class ClusterClient {
   readonly #service: Client<typeof ClusterService>;
-  readonly #health: Client<typeof Health>;
 
   /** The caller closes the connection. */
   constructor(transport: Transport) {
     this.#service = createClient(ClusterService, transport);
-    this.#health = createClient(Health, transport);
   }
 
   async info(signal?: AbortSignal): Promise<ServerClusterInfo> {
     const info = await called(this.#service.getClusterInfo({}, signal && { signal }));
     const { clusterName, healthy, totalNodes, onlineNodes, capacityBytes, usedBytes, stewardNodeId } = info;
     const { groupsBehind, health } = info;
+    const { state = 'unknown', parts = {}, conditions = [] } = health ?? {};
     return {
       clusterName,
       isHealthy: healthy,
@@ -100,40 +96,29 @@ export class ClusterClient {
       groupsBehind,
       capacityBytes: Number(capacityBytes),
       usedBytes: Number(usedBytes),
-      ...(health && {
-        health: {
-          state: health.state,
-          parts: health.parts,
-          conditions: health.conditions.map(decodeCondition),
-        } as HealthReport,
-      }),
+      health: { state, parts, conditions: conditions.map(decodeCondition) } as HealthReport,
     };
   }
 
-  /** Returns the responding node's health conditions and clock time. Servers before 0.3.0 report only readiness. */
+  /** Returns the responding node's health conditions and clock time. */
   async nodeHealth(
     signal?: AbortSignal,
     { withoutConditions = false, withLinks = false } = {},
-  ): Promise<{ conditions: Condition[]; time?: number; nodeId?: string; brokenLinks?: BrokenLink[] }> {
-    const options = signal && { signal };
-    try {
-      const request = { withoutConditions, withLinks };
-      const { conditions, timeMs, nodeId, links } = await called(this.#service.getNodeHealth(request, options));
-      const brokenLinks = links?.broken.map(({ to, address, isPeerPort }) => ({ to, address, isPeerPort }));
-      return {
-        conditions: conditions.map(decodeCondition),
-        time: Number(timeMs),
-        nodeId,
-        ...(brokenLinks && { brokenLinks }),
-      };
-    } catch (error) {
-      if (errorCode(error) !== 'unimplemented') throw error;
-      const { status } = await called(this.#health.check({}, options));
-      return { conditions: status === ServingStatus.SERVING ? [] : [notReady] };
-    }
+  ): Promise<{ conditions: Condition[]; time: number; nodeId: string; brokenLinks?: BrokenLink[] }> {
+    const request = { withoutConditions, withLinks };
+    const { conditions, timeMs, nodeId, links } = await called(
+      this.#service.getNodeHealth(request, signal && { signal }),
+    );
+    const brokenLinks = links?.broken.map(({ to, address, isPeerPort }) => ({ to, address, isPeerPort }));
+    return {
+      conditions: conditions.map(decodeCondition),
+      time: Number(timeMs),
+      nodeId,
+      ...(brokenLinks && { brokenLinks }),
+    };
   }
 
-  /** Returns the responding node's clock, in Unix milliseconds. Needs a server of 0.10.0. */
+  /** Returns the responding node's clock, in Unix milliseconds. */
   async time(signal?: AbortSignal): Promise<number> {
     return Number((await called(this.#service.getTime({}, signal && { signal }))).timeMs);
   }
@@ -187,15 +172,6 @@ export class ClusterClient {
   }
 }
 
-const notReady: Condition = {
-  part: 'server',
-  code: 'not_ready',
-  state: 'failing',
-  refusesWrites: true,
-  message: 'the server runs an older release and is rejecting writes',
-  advice: 'check its log',
-};
-
 function decodeCondition({ part, code, state, message, advice, nodeId, refusesWrites }: ConditionMessage): Condition {
   const condition = { part, code, state, message, advice } as Condition;
   return { ...condition, ...(nodeId !== '' && { node: nodeId }), ...(refusesWrites && { refusesWrites }) };
@@ -243,14 +219,4 @@ function decodeNode(node: Node): ServerNode {
 function decodeStats({ $typeName: _, capacityBytes, usedBytes, blobCount, ...others }: Message): ServerNodeStats {
   const bytes = { capacityBytes: Number(capacityBytes), usedBytes: Number(usedBytes) };
   return { ...others, ...bytes, blobCount: Number(blobCount) };
-}
-
-async function called<T>(call: Promise<T>): Promise<T> {
-  try {
-    return await call;
-  } catch (cause) {
-    const error = toCairnError(cause);
-    if (error.code !== 'unimplemented') throw error;
-    throw new CairnError('unimplemented', 'this server is too old to report on its cluster', { cause });
-  }
 }

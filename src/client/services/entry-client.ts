@@ -1,7 +1,6 @@
 // The client for CacheService. Its codecs are hand-written, because every CI job would wait for the generated code to load.
 
 import { type Digest, toDigest, toHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
 import type { EntryLimit } from '../../base/names/cache-entry.js';
 import type { Writer } from '../../base/names/writer.js';
 import { encodeEnvelope, type FieldReader, type Fields } from '../../base/network/protobuf.js';
@@ -45,7 +44,7 @@ export class EntryClient {
     );
   }
 
-  /** Throws `no_space` if an entry of `storedBytes` exceeds the limit, unless the server is older than 0.10.0. */
+  /** Throws `no_space` if an entry of `storedBytes` exceeds the limit. */
   async check(key: string, signal: AbortSignal, storedBytes = 0): Promise<EntryLimit> {
     const field = await this.#call('CheckEntry', [textField(key), storedBytes], signal);
     return {
@@ -67,7 +66,7 @@ export class EntryClient {
     signal: AbortSignal,
   ): Promise<(field: number) => FieldReader | undefined> {
     const calling = this.call(`/cairn.v1.CacheService/${method}`, encodeEnvelope(fields), signal);
-    const response = await called(calling, signal).catch(explainOldServer);
+    const response = await called(calling, signal);
     return (field) => {
       const reader = readFields(response);
       while (reader.next()) if (reader.field === field) return reader;
@@ -82,10 +81,4 @@ const textFields = (texts: readonly string[]) => ({ each: texts.map((text) => Bu
 
 function writerFields({ account, credential, run, caller }: Writer): Fields {
   return [textField(account), textField(credential), textField(run), caller && writerFields(caller)];
-}
-
-function explainOldServer(cause: unknown): never {
-  if (errorCode(cause) !== 'unimplemented') throw cause;
-  const message = 'the server is too old to cache directories: upgrade it to 0.6.0';
-  throw new CairnError('unimplemented', message, { cause, reason: 'old_server' });
 }

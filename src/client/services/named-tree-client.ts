@@ -2,7 +2,6 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
-import { errorCode } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import { type ExpiringVersions, type KeepRule, toKeepFields } from '../../base/names/keep-rule.js';
 import { copyOmissions, omissionsProperty, type TreeOmissions } from '../../base/names/tree-omissions.js';
@@ -19,7 +18,7 @@ import {
   stringArgument,
   wrongType,
 } from '../arguments.js';
-import { checkClauseNames, requireClauses } from '../prune-rule.js';
+import { checkClauseNames } from '../prune-rule.js';
 import { called } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 import { requireCurrentServer } from './server-release.js';
@@ -55,9 +54,9 @@ export interface NameOptions extends CallOptions {
   readonly host?: string | undefined;
   /** Compare-and-swap: throws `failed_precondition` unless this is the latest version. 0 requires a new name. */
   readonly expectedVersion?: number | undefined;
-  /** What was left out of the tree, at most 16 KiB. A server before 0.4.0 ignores it. */
+  /** What was left out of the tree, at most 16 KiB. */
   readonly omissions?: TreeOmissions | undefined;
-  /** Why the version exists, in at most 4 KiB. A server before 0.11.0 ignores it. */
+  /** Why the version exists, in at most 4 KiB. */
   readonly message?: string | undefined;
   /** For a day, a namespace's keep rule spares the versions that this one displaces. The result has them in `expiring`. */
   readonly isRestored?: boolean | undefined;
@@ -99,6 +98,7 @@ export class NamedTreeClient {
   ): Promise<NamedTree & { readonly expiring?: ExpiringVersions }> {
     const { signal } = options;
     const request = { ...versionFields(name, options), tree: hashArgument(root, 'tree'), isRestored };
+    if (options.expectedVersion !== undefined) await requireCurrentServer(this.transport, signal);
     const response = await called(this.#service.setNamedTree(request, withSignal(signal)), signal);
     const expiring = response.expiring && {
       count: Number(response.expiring.count),
@@ -166,16 +166,12 @@ export class NamedTreeClient {
 
   /**
    * Throws `no_space` if a new version would exceed a quota. Calls `measure`, for the total size of the tree's files,
-   * only if the name has one. A server before 0.4.0 checks nothing.
+   * only if the name has one.
    */
   async checkQuota(name: string, measure: () => Promise<number>, { signal }: CallOptions = {}): Promise<void> {
     const check = (size?: { fileBytes: bigint }) =>
       called(this.#service.checkTreeQuota({ name, ...size }, withSignal(signal)), signal);
-    try {
-      if ((await check()).hasQuota) await check({ fileBytes: BigInt(await measure()) });
-    } catch (error) {
-      if (errorCode(error) !== 'unimplemented') throw error;
-    }
+    if ((await check()).hasQuota) await check({ fileBytes: BigInt(await measure()) });
   }
 
   /** Resolves `docs`, `docs@3`, or `docs@2026-01-05` (as of the end of that UTC day). Throws `not_found` otherwise. */
@@ -211,11 +207,9 @@ export class NamedTreeClient {
     checkClauseNames(rule);
     refuseOtherOptions(others);
     const request = { name, dryRun, ...toKeepFields(rule) };
-    const call = (fields: object) =>
-      called(this.#service.pruneNamedTree({ ...request, ...fields }, signal && { signal }), signal);
     return paged(async ({ pageToken }) => {
-      if (pageToken === '') await requireClauses(rule, (probe) => call({ dryRun: true, ...toKeepFields(probe) }));
-      return call({ pageToken });
+      if (rule.withinSeconds) await requireCurrentServer(this.transport, signal);
+      return called(this.#service.pruneNamedTree({ ...request, pageToken }, withSignal(signal)), signal);
     });
   }
 }

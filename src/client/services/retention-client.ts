@@ -2,7 +2,7 @@
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
 import { type BlobHash, type Digest, toHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { clientLimits } from '../../base/limits/client.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import {
@@ -37,11 +37,12 @@ import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
 import { type HoldDeps, holdUntil } from './hold-until.js';
+import { requireCurrentServer } from './server-release.js';
 
 export interface CollectedBlobs {
   readonly blobs: number;
   readonly bytes: number;
-  /** Only in the final result with `saveSpace`, and not from a server before 0.3.0. */
+  /** Only in the final result with `saveSpace`. */
   readonly space?: SavedSpace;
   /** Only in the final result with `erase`. */
   readonly erased?: true;
@@ -53,7 +54,7 @@ export interface CollectedBlobs {
 export interface SavedSpace {
   /** What the call has saved by compression and chunk sharing. */
   readonly savedBytes: number;
-  /** By how much `storedBytes` has fallen during the call. Absent with obstacles, if it has grown, for a bucket, and from older servers. */
+  /** By how much `storedBytes` has fallen during the call. Absent with obstacles, if it has grown, and for a bucket. */
   readonly freedBytes?: number;
   /** The size of all blobs, and the space that they now take. */
   readonly logicalBytes: number;
@@ -69,7 +70,7 @@ export interface SavedSpace {
 export interface CollectPartsOptions {
   /** After collecting, compresses and chunks all blobs, as far as the server's settings allow. */
   readonly saveSpace?: boolean | undefined;
-  /** With `saveSpace`: also converts blobs whose paths were handed out, or that a release before 0.3.0 wrote. */
+  /** With `saveSpace`: also converts blobs whose paths were or may have been handed out. */
   readonly forgetPaths?: boolean | undefined;
   /** After collecting, erases deleted blobs from the disks of all nodes. The call fails if one may be left. */
   readonly erase?: boolean | undefined;
@@ -134,7 +135,6 @@ export interface CacheNamespace {
   /** The lookups on the responding server and its tiers since it started. Hits include those in the fallback. */
   readonly hits: number;
   readonly misses: number;
-  /** A server before 0.9.0 knows no causes, so they are all `unknown`. */
   readonly missCauses: MissCounts;
   /** The hits of other namespaces that this one has served as their fallback. */
   readonly fallbackHits: number;
@@ -202,7 +202,7 @@ export class RetentionClient {
   readonly #service: Client<typeof RetentionService>;
 
   /** The caller closes the connection. */
-  constructor(transport: Transport) {
+  constructor(private readonly transport: Transport) {
     this.#service = createClient(RetentionService, transport);
   }
 
@@ -249,6 +249,7 @@ export class RetentionClient {
     ...others
   }: CollectPartsOptions = {}): AsyncGenerator<CollectedBlobs> {
     refuseOtherOptions(others);
+    if (erase || deleteStandalone !== undefined) await requireCurrentServer(this.transport, signal);
     const collecting = streamed(
       (options) =>
         this.#service.collectParts(
@@ -266,14 +267,9 @@ export class RetentionClient {
       signal,
     );
     for await (const { blobCount, blobBytes, space, done, erased, remains, standaloneChecked } of collecting) {
-      if (erase && done && !erased) {
-        throw new CairnError('unimplemented', 'nothing was erased: the server is a tier, or its release cannot erase');
-      }
-      if (done && !standaloneChecked && deleteStandalone !== undefined && deleteStandalone !== 'none') {
-        throw new CairnError('unimplemented', 'the server has deleted no standalone blob: upgrade it to 0.11.0');
-      }
-      if (erased && !standaloneChecked)
-        remains.push('the server runs an older release, which leaves the blobs of removed keys and git-lfs objects');
+      // The caller reports an erasure, so only the server's own word counts.
+      if (erase && done && !(erased && standaloneChecked))
+        throw new CairnError('unimplemented', 'the server has not confirmed the erasure, so data may be left');
       const saved = space && {
         savedBytes: Number(space.savedBytes),
         logicalBytes: Number(space.logicalBytes),
@@ -298,12 +294,9 @@ export class RetentionClient {
     hash: HashInput,
     { signal, all = false }: CallOptions & { readonly all?: boolean | undefined } = {},
   ): Promise<ExplainBlobResponse> {
-    const response = await called(
-      this.#service.explainBlob({ hash: hashArgument(hash, 'hash'), all }, signal && { signal }),
-    );
-    if (all && response.references === undefined)
-      throw new CairnError('unimplemented', 'this server cannot list all references: upgrade it to 0.11.0');
-    return response;
+    const request = { hash: hashArgument(hash, 'hash'), all };
+    if (all) await requireCurrentServer(this.transport, signal);
+    return called(this.#service.explainBlob(request, signal && { signal }));
   }
 
   /**
@@ -374,17 +367,13 @@ export class RetentionClient {
     }
   }
 
-  /** The time that the server would give a key that is written now. Throws `unimplemented` for a server before 0.10.0. */
+  /** The time that the server would give a key that is written now. */
   async cacheKeyTime(namespace: string, { signal }: CallOptions = {}): Promise<number> {
     const request = { namespace: stringArgument(namespace, 'namespace') };
-    for await (const { beganAtMs } of streamed((options) => this.#service.listCacheKeys(request, options), signal)) {
-      if (beganAtMs > 0n) return Number(beganAtMs);
-      break;
-    }
-    throw new CairnError(
-      'unimplemented',
-      'this server cannot spare newer keys: upgrade it, or use "cairn cache clear" to delete all',
-    );
+    await requireCurrentServer(this.transport, signal);
+    for await (const { beganAtMs } of streamed((options) => this.#service.listCacheKeys(request, options), signal))
+      return Number(beganAtMs);
+    throw new CairnError('internal', 'the response has no message');
   }
 
   /** Deletes all keys of a namespace on all servers, and returns how many had a value. After a failure, call it again. */
@@ -392,7 +381,7 @@ export class RetentionClient {
     refuseOtherOptions(others);
     const request = {
       namespace: stringArgument(namespace, 'namespace'),
-      ...(await this.#before(namespace, before, signal)),
+      ...(await this.#before(before, signal)),
     };
     let count = 0;
     for await (const { keyCount } of streamed((options) => this.#service.clearNamespace(request, options), signal)) {
@@ -401,12 +390,11 @@ export class RetentionClient {
     return count;
   }
 
-  async #before(namespace: string, before: number | undefined, signal: AbortSignal | undefined) {
+  async #before(before: number | undefined, signal: AbortSignal | undefined) {
     if (before === undefined || before === null) return {};
     if (!Number.isSafeInteger(before) || before < 0)
       throw wrongArgument('before', 'must be a time in Unix milliseconds');
-    // An older server would ignore the field, and delete all keys.
-    await this.cacheKeyTime(namespace, { signal });
+    await requireCurrentServer(this.transport, signal);
     return { before: BigInt(before) };
   }
 
@@ -462,12 +450,7 @@ export class RetentionClient {
 
   /** A token that stays the same only while `fingerprints` do, and takes no scan. Undefined if the server has none. */
   async changeToken({ signal }: CallOptions = {}): Promise<string | undefined> {
-    try {
-      return (await called(this.#service.getChangeToken({}, signal && { signal }))).token || undefined;
-    } catch (error) {
-      if (errorCode(error) === 'unimplemented') return undefined;
-      throw error;
-    }
+    return (await called(this.#service.getChangeToken({}, signal && { signal }))).token || undefined;
   }
 
   /** Restores key records that `notes` returned, from any server. Existing aliases and newer values are kept. */

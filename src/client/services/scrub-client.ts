@@ -33,7 +33,7 @@ export interface DamagedBlob {
   readonly damaged: readonly ByteRange[];
   /** A description of one thing that references the blob, or undefined if nothing does. */
   readonly neededBy: string | undefined;
-  /** The parts of that description. Servers before 0.6.0 do not send them. */
+  /** The parts of that description. */
   readonly root?: RootLabel | undefined;
   /** Set only with `withUnreadable`: the bucket has refused to read the blob, which may be intact. */
   readonly isUnreadable?: true;

@@ -10,12 +10,13 @@ import {
   StreamRecord_Type as RecordType,
   StreamService,
 } from '../../gen/cairn/v1/stream_service_pb.js';
-import { arrayArgument, refuseOtherOptions, stringArgument } from '../arguments.js';
+import { arrayArgument, countArgument, refuseOtherOptions, stringArgument } from '../arguments.js';
 import type { BytesInput } from '../content-argument.js';
 import { called, streamed } from '../transport/called.js';
 import type { CallOptions } from '../transport/read-options.js';
 import { Reconnection, type ReconnectionDeps } from '../transport/reconnection.js';
 import { Publication, type PublishedRecord, type PublishedRecords, toMessage } from './publication.js';
+import { requireCurrentServer } from './server-release.js';
 
 export interface FollowedRecord {
   /** The record's byte offset in the stream. */
@@ -36,8 +37,8 @@ export interface StreamStatus {
   readonly startedAt: number;
   /** Undefined while it is live. */
   readonly stoppedAt: number | undefined;
-  /** When it was last opened for writing, written or stopped. Undefined from a server before 0.10.0. */
-  readonly changedAt: number | undefined;
+  /** When it was last opened for writing, written or stopped. */
+  readonly changedAt: number;
   readonly size: number;
   /** The recent rate, in bits per second. */
   readonly bitRate: number;
@@ -242,9 +243,10 @@ export class StreamClient {
         pageToken,
         prefix: stringArgument(prefix, 'prefix'),
       };
+      // The caller may delete what it has listed.
+      if (prefix !== '') await requireCurrentServer(this.#deps.transport, signal);
       const { streams, nextPageToken } = await called(this.#service.listStreams(request, signal && { signal }), signal);
-      // A server before 0.10.0 ignores the prefix.
-      yield* streams.filter(({ streamKey }) => streamKey.startsWith(prefix)).map(decode);
+      yield* streams.map(decode);
       pageToken = nextPageToken;
     } while (pageToken !== '');
   }
@@ -259,11 +261,11 @@ export class StreamClient {
   /** Deletes a live or stopped stream, and its blob unless referenced. Throws `not_found` for an unknown key. */
   async remove(key: string, { ifUnchanged, signal, ...others }: RemoveStreamOptions = {}): Promise<void> {
     refuseOtherOptions(others);
-    if (ifUnchanged !== undefined && ifUnchanged.changedAt === undefined) {
-      const message = 'this server is too old to delete a stream only if it is unchanged';
-      throw new CairnError('unimplemented', message, { reason: 'old_server' });
-    }
-    const request = { streamKey: key, ...(ifUnchanged && { ifChangedMs: BigInt(ifUnchanged.changedAt!) }) };
+    const condition = ifUnchanged && {
+      ifChangedMs: BigInt(countArgument(ifUnchanged.changedAt, 'ifUnchanged.changedAt')),
+    };
+    if (condition) await requireCurrentServer(this.#deps.transport, signal);
+    const request = { streamKey: key, ...condition };
     await called(this.#service.deleteStream(request, signal && { signal }), signal);
   }
 }
@@ -278,7 +280,7 @@ function decode(status: GetStreamStatusResponse): StreamStatus {
     nodeId: primaryNodeId,
     startedAt: Number(startMs),
     stoppedAt: stopMs === 0n ? undefined : Number(stopMs),
-    changedAt: changedMs === 0n ? undefined : Number(changedMs),
+    changedAt: Number(changedMs),
     size: Number(stats!.totalBytes),
     bitRate: Number(stats!.bitrate),
     readers: stats!.viewerCount,

@@ -1,5 +1,5 @@
-// What a client knows about its link to one server: the speed of each direction, whether the server supports zstd, and
-// the bytes moved so far. All connections to that server share one `Link`.
+// What a client knows about its link to one server: the speed of each direction, and the bytes moved so far.
+// All connections to that server share one `Link`.
 
 import { CairnError } from '../../base/errors.js';
 import { idleMilliseconds } from '../../base/node/idle-time.js';
@@ -17,9 +17,8 @@ export class Link implements Traffic {
   compressingCount = 0;
   readonly up = new LinkMeter(idleMilliseconds);
   readonly down = new LinkMeter(idleMilliseconds);
-  /** Undefined until a response has shown it. Servers before 0.3.0 do not support zstd. */
-  hasZstd: boolean | undefined;
-  hasInterruptedProbe = false;
+  /** Once it is set, no part of a file serves as a probe. */
+  hasFailedProbe = false;
   sentBytes = 0;
   receivedBytes = 0;
 
@@ -36,12 +35,12 @@ export class Link implements Traffic {
   }
 
   get compressesRequests(): boolean {
-    return this.#compresses(this.up) && this.hasZstd !== false;
+    return this.#compresses(this.up);
   }
 
   /** True while a sender should send little at a time, and wait for each acknowledgment. */
   get probesRequests(): boolean {
-    return this.mode === 'auto' && this.up.isProbing && this.hasZstd !== false;
+    return this.mode === 'auto' && this.up.isProbing;
   }
 
   get compressesResponses(): boolean {

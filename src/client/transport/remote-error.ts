@@ -1,12 +1,9 @@
-// Builds the error that a server has reported. Releases up to 0.3.0 send no reason, so this file, and no other, derives
+// Builds the error that a server has reported. The items of a batch carry no reason, so this file, and no other, derives
 // it from their messages.
 
 import { CairnError, type ErrorCode, type ErrorReason, type ErrorSubject, errorReasons } from '../../base/errors.js';
 
-const releasedMessages: readonly (readonly [ErrorCode, RegExp, ErrorReason])[] = [
-  ['not_found', /^there is nothing here$/, 'old_server'],
-  ['unimplemented', /^there is no method /, 'old_server'],
-  ['invalid_argument', /^content-encoding .* is not supported: send gzip/, 'old_server'],
+const reasonsByMessage: readonly (readonly [ErrorCode, RegExp, ErrorReason])[] = [
   ['already_exists', /its namespace is write-once$/, 'write_once'],
   ['unavailable', /^the upstream is away:/, 'upstream_away'],
   ['unavailable', /^(the upstream|this tier) /, 'upstream_failed'],
@@ -16,7 +13,7 @@ const releasedMessages: readonly (readonly [ErrorCode, RegExp, ErrorReason])[] =
 export function remoteError(code: ErrorCode, message: string, named?: unknown, subject?: ErrorSubject): CairnError {
   const reason = named
     ? errorReasons.find((known) => known === named)
-    : releasedMessages.find(([released, words]) => released === code && words.test(message))?.[2];
+    : reasonsByMessage.find(([itemCode, words]) => itemCode === code && words.test(message))?.[2];
   // The server has made the message public, so a tier or a node may pass it on.
   return new CairnError(code, message, { subject, reason, publicMessage: message });
 }

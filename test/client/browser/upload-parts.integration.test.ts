@@ -45,7 +45,7 @@ it.each<[string, number, Network]>([
   ['such a limit at another origin', 0, ({ bytes }) => (bytes > mib ? cut() : undefined)],
   ['a server that has lost the upload', 0, ({ index }) => (index === 1 ? refusal(400, 'out_of_range') : undefined)],
   ['parts that reach several servers', 1, ({ index }) => (index % 2 ? refusal(400, 'out_of_range') : undefined)],
-  ['a server without the method', 1, () => refusal(501, 'unimplemented')],
+  ['a server with too many open uploads', 1, () => refusal(429, 'overloaded')],
 ])('stores a blob despite %s', async (_, wholeCount, network) => {
   const { client, sent } = await setUp(network);
   let reported = 0;

@@ -109,14 +109,6 @@ describe.each<{ name: string; read(id: string): AsyncIterable<Uint8Array> }>([
         return body;
       },
     },
-    {
-      name: 'from a 0.1.0 server, which names the manifest only in the ETag of a single download',
-      change(_, body, headers) {
-        delete headers['cairn-manifest'];
-        const text = body.toString('latin1').replace(/^(ETag|Cairn-Manifest): .*\r\n|,"manifest":"[^"]*"/gm, '');
-        return Buffer.from(text, 'latin1');
-      },
-    },
   ])('downloads a correct file $name', async (given) => {
     change = given.change;
     for (const name of ['short', 'long'] as const) expect(await buffer(read(ids[name]))).toEqual(contents[name]);
@@ -139,6 +131,14 @@ describe.each<{ name: string; read(id: string): AsyncIterable<Uint8Array> }>([
     change = given.change;
     expect(await buffer(read(ids.long)).catch(errorCode)).toBe('corrupt');
   });
+});
+
+it('yields no byte of a part of a batch that names no manifest', async () => {
+  change = (_, body) => Buffer.from(body.toString('latin1').replace(/^(ETag|Cairn-Manifest): .*\r\n/gm, ''), 'latin1');
+  const outcomes: unknown[] = [];
+  for await (const { content } of node.downloadBatch([ids.short]))
+    outcomes.push(await content![Symbol.asyncIterator]().next().catch(errorCode));
+  expect(outcomes).toEqual(['corrupt']);
 });
 
 it('needs no extra request for a small file, and one per manifest node for a large one', async () => {

@@ -77,7 +77,7 @@ function fetchRaw(url: string, acceptEncoding = ''): Promise<number> {
 const bytes = (size: number) => Buffer.from(seededRandom(size).bytes(size));
 
 describe('files', () => {
-  it.each([false, true])('round-trip, with compression: %s', async (compression) => {
+  it.each([false, true, 'always'] as const)('round-trip, with compression: %s', async (compression) => {
     const files = client({ compression });
     for (const content of [
       Buffer.alloc(0),
@@ -197,7 +197,7 @@ describe('a compressed download', () => {
   }
 
   it('sends an Accept-Encoding that makes the server compress', async () => {
-    const files = client({ compression: true });
+    const files = client({ compression: 'always' });
     const { file_id } = await files.upload('plain', Buffer.alloc(100_000, 'a'));
     let bytesRead = 0;
     const proxied = await fake((request, response) => {
@@ -206,7 +206,7 @@ describe('a compressed download', () => {
         response.writeHead(404).end();
       });
     });
-    await client({ addresses: [proxied], compression: true })
+    await client({ addresses: [proxied], compression: 'always' })
       .download(file_id)
       .catch(() => {});
     expect(bytesRead).toBeGreaterThan(0);
@@ -215,7 +215,7 @@ describe('a compressed download', () => {
 
   it('reports an interruption from which it cannot resume', async () => {
     const { address, socket } = await begun();
-    const body = await client({ addresses: [address], compression: true }).downloadStream('f_000000000000');
+    const body = await client({ addresses: [address] }).downloadStream('f_000000000000');
     const reading = (async () => {
       for await (const _ of body) socket().destroy();
     })();
@@ -224,7 +224,7 @@ describe('a compressed download', () => {
 
   it('closes its connection when it is abandoned', async () => {
     const { address, closed } = await begun();
-    const body = await client({ addresses: [address], compression: true }).downloadStream('f_000000000000');
+    const body = await client({ addresses: [address] }).downloadStream('f_000000000000');
     for await (const _ of body) break;
     await closed;
   });
@@ -302,21 +302,6 @@ describe('listPages', () => {
       await files.delete(page[0]!.file_id);
     }
     expect(listed).toEqual(names);
-  });
-
-  it.each([0, 2])('uses page numbers if the server ignores the cursor after %i pages', async (pagesCount) => {
-    for (const name of names) await client().upload(name, Buffer.from('x'));
-    let requests = 0;
-    const old = await fake((request, response) => {
-      const url = new URL(request.url!, served.url);
-      if (requests++ >= pagesCount) url.searchParams.delete('after');
-      get(url, { agent: false }, (reply) => reply.pipe(response.writeHead(reply.statusCode!, reply.headers)));
-    });
-    const listed: string[] = [];
-    for await (const page of client({ addresses: [old] }).listPages({ after: 'a', pageSize: 2 })) {
-      listed.push(...page.map(({ file_name }) => file_name));
-    }
-    expect(listed).toEqual(names.slice(1));
   });
 });
 

@@ -56,7 +56,8 @@ describe.each([
     await expect(files.upload(name, '', { ifExists: 'fail' })).rejects.toMatchObject({ code: 'already_exists' });
     await expect(files.upload(name, '', { ifMatch: 'other' })).rejects.toMatchObject({ code: 'failed_precondition' });
     await expect(files.upload(name, '', { copiesMin: 2 })).rejects.toMatchObject({ code: 'failed_precondition' });
-    expect(requests).toHaveLength(4);
+    // The condition costs the client one release check.
+    expect(requests).toHaveLength(4 + 1);
     expect(await open().info(name)).toMatchObject({ version: 1, file_size: 7, content_type: 'text/X; a=b' });
   });
 
@@ -83,16 +84,14 @@ it('gets a small file through a link that never carries all of it', async () => 
 
 it.each([
   ['always', 'zstd'],
-  [true, 'gzip'],
-] as const)('compresses a small file with compression: %s', async (compression, coding) => {
+  [true, undefined],
+] as const)('sends a small file on a fast link with compression: %s in the coding %s', async (compression, coding) => {
   const { url, requests } = await startRecordingProxy(served.url);
   const files = open(url, { compression });
-  await files.upload(coding, lines(2000));
-  expect(String(await files.download(coding))).toBe(lines(2000));
-  expect(requests).toMatchObject([
-    { headers: { 'content-encoding': coding, 'content-length': expect.any(String) } },
-    {},
-  ]);
+  await files.upload(`${coding}`, lines(2000));
+  expect(String(await files.download(`${coding}`))).toBe(lines(2000));
+  expect(requests).toMatchObject([{ headers: { 'content-length': expect.any(String) } }, {}]);
+  expect(requests[0]!.headers['content-encoding']).toBe(coding);
 });
 
 it('frees the connection if the consumer reads nothing', async () => {

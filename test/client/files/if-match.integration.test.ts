@@ -48,15 +48,22 @@ it.each<[string, (name: string, options: MatchOptions) => Promise<unknown>]>([
 });
 
 it('deletes with `expectedVersion` only the latest version, even if a newer one has equal content', async () => {
-  const { file_id } = await files.upload('expected', 'a');
+  await files.upload('expected', 'a');
   await files.upload('expected', 'a');
   await expect(files.delete('expected', { expectedVersion: 1 })).rejects.toMatchObject({ code: 'failed_precondition' });
-  // The client has refused that itself, for the sake of old servers.
-  expect(`${(await server.ask('DELETE', `/api/v1/files/${file_id}?expected_version=1`)).body}`).toContain('is not 1');
   expect((await files.versions('expected')).total).toBe(2);
   await files.delete('expected', { expectedVersion: 2 });
   expect(await files.find('expected')).toBeUndefined();
 });
+
+it.each([{ version: '' }, { expectedVersion: '' }, { version: 0 }, { expectedVersion: Number.NaN }])(
+  'deletes nothing with %o',
+  async (options) => {
+    await files.upload('kept', 'a');
+    await expect(files.delete('kept', options as never)).rejects.toMatchObject({ code: 'invalid_argument' });
+    expect(await files.find('kept')).toBeDefined();
+  },
+);
 
 it.each(['TAG', '"TAG"', 'W/"TAG"', '*'])('accepts %s, but not for a missing file', async (form) => {
   const { manifest } = await files.info((await files.upload('forms', 'a')).file_id);

@@ -57,7 +57,9 @@ describe('an interrupted upload', () => {
     // The content is hashed, then compared with the session, and then sent.
     expect(starts).toEqual([0, 0, 1_200_000]);
     expect((await files.download(file_id)).equals(content)).toBe(true);
-    expect(await earlier.refresh().catch(errorCode)).toBe('not_found');
+    // The earlier sender may be alive, and can finish too.
+    await earlier.uploadChunk(content.subarray(1_200_000));
+    expect(await earlier.complete()).toMatchObject({ file_id });
   });
 
   it('is found beside more sessions than a page has', async ({ onTestFinished }) => {
@@ -148,23 +150,6 @@ describe('behind a proxy', () => {
     lengthMax = Number.POSITIVE_INFINITY;
     expect(lengths).toEqual([most, most + 1, most, 1]);
     expect([file_size, (await files.download(file_id)).equals(content)]).toEqual([content.length, true]);
-  });
-
-  it('takes the session if the server is too old to copy it', async () => {
-    const content = Buffer.from(random.bytes(1_100_000));
-    pass = (_, body) => body.replaceAll(/,"copied_from":("\w+"|null)/g, '');
-    const earlier = await interruptedUpload('taken over', content, 20_000);
-    await client.upload('taken over', content);
-    expect(await earlier.refresh().catch(errorCode)).toBe('not_found');
-  });
-
-  it('starts a new upload if the server is too old to track senders', async () => {
-    const content = Buffer.from(random.bytes(50_000));
-    pass = (_, body) => body.replaceAll(/,"(sender|if_exists)":("\w+"|null)/g, '');
-    await interruptedUpload('earlier', content, 20_000);
-    const { file_id } = await put('earlier', content, {}, client);
-    expect(starts).toEqual([0]);
-    expect((await files.download(file_id)).equals(content)).toBe(true);
   });
 });
 

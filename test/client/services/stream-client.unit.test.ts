@@ -105,10 +105,3 @@ it('releases a failed call while its source is quiet', async () => {
   await publication.requests().next();
   expect(await Promise.race([waiting, new Promise(setImmediate)])).toMatchObject({ done: true });
 });
-
-it('refuses a conditional delete on a server that would ignore the condition', async () => {
-  const removing = clientWith({ minutes: 0, responsesCount: 0 }).remove('log', {
-    ifUnchanged: { changedAt: undefined },
-  });
-  await expect(removing).rejects.toMatchObject({ code: 'unimplemented' });
-});

@@ -1,13 +1,8 @@
 // The compression of transfers by both clients, judged by the bytes that they move.
 
-import { createServer as createHttp1Server, request } from 'node:http';
-import { createServer, type Http2Server } from 'node:http2';
-import type { AddressInfo } from 'node:net';
 import { performance } from 'node:perf_hooks';
-import { connectNodeAdapter } from '@connectrpc/connect-node';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type CairnClient, type ConnectOptions, connect, digestBlob, FileClient } from '../../../src/client/client.js';
-import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { cairnServer } from '../../../tools/processes/local-process.js';
 import { compressibleBytes } from '../../support/content/zstd-frames.js';
 import { startCuttingProxy } from '../../support/network/cutting-proxy.js';
@@ -199,49 +194,6 @@ describe('a download on a link that becomes fast', () => {
     }
     const share = (kind === 'blob' ? blobs : files).traffic().receivedBytes / content.length;
     expect([at, share > 0.5, share < 1]).toEqual([content.length, true, true]);
-  });
-});
-
-describe('a server without zstd', () => {
-  async function listening(old: Http2Server | ReturnType<typeof createHttp1Server>): Promise<string> {
-    await new Promise<void>((resolve) => closedLater(old).listen(0, '127.0.0.1', resolve));
-    return `http://127.0.0.1:${(old.address() as AddressInfo).port}`;
-  }
-
-  it('gets blobs uncompressed after one refusal', async () => {
-    const encodings: unknown[] = [];
-    const handler = connectNodeAdapter({
-      routes: (router) => router.rpc(BlobService.method.batchWrite, () => ({ items: [{ status: {} }] })),
-    });
-    const url = await listening(
-      createServer((received, response) => {
-        encodings.push(received.headers['grpc-encoding']);
-        response.setHeader('grpc-accept-encoding', 'gzip');
-        handler(received, response);
-      }),
-    );
-    const client = blobClient(url, { compression: 'always', retryCount: 0 });
-    for (const content of [newText(9000), newText(9000)]) await client.put(content);
-    expect(encodings).toEqual(['zstd', undefined, undefined]);
-  });
-
-  it('gets a file uncompressed after one refusal', async () => {
-    const url = await listening(
-      createHttp1Server((received, response) => {
-        // The server refuses an unknown encoding in the way that earlier ones refuse zstd.
-        const headers = {
-          ...received.headers,
-          ...(received.headers['content-encoding'] && { 'content-encoding': 'br' }),
-        };
-        const passed = request(server.url + received.url, { method: received.method, headers }, (reply) =>
-          reply.pipe(response.writeHead(reply.statusCode!, reply.headers)),
-        );
-        received.pipe(passed.on('error', () => response.destroy()));
-      }),
-    );
-    const content = newText(50_000);
-    const files = fileClient(url, { compression: 'always' });
-    expect(content.equals(await files.download((await files.upload('old', content)).file_id))).toBe(true);
   });
 });
 

@@ -7,9 +7,6 @@ it.each<[ErrorCode, string, string | undefined, ErrorReason | undefined]>([
   ['unavailable', 'the upstream is away: refused', 'of_a_later_release', undefined],
   ['unavailable', 'the upstream is away: refused', undefined, 'upstream_away'],
   ['unavailable', 'cannot resolve upstream.example', undefined, undefined],
-  ['not_found', 'there is nothing here', undefined, 'old_server'],
-  ['not_found', 'file "there is nothing here" not found', undefined, undefined],
-  ['invalid_argument', 'content-encoding "zstd" is not supported: send gzip', undefined, 'old_server'],
 ])('%s "%s", sent with the reason %s, has the reason %s', (code, message, named, want) => {
   expect(remoteError(code, message, named).reason).toBe(want);
 });
