@@ -260,7 +260,7 @@ export class BlobClient {
   }
 
   /**
-   * Returns the approximate number and total size of blobs. `bytes` is undefined for 0.1.0 servers. `storedBytes` is what
+   * Returns the approximate number and total size of blobs. `storedBytes` is what
    * the blobs take after compression and chunk sharing, if that differs.
    */
   usage(options: CallOptions = {}): Promise<BlobUsage> {

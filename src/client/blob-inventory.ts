@@ -59,7 +59,7 @@ export interface LocatedStat extends StoredStat {
 
 export interface BlobUsage {
   readonly blobs: number;
-  readonly bytes: number | undefined;
+  readonly bytes: number;
   readonly storedBytes?: number;
   /** What deleted blobs still take, until the server needs the space or `cairn gc` runs. Absent below 1 MiB. */
   readonly deadBytes?: number;
@@ -115,10 +115,7 @@ export class BlobInventory {
     do {
       const request = { pageSize, pageToken, partsOnly, ...(after && { after }) };
       const { digests, nextPageToken } = await called(blobs.list(request, signal && { signal }), signal);
-      for (const digest of digests) {
-        // Servers of version 0.1.0 ignore `after` and begin at the first blob.
-        if (after === undefined || isAfter(digest.blake3, after)) yield decodeDigest(digest);
-      }
+      for (const digest of digests) yield decodeDigest(digest);
       pageToken = nextPageToken;
       pageSize = protocolLimits.listPageCountMax;
     } while (pageToken !== '');
@@ -132,7 +129,7 @@ export class BlobInventory {
     );
     return {
       blobs: Number(totalCount),
-      bytes: totalBytes === undefined ? undefined : Number(totalBytes),
+      bytes: Number(totalBytes ?? 0),
       ...(storedBytes !== undefined && { storedBytes: Number(storedBytes) }),
       ...(deadBytes !== undefined && { deadBytes: Number(deadBytes) }),
       ...(stuckBytes !== undefined && { stuckBytes: Number(stuckBytes) }),
@@ -163,9 +160,4 @@ export class BlobInventory {
     }
     return all;
   }
-}
-
-function isAfter(hash: Uint8Array, other: Uint8Array): boolean {
-  for (let i = 0; i < hash.length; i++) if (hash[i] !== other[i]) return hash[i]! > other[i]!;
-  return false;
 }

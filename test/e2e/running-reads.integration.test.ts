@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ReadHolds } from '../../src/api/trees/read-holds.js';
-import { CairnError } from '../../src/base/errors.js';
 import { type CairnClient, digestBlob } from '../../src/client/client.js';
 import type { ServerConfig } from '../../src/server/config/config.js';
 import { startTeams } from '../support/access/teams.js';
@@ -53,20 +52,15 @@ function beforeDownloads(client: CairnClient, work: () => Promise<unknown>): voi
   vi.spyOn(client, 'recommendedConcurrency').mockImplementationOnce(() => work().then(() => 4));
 }
 
-it.each(['a read-only caller', 'a server without read holds'])(
-  'finishes the checkout of a deleted tree: %s',
-  async (name) => {
-    const { root, reader, save, remove, collect } = await start();
-    const { client } = name === 'a read-only caller' ? reader : root;
-    if (client === root.client)
-      vi.spyOn(ReadHolds.prototype, 'take').mockRejectedValue(new CairnError('unimplemented', 'old'));
-    await save({ a: 'a', b: noise(1, 200_000) });
-    beforeDownloads(client, async () => expect(await remove()).toBeGreaterThanOrEqual(2));
-    await client.checkout('ci/main', target);
-    expect(await readdir(target)).toEqual(['.cairn', 'a', 'b']);
-    await expect.poll(collect).toBe(0);
-  },
-);
+it('finishes the checkout of a deleted tree for a read-only caller', async () => {
+  const { reader, save, remove, collect } = await start();
+  const { client } = reader;
+  await save({ a: 'a', b: noise(1, 200_000) });
+  beforeDownloads(client, async () => expect(await remove()).toBeGreaterThanOrEqual(2));
+  await client.checkout('ci/main', target);
+  expect(await readdir(target)).toEqual(['.cairn', 'a', 'b']);
+  await expect.poll(collect).toBe(0);
+});
 
 it.each([
   { workers: 0, path: '.tar', heldCount: 3 },

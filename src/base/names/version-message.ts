@@ -3,8 +3,7 @@
 import { CairnError } from '../errors.js';
 import { protocolLimits } from '../limits/protocol.js';
 
-export const unstoredMessageWarning =
-  'the message is not stored, because the tree is unchanged or the server is older than 0.11.0';
+export const unstoredMessageWarning = 'the message is not stored, because the tree is unchanged';
 
 /** Throws `invalid_argument` for a message that a version cannot have. */
 export function checkMessage(message = ''): void {

@@ -29,7 +29,7 @@ export async function negotiate(
   const missing: Digest[] = [];
   try {
     for (const run of inRunsOf(digests, clientLimits.negotiateCountMax)) {
-      // NegotiateBlobs has the same messages, but older servers refuse it over HTTP/1.1.
+      // NegotiateBlobs has the same messages, but is a bidirectional stream.
       const method = '/cairn.v1.BlobService/FindMissing';
       const query = encodeDigests(run);
       const request = withCopiesMin(asParts ? withFlag2(query) : query, copiesMin);

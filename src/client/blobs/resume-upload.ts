@@ -28,7 +28,7 @@ export function resumeUpload<T>(failover: Failover, upload: ResumableUpload<T>):
   async function getOffset(open: Open): Promise<number> {
     const offset = await upload.getOffset(open).catch((error: unknown) => {
       if (error instanceof CairnError && (isBrokenConnection(error) || error.code === 'canceled')) throw error;
-      // An older release does not have the method. The upload reports any other problem.
+      // The upload itself reports any other problem.
       return 0;
     });
     furthest = Math.max(furthest, offset);

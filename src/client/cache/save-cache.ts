@@ -6,7 +6,7 @@ import { yieldTurn } from '../../base/async/interruptible.js';
 import { type Digest, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { type EntryLimit, entryTooLarge, parseEntryKey } from '../../base/names/cache-entry.js';
-import { type EntryRoot, encodeEntryIndex, sumOfRoots } from '../../format/entry/entry-index.js';
+import { encodeEntryIndex, sumOfRoots } from '../../format/entry/entry-index.js';
 import { type EntryChunks, entryItems } from '../../format/entry/entry-tree.js';
 import { buildTree } from '../../format/tree/build-tree.js';
 import { hashBytes } from '../../lib/blake3/hasher.js';
@@ -19,7 +19,6 @@ import { cutBytes, cutFiles } from './cut-files.js';
 import type { EntryDeps, EntryOptions, EntrySum } from './entry-options.js';
 import { type EntryPath, pathBelow } from './entry-paths.js';
 import { expandPaths } from './expand-paths.js';
-import { fetchEntry } from './fetch-entry.js';
 import { recordedDirectory } from './home-names.js';
 import { type MemberFilter, PathExclusions } from './path-exclusions.js';
 import { entryRulesOf, type PathList, parsePathList, pathsArgument } from './path-list.js';
@@ -83,14 +82,10 @@ export async function saveCache(
   let bytesUploaded = 0;
   for (let round = 0; round < saveRoundsCountMax; round++) {
     const uploads = new ChunkUploads(client, new UploadWindow(clock), signal, progress.advance);
-    const { tree, data } = await upload(uploads, scanned, index).finally(() => uploads.settled());
+    const tree = await upload(uploads, scanned, index).finally(() => uploads.settled());
     bytesUploaded += uploads.uploadedBytes;
     try {
-      await entries.save(key, tree, signal).catch(async (error) => {
-        const isSaved =
-          errorCode(error) === 'already_exists' && (await hasContent(deps, key, roots, data).catch(() => false));
-        if (!isSaved) throw error;
-      });
+      await entries.save(key, tree, signal);
       if (!uploads.mayQuery)
         onWarning('everything was sent: finding out what the server has needs the "read" permission');
       return { key, bytesUploaded, ...sum };
@@ -140,33 +135,14 @@ function filtersOf({ isExcluded }: Excludes, path: EntryPath, nested: readonly E
   );
 }
 
-/** A server before 0.8.0 refuses the same files for a write-once key if they come with another list of paths. */
-async function hasContent(
-  deps: EntryDeps,
-  key: string,
-  roots: readonly EntryRoot[],
-  data: readonly Digest[],
-): Promise<boolean> {
-  const found = await deps.entries.find(
-    { key, prefixes: [], skippedKeys: [], skipsNamespaceFallback: true },
-    deps.signal,
-  );
-  const stored = found && (await fetchEntry(deps, found.tree));
-  return (
-    stored?.data.length === data.length &&
-    stored.data.every(({ hash }, i) => hashKey(hash) === hashKey(data[i]!.hash)) &&
-    JSON.stringify(stored.index.roots) === JSON.stringify(roots)
-  );
-}
-
-/** Returns the root of the entry's tree, and the chunks of its data. */
-async function upload(uploads: ChunkUploads, scanned: readonly ScannedPath[], index: Uint8Array) {
+/** Returns the root of the entry's tree. */
+async function upload(uploads: ChunkUploads, scanned: readonly ScannedPath[], index: Uint8Array): Promise<Digest> {
   const chunks: EntryChunks = { data: [], index: [] };
   for (const bytes of cutBytes(index)) chunks.index.push(await uploads.add(bytes));
   for (const bytes of dataChunks(scanned)) chunks.data.push(await uploads.add(bytes));
   const { digest } = await buildTree(entryItems(chunks), async (_, bytes) => void (await uploads.add(bytes)));
   await uploads.finish();
-  return { tree: digest, data: chunks.data };
+  return digest;
 }
 
 function* dataChunks(scanned: readonly ScannedPath[]): Generator<Uint8Array> {

@@ -13,14 +13,11 @@ import { treeSource } from '../blobs/tree-source.js';
 import type { DirectoryClient } from '../directory-client.js';
 import { hashFile } from '../local/hash-file.js';
 import type { ResolvedTree } from '../services/named-tree-client.js';
-import { joinHold } from '../services/shared-holds.js';
 import type { Excludes } from '../sync/sync-excludes.js';
 import { openValidTree, type TreeRules, type ValidTree } from './open-valid-tree.js';
 
 /** The entries that one request looks up. */
 const lookupCountMax = 16_384;
-/** A proxy that buffers responses never delivers the confirmation of an upload's hold. */
-const uploadHoldMillisecondsMax = 2000;
 
 export interface HeldTreeDeps extends TreeRules {
   readonly client: DirectoryClient;
@@ -40,9 +37,8 @@ export async function withHeldTree<T>(
   const { client, signal, folder } = deps;
   const { tree, name } = source;
   const hold = client.readHold({ kind: 'tree', hash: tree });
-  let leaveUploadHold: (() => void) | undefined;
   try {
-    const refusal = hold.begin();
+    const holding = hold.begin();
     // A tier cannot tell while its upstream is away, and may still have the tree.
     const isEvictable = name === undefined && client.isCache({ signal }).catch(() => false);
     const reader = await openValidTree(treeSource(client, signal), source, folder, deps).catch(
@@ -50,15 +46,10 @@ export async function withHeldTree<T>(
         throw errorReason(error) === 'content_lost' && (await isEvictable) ? evictedTree(tree, error) : error;
       },
     );
-    // A server before 0.6.0 has no read holds. For a caller that may write, the hold of an upload keeps what is looked up.
-    if ((await unlessCanceled(refusal, signal)) === 'unimplemented' && name !== undefined) {
-      leaveUploadHold = await joinHold(client, AbortSignal.timeout(uploadHoldMillisecondsMax)).catch(() => undefined);
-      if (leaveUploadHold !== undefined) await lacksContent(deps, reader);
-    }
+    await unlessCanceled(holding, signal);
     if ((await isEvictable) && (await lacksContent(deps, reader))) throw evictedTree(tree);
     return await read(reader);
   } finally {
-    leaveUploadHold?.();
     await hold.end();
   }
 }

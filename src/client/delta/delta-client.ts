@@ -1,5 +1,5 @@
 // The client of DeltaService. It loads the protobuf runtime and the chunker, so it is imported only once a transfer has
-// a base, or is a large file. Every method falls back quietly, also if the server is too old to offer the service.
+// a base, or is a large file. Every method falls back quietly, also if the server is a tier, which refuses most of the service.
 
 import { createClient } from '@connectrpc/connect';
 import { interruptible } from '../../base/async/interruptible.js';
@@ -11,11 +11,7 @@ import { transferLimits } from '../../base/limits/transfer.js';
 import { systemRandom, uniqueName } from '../../base/random.js';
 import { mib } from '../../base/units.js';
 import { sharedBytesOf } from '../../format/delta/plan-delta.js';
-import {
-  type AssembleResponse_Result,
-  DeltaService,
-  type ListChunksResponse,
-} from '../../gen/cairn/v1/delta_service_pb.js';
+import { type AssembleResponse_Result, DeltaService } from '../../gen/cairn/v1/delta_service_pb.js';
 import { verified } from '../../lib/blake3/verified.js';
 import { negotiate } from '../blobs/negotiate.js';
 import type { Failover } from '../blobs/resume-upload.js';
@@ -134,18 +130,13 @@ export class DeltaClient implements DeltaCalls {
     upload: DeltaUpload,
   ): Promise<AssembleResponse_Result | SessionDelta | undefined> {
     const { signal } = upload;
-    let described: Promise<ListChunksResponse | undefined> | undefined;
-    const describeServer = () => {
-      described ??= orFallBack(called(this.#service.listChunks({}, signal && { signal }), signal), signal);
-      return described;
-    };
     const planned = equalBlob
       ? withDigest(planCopy(equalBlob), equalBlob, signal)
-      : await this.#planFile(size, upload, mayResume, describeServer);
+      : await this.#planFile(size, upload, mayResume);
     if (planned === undefined) return undefined;
     const { plan, digest, digestField } = planned;
     const checked = { ...upload, check: changeCheck(size, planned, upload) };
-    if (plan !== undefined && needsSession(plan, size) && (await describeServer())?.appendsToSessions) {
+    if (plan !== undefined && needsSession(plan, size)) {
       const isVerified = digestField === 'chunksDigest';
       const verification = isVerified ? { chunksDigest: encodeDigest(digest) } : {};
       return {
@@ -172,17 +163,12 @@ export class DeltaClient implements DeltaCalls {
   }
 
   /** Looks in the whole store unless a base has half of the file. Throws only `canceled`. */
-  async #planFile(
-    size: number,
-    upload: DeltaUpload,
-    mayResume: DeltaFile['mayResume'],
-    describeServer: () => Promise<ListChunksResponse | undefined>,
-  ) {
+  async #planFile(size: number, upload: DeltaUpload, mayResume: DeltaFile['mayResume']) {
     const { bases, signal } = upload;
     const savedBy = (planned: FilePlan | undefined) => planned?.plan?.copiedBytes ?? 0;
     const fromBase = bases.length === 0 ? undefined : await orFallBack(this.#planFromBases(size, upload), signal);
     if (size < transferLimits.lookedUpFileBytesMin || 2 * savedBy(fromBase) >= size) return fromBase;
-    const server = await describeServer();
+    const server = await orFallBack(called(this.#service.listChunks({}, signal && { signal }), signal), signal);
     const chunking = server && decodeChunking(server.chunking);
     if (chunking === undefined) return fromBase;
     const findMissing = (chunks: readonly Digest[]) => negotiate(this.calls.call, chunks, { asParts: true, signal });

@@ -37,7 +37,7 @@ export interface FilePlan extends FirstRead {
   readonly digestField: 'digest' | 'chunksDigest';
 }
 
-/** Throws if the server is too old for such a list, or cannot make one of this base. */
+/** Throws if the server is a tier, or cannot list the chunks of this base. */
 export async function listStoredChunks(
   service: DeltaServiceClient,
   base: StoredContent,

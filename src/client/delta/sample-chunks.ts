@@ -98,9 +98,9 @@ async function* storedWindows(
     const page = await called(service.listChunks({ ...request, start: BigInt(start) }, { signal }), signal);
     const list = new ChunkList(page.chunks);
     const windowsCount = (Number(page.nextStart) - start) / strideBytes;
-    // Servers before 0.5.0 ignore the stride. This also bounds the sample, whatever the server sends.
+    // This bounds the sample, whatever the server sends.
     if (windowsCount < 1 || list.count > windowsCount * (4 * transferLimits.sampleWindowChunksCount + 1)) {
-      throw new CairnError('unimplemented', 'the server does not list samples');
+      throw new CairnError('internal', 'the server has sent an impossible sample');
     }
     yield list;
     start = Number(page.nextStart);

@@ -57,7 +57,6 @@ const bodyAt = checksumAt + 32;
 const countAt = bodyAt;
 const treeAt = bodyAt + 16;
 
-/** The first release knows only 0 and 1, and treats anything else as 0. */
 const treeMarks = { none: 0, plain: 1, withTimes: 2, earlier: 3, folder: 4 } as const;
 const flags = { file: 1, symlink: 2, directory: 3, kind: 3, executable: 4, readonly: 8, reliable: 16 } as const;
 

@@ -227,7 +227,7 @@ class SyncRun {
       if (!(await client.isCache({ signal })) || (await client.checkTree(tree, { signal, asParts: true })).complete)
         return;
     } catch (error) {
-      if (['unimplemented', 'permission_denied'].includes(errorCode(error))) return;
+      if (errorCode(error) === 'permission_denied') return;
       if (errorCode(error) !== 'not_found') throw error;
     }
     throw new CairnError(
@@ -245,9 +245,8 @@ class SyncRun {
     try {
       return (await client.checkTree(tree, { signal, asParts })).complete;
     } catch (error) {
-      // The root is missing or not a tree, the server does not support trees, or the caller may not ask.
-      if (['not_found', 'invalid_argument', 'unimplemented'].includes(errorCode(error)) || isDenied(error))
-        return false;
+      // The root is missing or not a tree, or the caller may not ask.
+      if (['not_found', 'invalid_argument'].includes(errorCode(error)) || isDenied(error)) return false;
       throw error;
     }
   }

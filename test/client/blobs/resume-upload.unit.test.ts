@@ -17,7 +17,7 @@ it.each([
     name: 'counts retries only since the last progress',
     script: 'a - timeout, a ? 3, a 3 timeout, a ? 6, a 6 timeout, a ? 6, a 6 timeout',
   },
-  { name: 'starts again on an older release', script: 'a - unavailable, a ? unimplemented, a ? unimplemented, a 0 ok' },
+  { name: 'starts again if the offset is refused', script: 'a - unavailable, a ? internal, a ? internal, a 0 ok' },
   { name: 'starts again if the upload has expired', script: 'a - conflict, a ? 3, a 3 out_of_range, a 0 ok' },
   { name: 'reports wrong content', script: 'a - conflict, a ? 3, a 3 digest_mismatch, a 0 digest_mismatch' },
   { name: 'does not retry if retries are off', retryCount: 0, script: 'a - unavailable' },
