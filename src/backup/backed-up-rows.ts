@@ -25,7 +25,7 @@ export async function* backedUpRows(
   for await (const row of allRows(kv, revision)) {
     if (!isBackedUp(kinds, row.key)) continue;
     if (row.value.length === 0 && isOfAccounts(row.key)) {
-      throw new CairnError('unimplemented', "the server's release cannot export accounts: upgrade the server first");
+      throw new CairnError('unimplemented', 'the server has withheld its accounts, so the backup would lack them');
     }
     yield row;
   }

@@ -18,7 +18,7 @@ export interface FingerprintedSource {
   readonly kv: Pick<KvStore, 'get'>;
   /** The server's `ChangeToken`, if it has one. */
   changeToken(): Promise<string | undefined>;
-  /** Yields the server's `fingerprintsOf`. Throws `unimplemented` if its release has none. */
+  /** Yields the server's `fingerprintsOf`. */
   fingerprints(): AsyncIterable<string>;
   /**
    * Yields the blobs that the server knows to be damaged, which listings omit. `vanished` are the standalone blobs of
@@ -67,7 +67,7 @@ export async function reuseSnapshot(
     await batcher.finish();
     return { tree: node.hash, itemCount, fileBytes };
   } catch (error) {
-    // No snapshot, a damaged one, or an older server. The full backup reports any error that also affects it.
+    // No snapshot, or a damaged one. The full backup reports any error that also affects it.
     if (error instanceof CairnError && error.code !== 'canceled') return undefined;
     throw error;
   }

@@ -99,14 +99,13 @@ export async function listVersions(
     });
 }
 
-/** False also for a caller that may not see deleted files, and for a server without that route. The next call reports any lack of rights. */
+/** False also for a caller that may not see deleted files. The next call reports any lack of rights. */
 async function hasDeleted(client: FileClient, file: string): Promise<boolean> {
   if (isFileId(file)) return false;
   try {
     return !(await client.deleted({ name: file }).next()).done;
   } catch (error) {
-    if (!['unauthenticated', 'permission_denied', 'invalid_argument', 'not_found'].includes(errorCode(error)))
-      throw error;
+    if (!['unauthenticated', 'permission_denied'].includes(errorCode(error))) throw error;
     return false;
   }
 }

@@ -164,7 +164,7 @@ export function addFileCommand(program: Command): void {
             signal: context.signal,
           };
           const stored = await client.snapshot(folderPrefix(folder), name, options);
-          const { removed = 0, removed_paths: removedPaths = [] } = stored;
+          const { removed, removed_paths: removedPaths } = stored;
           // A caller that may not read gets neither the count nor the message.
           if (flags.message && stored.count > 0 && stored.message !== flags.message)
             context.log(`warning: ${unstoredMessageWarning}`);

@@ -237,8 +237,7 @@ async function removeMatching(
   const selected = new StreamTally(prefix);
   let liveCount = 0;
   for await (const status of streams.list({ prefix, signal })) {
-    // A server before 0.10.0 does not say when a live stream was last written.
-    if ((status.changedAt ?? status.stoppedAt ?? clock.now()) > latest) continue;
+    if (status.changedAt > latest) continue;
     if (status.isLive && !abandoned) {
       liveCount++;
       continue;

@@ -110,11 +110,11 @@ it('reports a blob that was stored and damaged since the previous backup', async
   expect(losses).toHaveLength(1);
 });
 
-it('takes a full backup of a server without fingerprints', async () => {
+it('takes a full backup if the fingerprints cannot be read', async () => {
   const { run } = await start();
   await run();
   const fingerprints = () => {
-    throw new CairnError('unimplemented', 'no such method');
+    throw new CairnError('unavailable', 'the scan broke off');
   };
   expect((await run({ fingerprints })).isReused).toBe(false);
 });

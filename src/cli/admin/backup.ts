@@ -102,7 +102,6 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
     return true;
   } catch (cause) {
     const code = errorCode(cause);
-    if (code === 'unimplemented') return true;
     if (code !== 'failed_precondition' && code !== 'corrupt') throw cause;
     fail(
       new CairnError(code, `no backup is pruned because of a problem on the server: ${(cause as Error).message}`, {

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { type Digest, formatHash } from '../../base/digest.js';
-import { CairnError, errorReason } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { isEntry, parseEntryKey } from '../../base/names/cache-entry.js';
 import { defaultInstanceName, resultNamespaceOf } from '../../base/names/namespace.js';
 import type { RetentionClient } from '../../client/services/retention-client.js';
@@ -35,18 +35,10 @@ function parseNamespace(text: string): string {
 
 function withRetention<Args extends unknown[]>(
   work: (retention: RetentionClient, context: CommandContext, ...args: Args) => Promise<void>,
-  since = '0.3.0',
 ) {
-  return withBackgroundContext(async (context, ...args: Args) => {
-    try {
-      await work(await context.client.retention(), context, ...args);
-    } catch (cause) {
-      if (errorReason(cause) !== 'old_server') throw cause;
-      throw new CairnError('unimplemented', `this server is too old for this command: upgrade it to ${since}`, {
-        cause,
-      });
-    }
-  });
+  return withBackgroundContext(async (context, ...args: Args) =>
+    work(await context.client.retention(), context, ...args),
+  );
 }
 
 export function addCacheCommand(program: Command): void {
@@ -109,7 +101,7 @@ export function addCacheCommand(program: Command): void {
         const { namespace, key } = given === undefined ? parseEntryKey(first) : { namespace: first, key: given };
         const states = await retention.explainCacheKey(namespace, key, { signal: context.signal });
         showKeyStates(context, namespace, states);
-      }, '0.9.0'),
+      }),
     );
   addClientCommand(cache, 'clear', {
     summary: 'delete all keys of a namespace',

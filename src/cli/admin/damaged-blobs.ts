@@ -16,12 +16,7 @@ export async function* damagedAt(
   signal: AbortSignal,
   unlisted: readonly Digest[] = [],
 ): AsyncGenerator<Digest> {
-  try {
-    for await (const { digest } of (await client.scrub()).damaged({ signal })) yield digest;
-  } catch (error) {
-    // This server does not track damage.
-    if (errorCode(error) !== 'unimplemented') throw error;
-  }
+  for await (const { digest } of (await client.scrub()).damaged({ signal })) yield digest;
   if (unlisted.length === 0 || (await (await client.cluster()).nodes({}, signal)).length < 2) return;
   for (const run of inRunsOf(unlisted, taskLimits.backupLookupsCountMax)) {
     const results = await allDone(run.map(({ hash }) => isRecordedAt(client, hash, signal)));

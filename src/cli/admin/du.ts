@@ -1,7 +1,6 @@
 // cairn du: reports the space used by each GC root, and by each namespace of cache keys.
 
 import type { Command } from 'commander';
-import { errorCode } from '../../base/errors.js';
 import type { NameUsage } from '../../client/services/retention-client.js';
 import { addClientCommand, type CommandContext, withContext } from '../command/command-context.js';
 import { formatBytes, formatDeadSpaceFate, formatPath } from '../terminal/format.js';
@@ -28,25 +27,22 @@ async function du(context: CommandContext): Promise<void> {
     aloneBytes += next.value.aloneBytes;
     await output.ready();
   }
-  const cache = await retention.namespaces({ signal, measureKeyless: true }).catch((error: unknown) => {
-    // A server before 0.3.0 cannot measure them.
-    if (errorCode(error) !== 'unimplemented') throw error;
-  });
-  for (const namespace of cache?.namespaces.filter(({ keys }) => keys > 0) ?? []) {
+  const cache = await retention.namespaces({ signal, measureKeyless: true });
+  for (const namespace of cache.namespaces.filter(({ keys }) => keys > 0)) {
     show(context, { ...namespace, kind: 'cache' });
     aloneBytes += namespace.aloneBytes;
     await output.ready();
   }
-  show(context, { kind: 'total', name: '', bytes: next.value + (cache?.totalBytes ?? 0), aloneBytes });
-  if (cache?.keylessBytes !== undefined) {
+  show(context, { kind: 'total', name: '', bytes: next.value + cache.totalBytes, aloneBytes });
+  if (cache.keylessBytes !== undefined) {
     const bytes = cache.keylessBytes;
     show(context, { kind: 'keyless', name: 'blobs that no key or name references', bytes, aloneBytes: bytes });
   }
   // A caller with grants sees only its namespaces.
   if (!(await (await client.accounts()).self(signal)).operations.includes('read')) return;
   const {
-    bytes = 0,
-    storedBytes = cache?.limitBytes && bytes,
+    bytes,
+    storedBytes = cache.limitBytes && bytes,
     deadBytes,
     stuckBytes,
     keptBytes,

@@ -3,7 +3,7 @@
 
 import { inBatches } from '../../base/async/in-batches.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { protocolLimits } from '../../base/limits/protocol.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { type Copied, type CopyDeps, copyBlobs } from '../../store/copy/copy-blobs.js';
@@ -43,13 +43,7 @@ export async function* standaloneBlobsOf(client: CairnClient, signal: AbortSigna
 /** Copies the key records: cache keys of build tools and SHA-256 aliases. */
 export async function moveKeyRecords(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
   const [source, target] = await Promise.all([from.retention(), to.retention()]);
-  for await (const page of pagesOf(source.notes({ signal }))) {
-    await target.writeNotes(page, { signal }).catch((cause: unknown) => {
-      if (errorCode(cause) !== 'unimplemented') throw cause;
-      const message = 'the destination does not support importing git-lfs objects and cache keys: upgrade it';
-      throw new CairnError('unimplemented', message, { cause });
-    });
-  }
+  for await (const page of pagesOf(source.notes({ signal }))) await target.writeNotes(page, { signal });
 }
 
 /** Returns the blobs that are damaged on the source and missing on the destination. */

@@ -1,7 +1,7 @@
 // cairn namespace: shows and changes the settings of namespaces.
 
 import { type Command, InvalidArgumentError } from 'commander';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import type { KeepRule } from '../../base/names/keep-rule.js';
 import { covers, matchedNamespace, type NamespaceSettings, withoutGateway } from '../../base/names/namespace.js';
 import type { NamespaceInfo } from '../../client/services/access-client.js';
@@ -130,15 +130,9 @@ function keepChangeOf(flags: SetFlags): KeepRule | undefined {
 /** Removing a rule or write-once can remove versions too, because another rule may then apply. */
 async function confirmPruning(context: CommandContext, changes: NamespaceSettings, flags: SetFlags): Promise<void> {
   if (changes.keep === undefined && changes.isWriteOnce !== false) return;
-  const preview = await (await context.client.access()).previewNamespace(changes, context).catch((error: unknown) => {
-    if (errorCode(error) !== 'unimplemented' || flags.keepWithin) throw error;
-    if (changes.keep)
-      throw new CairnError('unimplemented', 'this server has no keep rules: they need 0.7.0, and no tier', {
-        cause: error,
-      });
-  });
+  const preview = await (await context.client.access()).previewNamespace(changes, context);
   const setsRule = changes.keep !== undefined && flags.keep !== false;
-  if (preview === undefined || (preview.versions === 0 && !preview.laterVersions && !setsRule)) return;
+  if (preview.versions === 0 && !preview.laterVersions && !setsRule) return;
   const { versions, names, bytes, laterVersions } = preview;
   const later = laterVersions ? ` ${laterVersions} more when their time is up,` : '';
   const effect = `${count(versions, 'old version', 'old versions')} (${formatBytes(bytes)}) of ${count(names, 'file or tree', 'files and trees')} now,${later} and more as new versions arrive`;

@@ -98,8 +98,6 @@ export function addRestoreCommand(program: Command): void {
             await intoDirectory(data, snapshot, (to) => restoreEverything(context, opened, snapshot, to));
             showAccounts(context, Object.keys(await accountsIn(snapshot)));
           } else {
-            // An older server must refuse before anything is copied.
-            if (withAccounts) await (await context.client.accounts()).restoreAccounts({});
             await intoServer(context, (to) => restoreEverything(context, opened, snapshot, to));
             if (withAccounts) await takeOver(context, opened, snapshot);
             else if (!withoutAccounts) await reportLeftOut(context, snapshot);
@@ -185,23 +183,13 @@ async function intoDirectory(
 }
 
 /** Holds collectable blobs during `work`, because the names that reference them are restored last. */
-async function intoServer<T>(
-  { client, signal, fail }: CommandContext,
-  work: (to: RestoreTarget) => Promise<T>,
-): Promise<T> {
+async function intoServer<T>({ client, signal }: CommandContext, work: (to: RestoreTarget) => Promise<T>): Promise<T> {
   const retention = await client.retention();
-  let takesKeyRecords = true;
-  const write = async (keyRecords: readonly KeyRecord[]) => {
-    const named = keyRecords.map(({ key, bytes }) => ({ key, value: bytes }));
-    try {
-      if (takesKeyRecords) await retention.writeNotes(named, { signal });
-    } catch (cause) {
-      if (errorCode(cause) !== 'unimplemented') throw cause;
-      takesKeyRecords = false;
-      const message = 'git-lfs objects and cache keys were skipped: upgrade the server and restore again';
-      fail(new CairnError('unimplemented', message, { cause }));
-    }
-  };
+  const write = (keyRecords: readonly KeyRecord[]) =>
+    retention.writeNotes(
+      keyRecords.map(({ key, bytes }) => ({ key, value: bytes })),
+      { signal },
+    );
   const release = await retention.holdParts({ signal });
   try {
     const store = await targetAt(client, signal);

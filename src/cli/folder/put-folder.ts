@@ -56,8 +56,8 @@ export async function putFolder(
       pairs.filter((pair) => !unchanged.has(pair)),
       {
         sizeOf: ({ stats }) => stats.size,
-        // A batch cannot carry a name with a line break, and older servers ignore its number of replicas.
-        mayBatch: ({ name }) => options.copiesMin === undefined && !/[\r\n]/.test(name),
+        // A batch cannot carry a name with a line break.
+        mayBatch: ({ name }) => !/[\r\n]/.test(name),
         batch: (files) => putBatch(transfer, files, options),
         single: (file) => putOrRetry(transfer, file, options),
       },
@@ -136,7 +136,7 @@ async function putBatch(transfer: FolderTransfer, files: readonly LocalFile[], o
     else transfer.skip(file.path, 'not a regular file');
     return [];
   });
-  const call = { ifExists: options.ifExists, signal: transfer.context.signal };
+  const call = { ifExists: options.ifExists, copiesMin: options.copiesMin, signal: transfer.context.signal };
   const named = read.map(({ name, content }) => ({ name, content }));
   const results = await transfer.client.uploadBatch(named, call).catch((error: unknown) => {
     if (errorCode(error) !== 'too_large') throw error;

@@ -3,7 +3,6 @@
 import { throwIfCanceled } from '../../base/async/interruptible.js';
 import { TaskGroup } from '../../base/async/task-group.js';
 import { CairnError, errorCode, withMessage } from '../../base/errors.js';
-import { fileLimits } from '../../base/limits/file.js';
 import { isFolderMarker } from '../../base/names/folder-marker.js';
 import type { FileClient } from '../../client/files/file-client.js';
 import type { FileEntry } from '../../client/files/file-shapes.js';
@@ -32,7 +31,7 @@ export async function removeFolders(
   const deletes = yes && !dryRun;
   let fileCount = 0;
   for (const prefix of prefixes) {
-    for await (const files of deletes ? shrinkingPages(client, prefix) : client.listPages({ prefix })) {
+    for await (const files of client.listPages({ prefix })) {
       throwIfCanceled(signal);
       fileCount += files.filter(isShown).length;
       if (deletes) await deleteFiles(client, files, signal, print);
@@ -59,16 +58,6 @@ async function checkedPrefixes(client: FileClient, folders: readonly string[]): 
       });
   }
   return prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)));
-}
-
-/** Starts a new listing for each page, because deletions shift the numbered pages of servers before 0.3.0. */
-async function* shrinkingPages(client: FileClient, prefix: string): AsyncGenerator<readonly FileEntry[]> {
-  for (let after = ''; ;) {
-    const { value: files } = await client.listPages({ prefix, after, pageSize: fileLimits.filesPageCountMax }).next();
-    if (files === undefined) return;
-    yield files;
-    after = files.at(-1)!.file_name;
-  }
 }
 
 async function deleteFiles(

@@ -1,7 +1,7 @@
 // cairn cluster status and ok-to-stop: cluster health, and whether the cluster stays available without a node.
 
 import { sleep } from '../../base/clock.js';
-import { CairnError, errorCode } from '../../base/errors.js';
+import { CairnError } from '../../base/errors.js';
 import { commandLimits } from '../../base/limits/command.js';
 import { healthLimits } from '../../base/limits/health.js';
 import { escapeControls } from '../../base/text/escape-controls.js';
@@ -36,26 +36,23 @@ export async function clusterStatus(context: CommandContext): Promise<void> {
   const cluster = await client.cluster();
   const info = await inTime(context, (signal) => cluster.info(signal));
   if (info === undefined) throw new CairnError('timeout', silence);
-  const lines = json ? [JSON.stringify(info)] : [summary(info), ...conditionLines(info.health?.conditions ?? [], true)];
+  const lines = json ? [JSON.stringify(info)] : [summary(info), ...conditionLines(info.health.conditions, true)];
   for (const line of lines) output.line(line);
   if (!info.isHealthy) endWith(exitCodes.unwell);
 }
 
 function summary(info: ServerClusterInfo): string {
-  const { clusterName, isHealthy, health, totalNodes, onlineNodes, usedBytes, capacityBytes, groupsBehind } = info;
-  const state = isHealthy ? 'healthy' : (health?.state ?? 'degraded');
+  const { clusterName, isHealthy, health, totalNodes, onlineNodes, usedBytes, capacityBytes } = info;
+  const state = isHealthy ? 'healthy' : health.state;
   const head = `${clusterName} is ${state === 'unknown' ? 'in an unknown state' : state}: ${count(totalNodes, 'node', 'nodes')}`;
-  const codes = health?.conditions.map(({ code }) => code) ?? [];
+  const codes = health.conditions.map(({ code }) => code);
   // On a partitioned node the other numbers are stale.
   if (codes.includes('cut_off')) return head;
   const online = onlineNodes - codes.filter((code) => code === 'node_unreachable').length;
   // The sums would count a shared bucket once for each node.
-  if (health?.parts.bucket !== undefined) return `${head}, ${online} online; the blobs are in an object store`;
+  if (health.parts.bucket !== undefined) return `${head}, ${online} online; the blobs are in an object store`;
   const space = `${formatBytes(usedBytes)} of ${formatBytes(capacityBytes)} used${totalNodes > 1 ? ' on all nodes' : ''}`;
-  // Servers before 0.3.0 report no health condition for stale replicas.
-  const stale =
-    health === undefined && groupsBehind > 0 ? `; ${count(groupsBehind, 'stale replica', 'stale replicas')}` : '';
-  return `${head}, ${online} online; ${space}${stale}`;
+  return `${head}, ${online} online; ${space}`;
 }
 
 /** `nodeId` defaults to the node that the client is connected to. */
@@ -85,10 +82,6 @@ export async function checkStop(
   nodeId: string | undefined,
 ): Promise<{ nodeId: string; obstacles: string[] }> {
   const cluster = await context.client.cluster();
-  const result = await inTime(context, (timeout) => cluster.checkStop(nodeId, timeout)).catch((cause: unknown) => {
-    if (errorCode(cause) !== 'unimplemented') throw cause;
-    const message = 'this server does not support ok-to-stop: use --server with a node that runs 0.3.0 or later';
-    throw new CairnError('unimplemented', message, { cause });
-  });
+  const result = await inTime(context, (timeout) => cluster.checkStop(nodeId, timeout));
   return result ?? { nodeId: nodeId ?? 'the server', obstacles: [silence] };
 }

@@ -74,10 +74,6 @@ function ofError(error: CairnError, credentialsAdvice: string | undefined): Cond
       advice: 'start or reconnect PostgreSQL, or the members of the Raft group or of etcd until a majority runs',
     };
   }
-  if (code === 'not_found') {
-    const advice = 'upgrade it; until then, `cairn cluster status` shows its nodes';
-    return { ...unknown, code: 'old_server', message: 'the server runs a release without health reports', advice };
-  }
   if (code === 'unauthenticated' && credentialsAdvice !== undefined)
     return { ...unknown, advice: adviceOnCredentials(error, credentialsAdvice) };
   const advice = code === 'permission_denied' ? 'ask an admin for the role "reader" or more' : "read the server's log";

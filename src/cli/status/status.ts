@@ -106,11 +106,7 @@ function toLines(state: ServerState, url: string, problems: readonly Condition[]
 function tasksSection({ tasks }: ServerState): string[] {
   if (tasks === undefined) return [];
   if (!(tasks instanceof CairnError)) return ['', ...taskLines(tasks)];
-  return ['', `the tasks cannot be listed: ${escapeControls(tasksError(tasks).message)}`];
-}
-
-function tasksError({ code, message }: CairnError): Pick<CairnError, 'code' | 'message'> {
-  return { code, message: code === 'not_found' ? 'the server runs a release before 0.4.0' : message };
+  return ['', `the tasks cannot be listed: ${escapeControls(tasks.message)}`];
 }
 
 function toJson(state: ServerState, url: string, problems: readonly Condition[]): object {
@@ -129,7 +125,7 @@ function toJson(state: ServerState, url: string, problems: readonly Condition[])
     ...(totals !== undefined &&
       !(totals instanceof CairnError) && { files: totals.files, free_bytes: totals.freeBytes }),
     ...(!(leader instanceof CairnError) && { leader }),
-    ...(tasks instanceof CairnError ? { tasks_error: tasksError(tasks) } : { tasks }),
+    ...(tasks instanceof CairnError ? { tasks_error: { code: tasks.code, message: tasks.message } } : { tasks }),
     problems,
   };
 }

@@ -53,12 +53,8 @@ async function getRange(client: FileClient, context: CommandContext, id: string,
   const info = await infoOf(client, id, flags);
   const { start, end } = resolveRange(info.file_size, wanted.start, wanted.length);
   const length = end - start;
-  const options = { start, length, version: info.version, signal: context.signal };
-  // Only the blob client verifies a range. Release 0.1.0 reports no manifest to verify it against.
-  const pieces =
-    info.manifest === undefined
-      ? await client.downloadStream(info.file_id, options)
-      : context.client.getFile(info.manifest, options);
+  // Only the blob client verifies a range.
+  const pieces = context.client.getFile(info.manifest, { start, length, signal: context.signal });
   const isFile = await writePieces(context, {
     path: flags.output,
     label: formatPath(info.file_name),

@@ -1,6 +1,5 @@
 // The cluster section: health, nodes, Raft status and background tasks, refreshed by polling.
 
-import { errorCode } from '../../base/errors.js';
 import type { ListedTask } from '../../base/tasks/task-status.js';
 import type { RebalanceStatus } from '../../client/files/file-shapes.js';
 import type { ServerClusterInfo, ServerNode } from '../../client/services/cluster-client.js';
@@ -22,8 +21,7 @@ interface ClusterState {
   readonly nodes: readonly ServerNode[];
   readonly raft: RaftStatus;
   readonly rebalance: RebalanceStatus;
-  /** Undefined if a release before 0.4.0 responded, as one may behind a load balancer. */
-  readonly tasks: readonly ListedTask[] | undefined;
+  readonly tasks: readonly ListedTask[];
 }
 
 export function ClusterView() {
@@ -41,7 +39,7 @@ export function ClusterView() {
       {value && !error && <Summary {...value} />}
       {value && <Zones nodes={value.nodes} info={value.info} onChanged={reload} />}
       {value && <RaftGroup status={value.raft} />}
-      {value?.tasks && <TaskList tasks={value.tasks} />}
+      {value && <TaskList tasks={value.tasks} />}
     </>
   );
 }
@@ -56,10 +54,7 @@ async function loadClusterState(session: Session, signal: AbortSignal): Promise<
     cluster.nodes({}, signal),
     dataOf<RaftStatus>('api/v1/raft/status'),
     dataOf<RebalanceStatus>('api/v1/rebalance/status'),
-    dataOf<Pick<ClusterState, 'tasks'>>('api/v1/tasks').catch((error: unknown) => {
-      if (errorCode(error) !== 'not_found') throw error;
-      return { tasks: undefined };
-    }),
+    dataOf<Pick<ClusterState, 'tasks'>>('api/v1/tasks'),
   ]);
   return { info, nodes, raft, rebalance, tasks };
 }
@@ -105,7 +100,7 @@ function Zones({ nodes, info, onChanged }: ZonesProps) {
                   key={node.nodeId}
                   node={node}
                   isCoordinator={nodes.length > 1 && node.nodeId === info.steward}
-                  isReplicated={nodes.length > 1 && info.health?.parts?.replicas !== undefined}
+                  isReplicated={nodes.length > 1 && info.health.parts.replicas !== undefined}
                   onChanged={onChanged}
                 />
               ))}

@@ -13,15 +13,15 @@ export interface HealthSummaryProps {
 
 export function HealthSummary({ info, children }: HealthSummaryProps) {
   const { cluster: texts, sentence } = useTexts();
-  const { state = 'unknown', conditions = [], parts } = info.health ?? {};
+  const { state, conditions, parts } = info.health;
   const isAlone = info.totalNodes <= 1;
   const healthy = isAlone ? texts.alone : texts.healthy;
-  const redundancy = isAlone ? texts.aloneAdvice : parts?.replicas && texts.replicated;
+  const redundancy = isAlone ? texts.aloneAdvice : parts.replicas && texts.replicated;
   return (
     <div class={`summary health-${state}`} role="status">
       <p>
         <strong>{sentence(state === 'ok' ? healthy : texts.unhealthy[state])}</strong>
-        {state === 'ok' && (parts?.bucket ? texts.inBucket : redundancy)}
+        {state === 'ok' && (parts.bucket ? texts.inBucket : redundancy)}
       </p>
       {conditions.length > 0 && <a href={hrefTo('docs', 'reference', 'conditions.md')}>{texts.aboutConditions}</a>}
       <Conditions conditions={conditions} />

@@ -50,7 +50,7 @@ export function versionContent(session: Session, info: FileDetails): Content {
     size,
     path,
     related,
-    read: (range) => blobs.getFile(parseHash(manifest!), range),
+    read: (range) => blobs.getFile(parseHash(manifest), range),
   };
 }
 

@@ -19,7 +19,7 @@ export function DeleteTree({ name }: { readonly name: string }) {
     const stated = new Set((await versionsOf(trees, name)).map(identityOf));
     const text = texts.trees.deleteNameText(stated.size);
     if (!(await confirmAction({ title: texts.trees.deleteTitle(name), text, action: texts.delete }))) return;
-    // After a restore, or on a server before 0.12.0, the same numbers can belong to new versions.
+    // After a restore, the same numbers can belong to new versions.
     const doomed = (await versionsOf(trees, name)).filter((each) => stated.has(identityOf(each))).reverse();
     for (const [done, { version }] of doomed.entries()) {
       onProgress(done, doomed.length);

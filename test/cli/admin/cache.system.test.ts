@@ -1,8 +1,5 @@
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
-import { createServer, type ServerHttp2Stream } from 'node:http2';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { create, toBinary, toJsonString } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
@@ -189,26 +186,6 @@ it('resets the gauges of a namespace that it clears, also where nothing measures
       expect(await metrics()).toContain('cairn_namespace_bytes{namespace="http/b"} 5\n');
     });
   }));
-
-it('says that a server without the calls is too old', async () => {
-  const old = createServer().on('stream', (opened) => {
-    const stream = opened as ServerHttp2Stream;
-    stream.on('error', () => {}).resume();
-    stream.respond(
-      {
-        ':status': 200,
-        'content-type': 'application/grpc',
-        'grpc-status': '12',
-        'grpc-message': 'there is no method a.B/C here',
-      },
-      { endStream: true },
-    );
-  });
-  await once(old.listen(0, '127.0.0.1'), 'listening');
-  const { run } = clientOf(`http://127.0.0.1:${(old.address() as AddressInfo).port}`);
-  const { stderr } = await run('cache', 'ls').finally(() => old.close());
-  expect(stderr).toContain('this server is too old');
-});
 
 it("names Bazel's results before it clears them, and knows the default instance as _bazel", () =>
   withDirectory((data) =>

@@ -106,6 +106,18 @@ it('stores all of a file that has grown since the directory was read', async () 
   expect((await cairn('file', 'get', 'growing/a')).stdout).toBe('much longer');
 });
 
+it('sends batches with their number of replicas', async () => {
+  await Promise.all([write('replicated/a'), write('replicated/b')]);
+  const uploadBatch = vi.spyOn(files, 'uploadBatch');
+  onTestFinished(() => uploadBatch.mockRestore());
+  await runInterrupted(
+    (transfer) => putFolder(transfer, path('replicated'), 'replicated/', { copiesMin: 1 }),
+    async () => {},
+  );
+  expect(uploadBatch.mock.calls).toMatchObject([[{ length: 2 }, { copiesMin: 1 }]]);
+  expect((await files.list({ prefix: 'replicated/' })).total).toBe(2);
+});
+
 it('gets all pages of a folder that is moved meanwhile', async () => {
   await store(...Array.from({ length: 1000 }, (_, index) => `leaving/${index}`));
   await store('leaving/last');

@@ -49,7 +49,6 @@ it.each<{ name: string; state: Partial<ServerState>; want: string[] }>([
   },
   { name: 'a server that stops', state: { ...all(silent), readiness: { status: 'draining' } }, want: ['draining'] },
   { name: 'a server that starts', state: { ...all(silent), readiness: { status: 'starting' } }, want: ['starting'] },
-  { name: 'an earlier release', state: { health: new CairnError('not_found', 'no') }, want: ['old_server'] },
 ])('reports $name', ({ state, want }) => {
   expect(problemsOf({ ...well, ...state }, 'log in').map(({ code }) => code)).toEqual(want);
 });
