@@ -429,7 +429,7 @@ async function sourcesIn(folder: string, pattern: RegExp): Promise<[file: string
 
 // A new control calls a method of a client, asks a question or sends a request of its own. Each of these fails here.
 it('has a case for each call of the web UI that can destroy something', async () => {
-  const declared = (await sourcesIn('src/client', /-client\.ts$/)).flatMap(([, text]) => [
+  const declared = (await sourcesIn('src/client', /(-client|file-catalog)\.ts$/)).flatMap(([, text]) => [
     ...text.matchAll(/^ {2}(?:override |async |abstract )*\*?(\w+)[(<]/gm),
   ]);
   const methods = new Set(declared.map(([, name]) => name).filter((name) => !harmlessMethods.includes(name!)));
